@@ -3,16 +3,21 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import type { AmqpStore } from "../storage/amqp.ts";
 import { type StorageFailure, Unstorable } from "../storage/contract.ts";
 
-/** The interval between test writes while the store refuses publishes. */
+/**
+ * While storage refuses publishes, the broker tries a test write at this interval to learn whether
+ * storage works again.
+ */
 const PROBE_MS = 1_000;
 
 /**
- * The size of a test write. It is large enough that one remaining free page does not clear the
- * alarm.
+ * The size of the test write that checks whether storage accepts publishes again. It is large so
+ * that a single free database page does not unblock publishers.
  */
 const PROBE_BYTES = 64 * 1024;
 
-/** Receives a call when publishes are blocked and when they are unblocked. */
+/**
+ * Callbacks that are called when a storage failure blocks AMQP publishers, and when the block ends.
+ */
 export interface AlarmListener {
   alarmRaised(reason: string): void;
   alarmCleared(): void;
@@ -60,7 +65,10 @@ export class Alarm {
     this.#arm(PROBE_MS);
   }
 
-  /** Runs the next test write at once, because space was freed. */
+  /**
+   * Called when storage space was freed. If publishers are blocked, it runs a test write at once to
+   * see whether they can be unblocked.
+   */
   roomMade(): void {
     if (this.#reason !== undefined) this.#arm(0);
   }

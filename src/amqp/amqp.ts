@@ -25,8 +25,8 @@ export interface BrokerDependencies {
 }
 
 /**
- * The broker's AMQP service without its listeners. It is created once, before the first listener
- * accepts connections.
+ * The broker's AMQP service, which all AMQP listeners share. It is created once, before the first
+ * listener accepts connections.
  */
 export class Amqp {
   readonly host: VirtualHost;
@@ -64,8 +64,8 @@ export class Amqp {
   }
 
   /**
-   * Restores the stored queues, exchanges and messages, and connects AMQP to the broker's topics
-   * and `queue` channels.
+   * Starts the AMQP service. It restores the stored queues, exchanges and messages, and connects
+   * AMQP to MQTT topics and to the broker's job queues (`queue` channels).
    * @throws StorageFailure
    */
   static async open(
@@ -117,8 +117,8 @@ export class Amqp {
   }
 
   /**
-   * Stores the pending acknowledgements. Call it after all connections have closed and before the
-   * providers close.
+   * Writes the pending consumer acknowledgements to storage. Call it after all connections have
+   * closed and before storage is closed.
    */
   stop(): Promise<void> {
     return this.host.stop();

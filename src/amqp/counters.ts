@@ -7,10 +7,15 @@ export type SkipCause = "reserved_topic" | "key_too_long" | "no_topic" | "too_la
 /** The reason why a message left its queue unacknowledged, spelled as in the `x-death` header. */
 export type DeathReason = "rejected" | "expired" | "maxlen" | "delivery_limit";
 
-/** The reason why a queue did not get its copy of a message that the broker accepted. */
+/**
+ * The reason why a bound queue did not receive a message, although the broker accepted the publish.
+ */
 export type MissCause = "queue_full" | "binding_suspended";
 
-/** The counters of AMQP, in the order of a scrape. A new one is one more row. */
+/**
+ * Defines the AMQP metrics, in the order in which `/metrics` lists them. To add a metric, add an
+ * entry to this table.
+ */
 export const AMQP_COUNTERS = {
   connections: counter({
     metric: "saguin_amqp_connections",
@@ -93,10 +98,13 @@ export const AMQP_COUNTERS = {
 };
 
 /**
- * The reason why a matching binding got no copy: it matched only because of a dot inside a topic level, or
- * the user may not write the routing key.
+ * The reason why the ACL check stopped a message from following a matching binding.
+ *
+ * - `dotted_level`: the binding matched only because a dot inside an MQTT topic level became a
+ *   separator in the routing key
+ * - `not_authorized`: the user may not publish with this routing key
  */
 export type WithheldCause = LabelOf<typeof AMQP_COUNTERS.withheld>;
 
-/** Holds one field for each row of `AMQP_COUNTERS`. */
+/** The current values of the AMQP metrics, with one field for each entry of `AMQP_COUNTERS`. */
 export class AmqpCounters extends countersOf(AMQP_COUNTERS) {}

@@ -10,25 +10,28 @@ import type { Amqp } from "./amqp.ts";
 import { AmqpConnection } from "./connection/connection.ts";
 import type { Access } from "./connection/login.ts";
 
-/** One AMQP listener and its connections. It uses TLS if it has a `tls` block. */
+/** One AMQP listener and its connections. It uses TLS if its configuration has a `tls` section. */
 export class AmqpListener {
   readonly #listener: Listener;
   #handshakes: Handshakes | undefined;
   readonly #connections = new Set<AmqpConnection>();
   /**
-   * Maps each connection to a function that returns why its login is no longer valid, if that is
-   * the case.
+   * For each connection, a function that checks the login again after credentials are reloaded. The
+   * function returns why the login is no longer valid, or undefined if it still is.
    */
   readonly #lapses = new WeakMap<AmqpConnection, () => string | undefined>();
 
-  /** @throws Error with one sentence that names the listener, the configuration key and the file */
+  /**
+   * @throws Error if a TLS file cannot be used. The message names the listener, the configuration
+   *   key and the file.
+   */
   constructor(readonly configuration: TcpListenerConfiguration, private readonly access: Access) {
     this.#listener = new Listener(configuration);
   }
 
   /**
    * Binds the listening socket.
-   * @throws Error with one sentence that names the listener and its address
+   * @throws Error if that fails. The message names the listener and its address.
    */
   bind(): void {
     this.#listener.bind();
@@ -40,8 +43,8 @@ export class AmqpListener {
   }
 
   /**
-   * Reloads the certificate files.
-   * @throws the errors of `Listener.renew`
+   * Reloads the listener's TLS certificate files.
+   * @throws if the new files cannot be used
    */
   renew(): Renewal {
     return this.#listener.renew();
@@ -113,7 +116,10 @@ export class AmqpListener {
     }
   }
 
-  /** Closes the connections whose credentials a reload has revoked. Returns their number. */
+  /**
+   * Closes the connections whose login is no longer valid after the credentials were reloaded.
+   * Returns the number of closed connections.
+   */
   endLapsed(): number {
     let ended = 0;
     for (const connection of this.#connections) {

@@ -1,6 +1,6 @@
 /**
- * A published message with its address, properties and body. It is immutable, and all queues that
- * hold the message share one object.
+ * A published message with its exchange, routing key, properties and body. It is immutable, and all
+ * queues that hold the message share one object.
  */
 export interface AmqpMessage {
   /**
@@ -13,7 +13,10 @@ export interface AmqpMessage {
    * and must not be changed.
    */
   readonly content: Uint8Array;
-  /** The offset in `content` at which the body begins. */
+  /**
+   * The size of the encoded properties in bytes. The body follows the properties in the message's
+   * buffer, so this is also the offset of the body.
+   */
   readonly propertyBytes: number;
 }
 

@@ -28,8 +28,8 @@ export const DEFAULT_EXCHANGE_ALIAS = "amq.default";
 const KNOWN_LOGINS = 16_384;
 
 /**
- * Whether the broker generated this name. Such a name cannot be guessed, so any user who knows it
- * may send to it.
+ * Whether `name` is a queue name or reply address that the broker generated. Such a name cannot be
+ * guessed, so any user who knows it may send messages to it.
  */
 export function isServerNamed(name: string): boolean {
   return name.startsWith(GENERATED_PREFIX) || name.startsWith(REPLY_PREFIX);
@@ -41,8 +41,8 @@ interface UserRules {
   readonly rules: ClientRules;
   readonly may: AmqpGrant;
   /**
-   * The rules that restrict the user's bindings to `amq.topic`. It is undefined if the user may
-   * bind every topic.
+   * The ACL rules that decide which topics the user may receive through bindings on `amq.topic`. It
+   * is undefined if the user may receive every topic.
    */
   readonly subscriber: ClientRules | undefined;
 }
@@ -55,9 +55,9 @@ interface Objects {
 }
 
 /**
- * Checks a user's permissions on queues and exchanges against the ACL file. Each `to...` method
- * returns a refusal, or undefined if the action is allowed. The user null is not subject to the
- * file and may do everything.
+ * Checks a user's permissions on queues and exchanges against the ACL file. Each method whose name
+ * begins with `to` returns a refusal, or undefined if the action is allowed. A `user` of null, as
+ * for an operator, may do everything.
  */
 export class AmqpPermissions {
   readonly dottedLevels = new DottedLevels();
@@ -91,8 +91,7 @@ export class AmqpPermissions {
   }
 
   /**
-   * Returns the user's rules about topics and channels, or undefined if no ACL file applies to the
-   * user.
+   * Returns the user's ACL rules for MQTT topics, or undefined if no ACL file applies to the user.
    */
   rulesOf(user: string | null): ClientRules | undefined {
     return this.#login(user)?.rules;
@@ -119,7 +118,7 @@ export class AmqpPermissions {
     return this.rulesOf(user)?.mayPublish(topic, this.routes.holder(topic)?.name, empty) ?? true;
   }
 
-  /** Whether no rule of the user grants writing to any topic or channel. */
+  /** Returns true if the ACL file gives the user no permission to publish to any topic. */
   writesNoTopic(user: string | null): boolean {
     if (this.#login(user) === undefined) return false;
     return !this.access.acl!.entry(user!)?.roles.some(({ rules }) =>
@@ -127,7 +126,11 @@ export class AmqpPermissions {
     );
   }
 
-  /** Whether a grant of the ACL file names the branch of the topic tree that `topic` is in. */
+  /**
+   * Whether the broker's configuration shows that `topic` is really used for MQTT. That is the case
+   * if the broker stores the topic in a channel, or if an ACL allow rule names the topic's first
+   * level. This helps to tell a Response Topic from a queue of the same name.
+   */
   namesBranchOf(topic: string): boolean {
     return this.routes.holder(topic) !== undefined ||
       (this.access.acl?.amqp.namesBranchOf(topic) ?? false);
@@ -151,14 +154,18 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether a message may go on to a dead-letter or alternate exchange. This is checked for each
-   * message, because another user may have declared that name since.
+   * Whether the user who declared a queue or an exchange may write to its dead-letter or alternate
+   * exchange. This is checked for each message, because another user may have declared an exchange
+   * of that name in the meantime.
    */
   passesOn(declaredBy: string | null, exchange: string, key?: string): boolean {
     return this.toPassOn(declaredBy, exchange, key) === undefined;
   }
 
-  /** Whether `user` may write under `key` in `amq.topic`, by whatever way the message gets there. */
+  /**
+   * Whether `user` may publish to `amq.topic` with the routing key `key`, either directly or
+   * through other exchanges. `empty` is true if the message has no body.
+   */
   writesKey(user: string | null, key: string, empty: boolean): boolean {
     const rules = this.rulesOf(user);
     if (rules === undefined) return true;
@@ -173,8 +180,8 @@ export class AmqpPermissions {
   }
 
   /**
-   * Returns the guard for a message that an AMQP user publishes or dead-letters, or undefined if
-   * none is needed.
+   * Returns the object that checks topic permissions while a message of `user` is routed. Returns
+   * undefined if no check is needed, for example without an ACL file.
    */
   guard(user: string | null, message: AmqpMessage): RouteGuard | undefined {
     if (!this.hasAclFile) return undefined;
@@ -188,8 +195,9 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether a queue that is named like a Response Topic may take the answers. It may if its user
-   * can read the topic, if an `amqp` rule names the queue, or if the broker generated the name.
+   * Whether a queue that has the same name as an MQTT Response Topic may receive the answers in
+   * place of that topic. This is allowed in three cases: the queue's owner may read the topic, an
+   * `amqp` rule in the ACL file names the queue, or the broker generated the name.
    */
   mayShadow(
     queue: { readonly name: string; readonly declaredBy: string | null },
@@ -202,9 +210,10 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the next user who declares a queue or an exchange takes it over. That is the case if it
-   * has a dead-letter or alternate exchange, and its owner is no longer in the ACL file or may not
-   * write there.
+   * Whether a queue or an exchange needs a new owner, who will be the next user to declare it.
+   * `exchange` is its dead-letter or alternate exchange, which is used with the permissions of the
+   * owner `declaredBy`. Returns true if that owner is no longer in the ACL file or may not write to
+   * `exchange`.
    */
   isAbandoned(declaredBy: string | null, exchange: string | undefined, key?: string): boolean {
     return exchange !== undefined &&
@@ -259,8 +268,9 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the binding's user may read `topic`. This is checked for each message, because the key
-   * `a.#` also matches the topic `a.b/c`, which `a/#` does not grant.
+   * Whether the user who created a binding may read the MQTT topic `topic`. This is checked for
+   * each message, because a binding can match more than the ACL allows. For example, the binding
+   * key `a.#` matches the topic `a.b/c`, but the ACL filter `a/#` does not.
    */
   hears({ boundBy }: Binding, topic: string): boolean {
     const rules = this.#login(boundBy)?.subscriber;

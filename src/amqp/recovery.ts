@@ -11,7 +11,9 @@ import { readTable } from "./wire/table.ts";
 /** The number of stored messages whose metadata is read in one query. */
 const INDEX_PAGE = 20_000;
 
-/** The counts of the objects that were restored at the start. */
+/**
+ * The numbers of AMQP objects and messages that were restored from storage when the broker started.
+ */
 export interface Recovered {
   readonly queues: number;
   readonly messages: number;

@@ -1,4 +1,4 @@
-/** Adds the refusals of AMQP clients to the broker's list of recent refusals. */
+/** Adds refused requests of AMQP clients to the list of recent refusals that operators can view. */
 import type { Context } from "../broker/context.ts";
 import type { RefusalTrace } from "../broker/refusals/recent_refusals.ts";
 import { keepRefusal } from "../broker/refusals/refusing.ts";
@@ -13,14 +13,17 @@ interface Client {
 
 export class Refusals {
   /**
-   * The refusals that are already recorded. A refused publish that then closes its channel is
-   * recorded only once.
+   * The refusals that are already in the operators' list of recent refusals. This prevents a second
+   * entry when a refused publish also closes its channel.
    */
   readonly #kept = new WeakSet<AmqpRefusal>();
 
   constructor(private readonly context: Context) {}
 
-  /** Records a refusal. `message` is the published message, if it is known. */
+  /**
+   * Adds a refused request to the list of recent refusals that operators can view. For a refused
+   * publish, `message` is the published message, if it is known.
+   */
   add(client: Client, refusal: AmqpRefusal, method?: MethodName, message?: AmqpMessage): void {
     if (refusal.code === Reply.ConnectionForced) return;
     if (message !== undefined) this.skipNext(refusal);
@@ -36,7 +39,10 @@ export class Refusals {
     });
   }
 
-  /** Marks a refusal as already recorded, so that the next `add` ignores it. */
+  /**
+   * Marks a refusal as already listed for operators, so that it is not listed again when it closes
+   * the channel.
+   */
   skipNext(refusal: AmqpRefusal): void {
     this.#kept.add(refusal);
   }

@@ -45,18 +45,24 @@ const NAMES: Readonly<Record<ReplyCode, string>> = {
 };
 
 /**
- * Whether an exception with this code closes only the channel and not the connection. The standard
- * makes 540 a connection error, but this broker closes only the channel so that the client's other
- * channels continue.
+ * Whether an AMQP exception with this reply code closes only the channel, and not the connection.
+ * The standard makes 540 (NOT_IMPLEMENTED) a connection error. This broker closes only the channel
+ * for 540, so that the client's other channels continue.
  */
 export function endsChannelOnly(code: ReplyCode): boolean {
   return code >= 403 && code <= 406 || code === Reply.NotImplemented;
 }
 
-/** The reason why a request was refused. It is returned as a value and not thrown. */
+/**
+ * An AMQP error that explains why the broker refuses a request. Functions return it as a value
+ * instead of throwing it.
+ */
 export interface AmqpRefusal {
   readonly code: ReplyCode;
-  /** Describes the problem and how to fix it, without the name of the reply code. */
+  /**
+   * The error text for the client, which describes the problem and how to fix it. It does not
+   * include the name of the reply code.
+   */
   readonly detail: string;
 }
 

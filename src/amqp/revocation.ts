@@ -2,9 +2,9 @@ import { type Binding, CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 
 /**
- * Rechecks the permissions of all consumers and bindings, at the start and after a reload. A
- * consumer without permission is cancelled. A binding is only suspended, so that a mistake in the
- * ACL file deletes nothing.
+ * Checks all consumers and bindings against the ACL file, when the broker starts and after the file
+ * is reloaded. A consumer without permission is cancelled. A binding without permission is only
+ * suspended, so that a mistake in the ACL file deletes nothing.
  */
 export function applyRights(host: VirtualHost): void {
   const { permissions, log } = host;
@@ -31,7 +31,10 @@ export function applyRights(host: VirtualHost): void {
   }
 }
 
-/** Suspends a binding whose user lacks the right to it, and resumes one whose user has the right. */
+/**
+ * Suspends a binding if the ACL no longer allows it for the user who created it. Resumes a
+ * suspended binding if the ACL allows it again.
+ */
 export function reviewBinding(host: VirtualHost, binding: Binding): void {
   const refusal = host.permissions.toBind(binding);
   if (refusal !== undefined && !binding.suspended) {

@@ -28,14 +28,14 @@ import { EMPTY_TABLE, type FieldTable } from "./wire/table.ts";
 import type { Refusals } from "./refusals.ts";
 
 /**
- * The number of random bytes in a direct reply address. Any user who knows the address may send to
- * it.
+ * The number of random bytes in a direct reply-to address. The address must be hard to guess,
+ * because any user who knows it may send to it.
  */
 const REPLY_TOKEN_BYTES = 16;
 
 /**
- * The exchanges that always exist, besides the default exchange. They are durable but need no row
- * in the store.
+ * The exchanges that always exist, besides the default exchange. They are durable, but they are
+ * created at each start instead of being stored.
  */
 const PREDECLARED = [
   ["amq.direct", "direct"],
@@ -68,7 +68,7 @@ export interface HostOptions {
   readonly refusals: Refusals;
 }
 
-/** The view that operators get of a connection that has completed its handshake. */
+/** The details of an open AMQP connection that are shown to operators. */
 export interface OpenConnection {
   readonly name: string;
   readonly address: string;
@@ -76,14 +76,14 @@ export interface OpenConnection {
   readonly channels: { readonly size: number };
   readonly agreed: TuneOffer;
   readonly clientProperties: FieldTable;
-  /** True while a storage alarm blocks one of the connection's publishes. */
+  /** True while a publish of this connection is blocked because storage is full or failing. */
   readonly blocked: boolean;
   raise(refusal: AmqpRefusal, method: undefined): void;
 }
 
 /**
- * A write that applies a change of queues, exchanges or bindings to the store. Such writes run in
- * order, inside `inTurn`.
+ * A function that writes one change of queues, exchanges or bindings to storage. These writes run
+ * one at a time, in order.
  */
 export type StoredPart = () => Promise<void>;
 
@@ -110,16 +110,19 @@ export class VirtualHost implements QueueHost {
   readonly connections = new Set<OpenConnection>();
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, AmqpQueue>();
-  /** The broker's `queue` channels by name. Each one hides an AMQP queue of the same name. */
+  /**
+   * The job queues from the broker's configuration (`queue` channels), by name. If an AMQP queue
+   * has the same name, clients reach the job queue instead.
+   */
   readonly jobQueues = new Map<string, ConsumerSource>();
   /**
-   * The bindings whose user lacks the permission, each with the reason. `revocation.ts` maintains
-   * this map.
+   * The bindings that route nothing because the ACL no longer allows them for the user who created
+   * them. Each is mapped to the reason.
    */
   readonly suspendedBindings = new Map<Binding, string>();
   /**
-   * The queues for direct replies. Clients can publish to them, but cannot bind, purge or delete
-   * them.
+   * The temporary queues for direct reply-to, by name. Clients can publish to them, but cannot
+   * bind, purge or delete them.
    */
   readonly #replies = new Map<string, AmqpQueue>();
   /** The incoming bindings of each queue and exchange. */
@@ -158,7 +161,10 @@ export class VirtualHost implements QueueHost {
     return this.queues.size + this.exchanges.size - PREDECLARED.length + this.#bindingCount;
   }
 
-  /** Returns the queue or `queue` channel that consumers read under this name. */
+  /**
+   * Returns the queue that a consumer gets for this name: a job queue from the broker's
+   * configuration, or an ordinary AMQP queue.
+   */
   source(name: string): ConsumerSource | undefined {
     return this.jobQueues.get(name) ?? this.queues.get(name);
   }
@@ -185,7 +191,10 @@ export class VirtualHost implements QueueHost {
     return ++this.#queueId;
   }
 
-  /** Continues the message sequence and the queue ids after the highest values in the store. */
+  /**
+   * Makes new message sequence numbers and queue ids continue after `seq` and `queueId`, the
+   * highest values found in storage.
+   */
   countFrom(seq: number, queueId: number): void {
     this.#seq = seq;
     this.#queueId = queueId;
@@ -204,14 +213,18 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Runs changes of queues, exchanges and bindings one at a time, because some wait for the store.
-   * If none is in progress, the change starts at once.
+   * Runs `change`, which modifies queues, exchanges or bindings, after all earlier changes have
+   * finished. Changes must not overlap, because some of them wait for storage. If no change is in
+   * progress, `change` starts at once.
    */
   inTurn<T>(change: () => T | Promise<T>): Promise<T> {
     return this.#changes.run(change);
   }
 
-  /** Resolves when all changes passed to `inTurn` so far have finished. */
+  /**
+   * Resolves when all changes to queues, exchanges and bindings that were requested so far have
+   * finished.
+   */
   changed(): Promise<unknown> {
     return this.#changes.ended();
   }
@@ -230,7 +243,10 @@ export class VirtualHost implements QueueHost {
     return queue;
   }
 
-  /** Creates the queue for one channel's direct replies. It is deleted when its consumer leaves. */
+  /**
+   * Creates the temporary queue that receives direct reply-to messages for one AMQP channel. The
+   * queue is deleted when its consumer is cancelled.
+   */
   addReplyQueue(): AmqpQueue {
     const name = REPLY_PREFIX + this.ids.token(REPLY_TOKEN_BYTES);
     const options = { id: 0, durable: false, autoDelete: true, owner: undefined, declaredBy: null };
@@ -296,8 +312,8 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Deletes a queue from the store. A long queue takes many transactions, so that publishes can run
-   * in between.
+   * Deletes a queue and its messages from storage. A long queue is deleted in many small
+   * transactions, so that publishes can run in between.
    */
   async #deleteStored(queue: AmqpQueue): Promise<void> {
     const { id } = queue;
@@ -315,7 +331,8 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Runs writes that no client waits for, such as the deletion of auto-delete and exclusive queues.
+   * Runs storage writes in the background, when no client waits for the result. An example is the
+   * deletion of an auto-delete queue.
    */
   runLater(stored: readonly StoredPart[]): void {
     for (const part of stored) {
@@ -336,8 +353,13 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Waits until the first `mark` removals, the dead letters that clients caused and the
-   * acknowledgements in `queue` channels are stored. Returns undefined if nothing is pending.
+   * Returns a promise that resolves when earlier acknowledgements and rejections are in storage, or
+   * undefined if none is pending. It waits for:
+   *
+   * - the first `mark` deletions and updates of AMQP messages
+   * - the dead letters that clients have caused
+   * - the acknowledgements of jobs in the broker's job queues
+   *
    * @throws StorageFailure
    */
   settledUpTo(mark: number): Promise<unknown> | undefined {

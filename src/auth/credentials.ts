@@ -1,6 +1,6 @@
 /**
- * The password files and the ACL file. They are read together at the start, by `--check-config` and
- * on a reload. A reload applies either all of them or none.
+ * Loads the password files and the ACL file. They are read together at startup, by `--check-config`
+ * and on a reload. A reload applies either all of the files or none.
  */
 import type { Configuration, MqttListenerConfiguration } from "../config/configuration.ts";
 import type { Findings } from "../config/finding.ts";
@@ -34,8 +34,8 @@ export function loadCredentials(
 }
 
 /**
- * Does the work of `loadCredentials` in small steps. If `spawn` is given, a large ACL file is
- * parsed in a worker thread.
+ * Reads the password and ACL files as a generator, so that the caller can yield to the event loop
+ * between steps. If `spawn` is given, a large ACL file is parsed in a worker thread.
  */
 export function* loadingCredentials(
   configuration: Configuration,
@@ -66,8 +66,8 @@ export function* loadingCredentials(
 }
 
 /**
- * Reads the password file that `listeners` share. A file without users is an error if one of those
- * listeners has no other way to admit clients.
+ * Reads a password file that one or more listeners use. A file without users is an error if one of
+ * these listeners has no other way for clients to log in.
  */
 function* readUsers(
   path: string,
@@ -91,8 +91,8 @@ function* readUsers(
 }
 
 /**
- * Whether the listener can identify a client without a password, by a certificate or through a
- * proxy.
+ * Whether the listener can identify a client without a password, by a client certificate or by a
+ * name that a trusted proxy supplies.
  */
 export function provesOtherwise(listener: MqttListenerConfiguration): boolean {
   if (listener.ignoresProvedName) return false;
@@ -127,8 +127,9 @@ function* readPermissions(
 }
 
 /**
- * Returns the listeners that give unauthenticated clients the permissions of the ACL pattern `*`.
- * The start and `--check-config` warn about each.
+ * Returns the listeners on which unauthenticated clients get the permissions that the ACL file
+ * gives to the user pattern `*`. The broker warns about these listeners at startup and in
+ * `--check-config`.
  */
 export function listenersWithoutIdentity(
   { mqtt }: Configuration,

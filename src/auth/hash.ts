@@ -19,26 +19,32 @@ export interface PasswordHash {
 
 const DIGEST_BYTES = 64;
 
-/** mosquitto wrote 12 bytes of salt up to version 2.0, and 64 since. */
+/**
+ * The accepted salt sizes in bytes. Mosquitto writes 12 bytes up to version 2.0, and 64 bytes in
+ * later versions.
+ */
 const SALT_BYTES: readonly number[] = [12, 64];
 
 /** The salt size of new hashes. Every version of mosquitto can read 12 bytes. */
 const NEW_SALT_BYTES = 12;
 
-/** The number of iterations of new hashes. Every CONNECT has to compute them. */
+/**
+ * The number of PBKDF2 iterations for new password hashes. A higher number would slow down every
+ * login.
+ */
 export const NEW_ITERATIONS = 1_000;
 
 /**
- * The highest accepted number of iterations. It takes about three seconds, and clients would time
- * out during a longer check.
+ * The highest number of PBKDF2 iterations that a password file may use. Checking such a hash takes
+ * about three seconds, and clients would time out during a longer check.
  */
 export const MOST_ITERATIONS = 10_000_000;
 
 const SET_AGAIN = "set the password again with saguin --passwd add";
 
 /**
- * Parses the hash field of a password line. On an error, `fault` is the end of a sentence that
- * states the problem and the fix.
+ * Parses the hash field of a line in a password file. If the hash is invalid, it returns `fault`, a
+ * text for the error message that states the problem and the fix.
  */
 export function readHash(text: string): PasswordHash | { readonly fault: string } {
   if (text.startsWith("$argon2")) {
@@ -83,20 +89,26 @@ function build(
   return { form, iterations, salt, digest };
 }
 
-/** Decodes base64. Returns undefined unless the text is in canonical form. */
+/**
+ * Decodes base64 strictly. Returns undefined unless encoding the result again gives exactly the
+ * same text.
+ */
 function base64(text: string): Uint8Array<ArrayBuffer> | undefined {
   const bytes = Buffer.from(text, "base64");
   return bytes.toString("base64") === text ? Uint8Array.from(bytes) : undefined;
 }
 
-/** Formats a hash as the text that `readHash` parses. */
+/** Formats a hash as the text that is stored in a password file. */
 export function writeHash({ form, iterations, salt, digest }: PasswordHash): string {
   const text = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");
   const rounds = form === "sha512" ? "6" : `7$${iterations}`;
   return `$${rounds}$${text(salt)}$${text(digest)}`;
 }
 
-/** Computes a `$7$` hash of a password with a new random salt, off the event loop. */
+/**
+ * Hashes a password with PBKDF2 and a new random salt (mosquitto's `$7$` format), without blocking
+ * the event loop.
+ */
 export async function hashPassword(
   password: Uint8Array,
   iterations = NEW_ITERATIONS,

@@ -9,7 +9,8 @@ export interface ListenerAccess {
   readonly passwords: PasswordFile | undefined;
   readonly allowAnonymous: boolean;
   /**
-   * If true, a certificate only admits the connection, and its name is not used as the user name.
+   * If true, the name in a client certificate is not used as the user name. The client must log in
+   * as if it had no certificate.
    */
   readonly ignoresProvedName?: boolean;
 }
@@ -17,8 +18,8 @@ export interface ListenerAccess {
 /** The credentials that a connection presents. */
 export interface Claimed {
   /**
-   * The name from a verified client certificate or from the proxy, which is known before the
-   * CONNECT.
+   * The user name from a verified client certificate or from a trusted proxy. It is known before
+   * the client sends CONNECT.
    */
   readonly proved: string | undefined;
   /** The CONNECT's User Name. */
@@ -28,17 +29,18 @@ export interface Claimed {
 }
 
 /**
- * The result of a login. `user` is empty for an anonymous client, whatever name it sent. Of the
- * refusals, `bad credentials` is answered with `0x86`, `server busy` with `0x89`, and `gone` not at
- * all. `cause` is for the log only, because it has details that the client must not learn.
+ * The result of a login: the user name, or a refusal. `user` is empty for an anonymous client, even
+ * if it sent a name. An MQTT client gets reason code `0x86` for `bad credentials` and `0x89` for
+ * `server busy`. `gone` means that the client has disconnected, so it gets no reply. `cause` is
+ * only logged, because the client must not learn these details.
  */
 export type Identification =
   | { readonly user: string; readonly passwordMark?: string }
   | { readonly refused: "bad credentials" | "server busy" | "gone"; readonly cause: string };
 
 /**
- * Authenticates a client. If a certificate or the proxy gives a name, the password file is not
- * consulted.
+ * Authenticates a client. If a client certificate or a trusted proxy supplies the user name, the
+ * password file is not consulted.
  */
 export async function identify(
   claimed: Claimed,
@@ -78,8 +80,8 @@ export async function identify(
 }
 
 /**
- * Returns the name from the certificate or the proxy, if this listener accepts it instead of a
- * password.
+ * Returns the user name from the client certificate or a trusted proxy, if this listener accepts
+ * that name instead of a password.
  */
 export function provedName({ proved }: Claimed, listener: ListenerAccess): string | undefined {
   return listener.ignoresProvedName ? undefined : proved;

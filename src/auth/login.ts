@@ -9,8 +9,8 @@ import type { ListenerAccess } from "./identity.ts";
 export interface Lapse {
   readonly why: string;
   /**
-   * True if the user still exists. Its sessions are then kept until it reconnects with the new
-   * password.
+   * True if only the password was changed and the user still exists. The user's MQTT sessions are
+   * then kept, so that clients can resume them with the new password.
    */
   readonly userRemains: boolean;
 }
@@ -24,15 +24,19 @@ export interface CertificateTrust {
 export const USER_REMOVED: Lapse = { why: "the user was removed", userRemains: false };
 
 /**
- * Returns a fingerprint of the user's password hash, which changes when the password does. It is
- * stored with sessions. Without the salt, it does not help to guess the password.
+ * Returns a fingerprint of the user's password hash. It is stored with MQTT sessions to detect
+ * later that the password was changed. The fingerprint does not reveal the salt, so it does not
+ * help an attacker to guess the password.
  */
 export function passwordMark({ passwords }: ListenerAccess, user: string): string | undefined {
   const hash = passwords?.credentials.get(user)?.hash;
   return hash && createHash("sha256").update(hash).digest("base64").slice(0, 16);
 }
 
-/** Returns the reason why a login would be refused now, or undefined if it is still valid. */
+/**
+ * Checks an earlier login against the current passwords and certificates. Returns the reason why
+ * the login would be refused now, or undefined if it is still valid.
+ */
 export function lapseOf(
   { user, passwordMark: mark, certificate }: Pick<Login, "user" | "passwordMark" | "certificate">,
   listener: ListenerAccess,

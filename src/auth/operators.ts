@@ -1,18 +1,21 @@
 /**
- * Loads the operators' password files at the start and on a reload. Either all of them are applied
- * or none.
+ * Loads the password files for the operators' HTTP API, at startup and on a reload. Either all of
+ * the files are applied or none.
  */
 import type { OperationsConfiguration } from "../config/configuration.ts";
 import type { Findings } from "../config/finding.ts";
 import type { NamedFiles, ReadFile } from "../config/named_files.ts";
 import { type PasswordFile, readPasswordFile } from "./password_file.ts";
 
-/** The password file of each operations listener that has one, by listener name. */
+/**
+ * The password files for the operators' HTTP API, by listener name. A listener without a password
+ * file has no entry.
+ */
 export type Operators = ReadonlyMap<string, PasswordFile>;
 
 /**
- * Reads the password files of all operations listeners. Errors are added to `findings`, and the
- * result must not be used if there are any.
+ * Reads the password files of all listeners of the operators' HTTP API. Errors are added to
+ * `findings`, and the result must not be used if there are any.
  */
 export function loadOperators(
   operations: OperationsConfiguration | undefined,

@@ -9,8 +9,9 @@ import type { PasswordFile } from "./password_file.ts";
 export const CHECKS_AT_ONCE = 2;
 
 /**
- * The maximum number of waiting checks. With hashes of 1,000 iterations this is less than a second
- * of work, and twice the burst of logins that the broker is designed for.
+ * The maximum number of password checks that may wait. With hashes of 1,000 iterations, a full
+ * queue is less than a second of work. It is twice the largest burst of logins that the broker is
+ * designed for.
  */
 export const WAITING_CHECKS = 4_096;
 
@@ -23,7 +24,7 @@ export const WAITING_BYTES = 8 * 1024 * 1024;
 export type PasswordVerdict =
   | "right"
   | "wrong"
-  /** The file has no such user. The client gets the same reply as for `wrong`. */
+  /** The password file has no such user. The client gets the same reply as for a wrong password. */
   | "unknown"
   /** The password was not checked, because the queue of checks is full. */
   | "busy"
@@ -49,7 +50,10 @@ export class PasswordChecker {
 
   readonly #most: { readonly checks: number; readonly bytes: number };
 
-  /** Only tests override `most` and `isRight`. */
+  /**
+   * The parameters set the checker's limits and its password test. Only tests pass them; the broker
+   * uses the defaults.
+   */
   constructor(
     most: { readonly checks?: number; readonly bytes?: number } = {},
     private readonly isRight: typeof isPassword = isPassword,
@@ -63,8 +67,9 @@ export class PasswordChecker {
   }
 
   /**
-   * Checks the password of `user` against `file`. An unknown name takes as long as a known one, so
-   * timing does not reveal user names. The check is skipped if `gone` returns true when it is due.
+   * Checks the password of `user` against the password file. An unknown name takes as long as a
+   * known one, so timing does not reveal user names. The check is skipped if the client disconnects
+   * while it waits in the queue.
    */
   check(
     file: PasswordFile,
@@ -119,8 +124,8 @@ export class PasswordChecker {
 }
 
 /**
- * Returns a dummy hash that matches no password and costs as much to check as the file's first
- * hash.
+ * Returns a dummy hash to check for unknown users, so that timing does not reveal which users
+ * exist. It matches no password, and takes as long to check as the first hash in the file.
  */
 function decoy(file: PasswordFile): PasswordHash {
   const [first] = file.credentials.values();

@@ -15,7 +15,10 @@ interface Found {
   readonly line: PasswordLine;
 }
 
-/** Sets the hash of `user`, and adds the user if it is new. An existing scope is kept. */
+/**
+ * Returns the text of a password file with a new hash for `user`, who is added if missing. The
+ * user's scopes (the HTTP routes that an operator may use) are kept.
+ */
 export function setHash(text: string, user: string, hash: string): Edited {
   const fault = userNameFault(user) ?? writtenNameFault(user);
   if (fault !== undefined) return { fault: `${quoted(user)} ${fault}` };
@@ -34,7 +37,10 @@ export function removeUser(text: string, user: string): Edited {
   return { text: text.split("\n").filter((_, at) => !gone.has(at)).join("\n") };
 }
 
-/** Replaces the scopes of `user`. Undefined removes them, which allows every route. */
+/**
+ * Returns the text of a password file with new scopes for `user`. Scopes list the HTTP routes that
+ * an operator may use. Undefined removes the scopes, which allows every route.
+ */
 export function setScope(text: string, user: string, scope: string | undefined): Edited {
   const found = linesOf(text, user);
   if (found.length === 0) return { fault: noSuchUser(user) };
@@ -59,7 +65,8 @@ function replace(text: string, { at }: Found, line: PasswordLine): Edited {
 }
 
 /**
- * Returns why a name cannot be written to a password file, although a certificate could contain it.
+ * Returns why a user name cannot be written to a password file, or undefined if it can. This is
+ * stricter than the check for user names from certificates.
  */
 function writtenNameFault(user: string): string | undefined {
   if (user.includes(":")) return "holds a colon, which ends the name in this file";

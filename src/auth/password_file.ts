@@ -1,4 +1,7 @@
-/** A password file in memory. The file is read completely, only at the start and on a reload. */
+/**
+ * A password file, held in memory. The whole file is read when the broker starts and on a reload,
+ * and at no other time.
+ */
 import type { Findings } from "../config/finding.ts";
 import { readHash } from "./hash.ts";
 import { type PasswordLine, readLine, userNameFault } from "./password_lines.ts";
@@ -15,18 +18,18 @@ export const LARGEST_PASSWORD_FILE_BYTES = 32 * 1024 * 1024;
 const MOST_FAULTS = 20;
 
 /**
- * Whether a password file is for clients or for operators. Only the lines of operators may have
- * scopes.
+ * Whether a password file is for MQTT and AMQP clients, or for operators who use the HTTP API. Only
+ * an operator's line may list scopes, which limit the HTTP routes that the operator may use.
  */
 export type PasswordFileKind = "clients" | "operators";
 
 export interface Credential {
   /**
-   * The password hash, validated by `readHash`. It is kept as text, because decoding costs little
-   * compared with checking.
+   * The password hash, already validated. It is kept as text and decoded for each login, because
+   * decoding is cheap compared with hashing.
    */
   readonly hash: string;
-  /** The routes that an operator may use. Undefined allows all routes. */
+  /** The HTTP routes that an operator may use. Undefined allows all routes. */
   readonly scopes: readonly string[] | undefined;
   readonly line: number;
 }
@@ -57,7 +60,10 @@ export function readPasswordFile(...what: Parameters<typeof readingPasswordFile>
   return atOnce(readingPasswordFile(...what));
 }
 
-/** Does the work of `readPasswordFile` in small steps. */
+/**
+ * Parses a password file as a generator, so that the caller can yield to the event loop between
+ * steps.
+ */
 export function* readingPasswordFile(
   bytes: Uint8Array,
   file: string,

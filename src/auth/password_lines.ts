@@ -3,22 +3,23 @@
  * lines and lines that begin with `#` are ignored.
  */
 
-/** One line that names a user. */
+/** One parsed line of a password file, in the form `user:hash` or `user:hash:scopes`. */
 export interface PasswordLine {
   /** The user name without surrounding whitespace, as mosquitto reads it. */
   readonly user: string;
   /** The password hash, which is the text between the first two colons. */
   readonly hash: string;
   /**
-   * The operator's scopes, which are the text after the second colon. It is undefined if there is
-   * no second colon.
+   * The text after the line's second colon, which lists the HTTP routes that an operator may use.
+   * It is undefined if there is no second colon.
    */
   readonly scope: string | undefined;
 }
 
 /**
- * Parses one line. Returns undefined for a blank line or a comment. A line with `"no colon"` may be
- * a bare password, so no error message may show it.
+ * Parses one line of a password file. Returns undefined for a blank line or a comment, and `"no
+ * colon"` for a line without a colon. Such a line may be a plain password, so no error message may
+ * show it.
  */
 export function readLine(text: string): PasswordLine | "no colon" | undefined {
   const line = trim(text);
@@ -37,7 +38,10 @@ export function writeLine({ user, hash, scope }: PasswordLine): string {
   return `${user}:${hash}${scope === undefined ? "" : `:${scope}`}`;
 }
 
-/** Trims only the characters that C's `isspace` accepts. A name may end in any other character. */
+/**
+ * Removes ASCII whitespace, as defined by C's `isspace`, from both ends. Other Unicode spaces are
+ * kept, because they can be part of a user name.
+ */
 function trim(text: string): string {
   return text.replace(/^[ \t\r\n\v\f]+/, "").replace(/[ \t\r\n\v\f]+$/, "");
 }
@@ -57,8 +61,8 @@ export function hasControlCharacter(name: string): boolean {
 const LONGEST_NAME_BYTES = 65_535;
 
 /**
- * Returns why `name` is not a valid user name, as the end of a sentence. Returns undefined for a
- * valid name.
+ * Returns why `name` is not a valid user name, as a phrase for an error message. Returns undefined
+ * for a valid name.
  */
 export function userNameFault(name: string): string | undefined {
   if (name === "") return "is no user name; write one";

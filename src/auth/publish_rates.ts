@@ -1,7 +1,7 @@
 /**
- * Enforces `publish_rate` and `publish_bytes` with a budget of one second for each client id. The
- * limits come from the user, and the budget belongs to the client id. A budget outlives connections
- * and is deleted once it has refilled completely.
+ * Enforces the rate limits `publish_rate` and `publish_bytes` with a token bucket, called a budget,
+ * that holds one second's allowance. Each client id has its own budget, whose size comes from the
+ * user's limits. A budget survives reconnects, and is deleted once it has refilled completely.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
@@ -19,11 +19,15 @@ export interface OverRate {
   readonly waitMs: number;
 }
 
-/** A publish that would have to wait longer than this is refused. */
+/**
+ * The longest time that a rate limit may delay a publish. A publish that would have to wait longer
+ * is refused.
+ */
 export const LONGEST_DEBT_MS = 300_000;
 
 /**
- * The publisher that a budget belongs to. `clientId` is empty for AMQP, which has no client ids.
+ * Identifies the publisher whose messages count against a rate limit. `clientId` is empty for AMQP,
+ * which has no client ids.
  */
 export interface Spender {
   readonly clientId: string;
@@ -31,17 +35,18 @@ export interface Spender {
 }
 
 /**
- * The maximum number of budgets, which take about 10 MiB. Beyond it the oldest budget is evicted,
- * so that client gets a full budget early. A budget refills within a second unless a large message
- * has overdrawn it.
+ * The maximum number of rate limit budgets (token buckets) in memory, about 10 MiB in total. At
+ * this limit the oldest budget is evicted, so its client gets a full allowance early. This does
+ * little harm, because a budget refills within a second unless a large message has overdrawn it.
  */
 export const MOST_BUDGETS = 65_536;
 
 const SWEEP_MS = 1_000;
 
 /**
- * The messages and bytes that a client had used of its budget at the time `at`. An overdrawn budget
- * has used more than one second's allowance.
+ * The token bucket of one client's rate limit. It records how many messages and bytes of the
+ * allowance were used up at the time `at`. A large message can overdraw it beyond one second's
+ * allowance.
  */
 interface Budget {
   readonly user: string;
@@ -64,15 +69,19 @@ export class PublishBudgets {
     private readonly most = MOST_BUDGETS,
   ) {}
 
-  /** The number of budgets that were not full at the last sweep or were used since. */
+  /**
+   * The number of clients whose recent publishes are being tracked for rate limiting. A periodic
+   * cleanup removes clients whose allowance has refilled completely.
+   */
   get size(): number {
     return this.#budgets.size;
   }
 
   /**
-   * Charges one message of `bytes` to the budget. If it does not fit, charges nothing and returns
-   * how long it must wait. A message larger than one second's allowance passes if the budget is not
-   * overdrawn, and overdraws it.
+   * Counts one message of `bytes` against the client's rate limits. If a limit would be exceeded,
+   * it counts nothing and returns how long the message must wait. A message larger than one
+   * second's allowance is accepted unless the client is already over its limit, and later messages
+   * then wait longer.
    */
   take(spender: Spender, rates: PublishRates, bytes: number): OverRate | undefined {
     const { messagesPerSecond, bytesPerSecond } = rates;
@@ -86,14 +95,18 @@ export class PublishBudgets {
     return undefined;
   }
 
-  /** Charges the bytes of a message whose size was not yet known when `take` accepted it. */
+  /**
+   * Counts `bytes` against the client's byte rate limit. It is for a message that was accepted
+   * before its size was known.
+   */
   owe(spender: Spender, rates: PublishRates, bytes: number): void {
     if (rates.bytesPerSecond !== undefined) this.#budgetOf(spender, rates).bytes += bytes;
   }
 
   /**
-   * Returns the spender's budget. All AMQP connections of a user share one budget with the first of
-   * that user's client ids.
+   * Returns the token bucket for a publisher's rate limit, and creates it if needed. Each MQTT
+   * client id has its own bucket. AMQP has no client ids, so all AMQP connections of a user share
+   * the bucket of that user's first MQTT client.
    */
   #budgetOf({ clientId, user }: Spender, rates: PublishRates): Budget {
     const now = this.clock.monotonic();
@@ -148,7 +161,10 @@ function refill(budget: Budget, now: number): void {
   budget.bytes = paidOff(budget.bytes, bytesPerSecond, seconds);
 }
 
-/** Returns how much of a budget is still used after `seconds`. Without a limit this is 0. */
+/**
+ * Returns how much of a rate limit's allowance is still `used` after it has refilled for `seconds`.
+ * Returns 0 if there is no limit.
+ */
 function paidOff(used: number, perSecond: number | undefined, seconds: number): number {
   return perSecond === undefined ? 0 : Math.max(0, used - perSecond * seconds);
 }

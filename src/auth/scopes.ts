@@ -1,6 +1,6 @@
 /**
- * Scopes, which limit the routes that an operator may use. They are the third field of a line in an
- * operations password file.
+ * A scope is a URL path prefix that limits which HTTP routes an operator may use. Scopes are the
+ * third field of a line in the operators' password file.
  */
 import { quoted } from "../config/finding.ts";
 
@@ -20,7 +20,10 @@ export const ACTION_NAMES = [
 
 export type ActionName = typeof ACTION_NAMES[number];
 
-/** The routes that a scope can name. `/health` is not listed, because it needs no login. */
+/**
+ * The HTTP routes that can be listed as an operator's scopes (allowed paths) in a password file.
+ * `/health` is not included, because it needs no login.
+ */
 export const SCOPED_ROUTES: readonly string[] = [
   "/metrics",
   "/v1/operations/acl",
@@ -41,12 +44,12 @@ export const SCOPED_ROUTES: readonly string[] = [
   ACTIONS,
 ];
 
-/** The routes that take the name of a queue or a table as one more path segment. */
+/** The HTTP routes whose path can continue with the name of a queue or a table. */
 const NAMING: readonly string[] = ["/v1/operations/ingest", "/v1/operations/queues"];
 
 /**
- * Parses a comma-separated list of scopes. On an error, `fault` is the end of a sentence that the
- * caller completes.
+ * Parses a comma-separated list of scopes, which are the URL paths that an operator may use. If the
+ * list is invalid, it returns `fault`, a phrase for the error message.
  */
 export function readScopes(text: string): readonly string[] | { readonly fault: string } {
   const scopes = text.split(",");
@@ -76,14 +79,18 @@ function isServed(scope: string): boolean {
   );
 }
 
-/** Whether `scope` is the request path, or a prefix of it that ends at a `/`. */
+/**
+ * Whether `scope` equals the request path `path`, or is a parent of it. For example, `/v1` is a
+ * parent of `/v1/operations`.
+ */
 export function scopeCovers(scope: string, path: string): boolean {
   return path === scope || (scope !== "" && path.startsWith(scope) && path[scope.length] === "/");
 }
 
 /**
- * Whether the scopes allow a request path. An operator without scopes may use every route. An
- * action needs a scope under `/v1/actions`, so `/v1` alone allows only reading.
+ * Whether an operator with these scopes (allowed URL path prefixes) may request `path`. An operator
+ * without scopes may use every route. Routes under `/v1/actions` change the broker and need a scope
+ * that begins with `/v1/actions`, so `/v1` alone allows only reading.
  */
 export function scopesReach(scopes: readonly string[] | undefined, path: string): boolean {
   const acts = scopeCovers(ACTIONS, path);

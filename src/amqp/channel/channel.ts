@@ -46,7 +46,10 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   #failed = false;
   /** True if the client and the broker sent channel.close at the same time. */
   #crossed = false;
-  /** The value of `Removals.added` after this channel last acknowledged or rejected a message. */
+  /**
+   * The number of acknowledgements and rejections that the broker had queued for storage when this
+   * channel added its latest one. Replies on this channel wait until that many are stored.
+   */
   #settled = 0;
   readonly deliveries: Deliveries;
   readonly #content: IncomingContent;
@@ -70,8 +73,9 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   }
 
   /**
-   * Handles a method frame whose payload is `bytes` long.
-   * @throws WireFault
+   * Handles one AMQP method that the client sent on this channel. `bytes` is the size of the
+   * frame's payload.
+   * @throws WireFault if the method violates the protocol
    */
   method(method: Method, bytes: number): void {
     if (!this.#accepting) return this.#discarded(method);
@@ -124,8 +128,9 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   }
 
   /**
-   * Handles a content header frame.
-   * @throws WireFault
+   * Handles a content header frame, which carries the properties and the body size of a published
+   * message.
+   * @throws WireFault if the frame is malformed or unexpected
    */
   header(reader: FieldReader): void {
     if (!this.#accepting) return;
@@ -137,8 +142,8 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   }
 
   /**
-   * Handles a content body frame.
-   * @throws WireFault
+   * Handles a content body frame, which carries a part of a published message's body.
+   * @throws WireFault if the frame is malformed or unexpected
    */
   body(bytes: Uint8Array, start: number, end: number): void {
     if (!this.#accepting) return;
@@ -257,8 +262,8 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   }
 
   /**
-   * Cancels the consumers and requeues the unacknowledged messages. Publishes that were read
-   * completely continue.
+   * Cancels the channel's consumers and requeues its unacknowledged messages. Messages that the
+   * client has already sent completely are still published.
    */
   end(): void {
     this.#publishes.end();

@@ -57,7 +57,8 @@ export class AmqpChannels {
   }
 
   /**
-   * Resolves when every channel has finished all publishes and methods that were read completely.
+   * Resolves when every channel has finished processing the publishes and methods that it has fully
+   * received.
    */
   async finished(): Promise<void> {
     await Promise.all([...this.#open.values()].map((channel) => channel.finished()));

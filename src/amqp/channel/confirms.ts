@@ -10,10 +10,13 @@ export class Confirms {
   #first = 0;
   #last = 0;
 
-  /** @param wanted is called when an acknowledgement is waiting for `flush` */
+  /**
+   * @param wanted is called when a publisher confirm has been buffered, so that the connection
+   *   sends it with the next socket write
+   */
   constructor(private readonly write: WriteConfirm, private readonly wanted: () => void) {}
 
-  /** Returns the tag of the next completed publish. Tags start at 1. */
+  /** Returns the delivery tag for the next publisher confirm. Tags start at 1. */
   next(): number {
     return ++this.#tag;
   }

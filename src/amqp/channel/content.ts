@@ -9,8 +9,8 @@ import type { FieldReader } from "../wire/reader.ts";
 const BASIC = 60;
 
 /**
- * A body up to this size is allocated at once. The buffer of a larger body grows as its bytes
- * arrive.
+ * If a message announces a body of at most this size, the whole buffer is allocated at once. For a
+ * larger body the buffer grows as the bytes arrive.
  */
 const TRUSTED_BYTES = 16 * 1024;
 
@@ -23,17 +23,14 @@ export interface PublishContent {
 /** The memory used by partly received messages on all channels of a connection. */
 export interface PartialBytes {
   bytes: number;
-  /** The limit for `bytes`. */
+  /** The maximum number of bytes that partly received messages may use on one connection. */
   readonly most: number;
 }
 
 /**
- * Assembles the message that a channel is receiving from its frames.
- *
- * ```
- * idle --basic.publish--> header --header frame--> body --all bytes--> idle
- *                            '------ body size 0 -----------------------^
- * ```
+ * Assembles one published message from its frames: a basic.publish, then a content header, then
+ * body frames until the announced size is reached. A message with body size 0 is complete after the
+ * header.
  */
 export class IncomingContent {
   #publish: MethodOf<"basic.publish"> | undefined;
@@ -56,8 +53,8 @@ export class IncomingContent {
 
   /**
    * Reads a content header frame. Returns the message if it has no body, undefined if a body
-   * follows, or a refusal if it is too large.
-   * @throws WireFault
+   * follows, or a refusal if the message is too large.
+   * @throws WireFault if the frame is malformed
    */
   header(reader: FieldReader): PublishContent | AmqpRefusal | undefined {
     const classId = reader.short();

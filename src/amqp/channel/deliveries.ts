@@ -14,10 +14,11 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
  */
 export const MOST_CONSUMERS = 10_000;
 
-/** The parts of an AMQP channel that `Deliveries` uses. */
+/** The parts of an AMQP channel that are needed to deliver messages to its consumers. */
 export interface DeliveryLink {
   /**
-   * The number of consumers on the whole connection. The `Deliveries` of each channel update it.
+   * The number of consumers on the whole connection. All channels of the connection share and
+   * update this counter.
    */
   readonly consumers: { count: number };
   /** The authenticated user name. It is empty for an anonymous client. */
@@ -30,7 +31,10 @@ export interface DeliveryLink {
     redelivered: boolean,
     message: AmqpMessage,
   ): void;
-  /** Acknowledges a `no-ack` delivery once it has been written to the socket. */
+  /**
+   * Treats a delivery to a `no-ack` consumer as acknowledged once the message has been written to
+   * the socket.
+   */
   settleWhenWritten(item: QueueItem): void;
   /**
    * Notifies the client that the broker has cancelled a consumer, for example because its queue was
@@ -40,8 +44,12 @@ export interface DeliveryLink {
 }
 
 /**
- * How a delivery ends. `ack` is an acknowledgement. `retry` and `discard` are a nack or reject with
- * and without requeue. `return` requeues a message that the client has not rejected.
+ * The ways in which a delivery can end.
+ *
+ * - `ack`: the client acknowledged the message
+ * - `retry`: the client sent a nack or reject with requeue
+ * - `discard`: the client sent a nack or reject without requeue
+ * - `return`: the message is requeued without a rejection, for example because the channel closed
  */
 export type Settlement = "ack" | "retry" | "discard" | "return";
 
@@ -103,8 +111,8 @@ export class Deliveries {
   #consumed = 0;
   readonly #consumers = new Map<string, Consumer>();
   /**
-   * The prefetch limits from basic.qos. The first applies to each new consumer, and the second to
-   * all consumers together.
+   * The prefetch limit from basic.qos that each new consumer gets; 0 means no limit. The next field
+   * is the limit for all consumers of the channel together.
    */
   #consumerLimit = 0;
   #sharedLimit = 0;
@@ -140,7 +148,10 @@ export class Deliveries {
     return this.#consumers.get(tag);
   }
 
-  /** The refusal for a new consumer if the connection has reached its consumer limit. */
+  /**
+   * The error to return for basic.consume if the connection already has the maximum number of
+   * consumers. It is undefined if another consumer is allowed.
+   */
   get consumeRefusal(): AmqpRefusal | undefined {
     if (this.link.consumers.count < MOST_CONSUMERS) return undefined;
     return refuse(
@@ -237,7 +248,10 @@ export class Deliveries {
     );
   }
 
-  /** Records a delivery by basic.get, and calls `written` with its tag to send the reply. */
+  /**
+   * Assigns a delivery tag to a message fetched by basic.get, and tracks the delivery. The callback
+   * `written` receives the tag and sends the reply.
+   */
   got(item: QueueItem, noAck: boolean, written: (deliveryTag: number) => void): void {
     const tag = ++this.#tag;
     if (!noAck) this.#unacked.set(tag, { item, consumer: undefined, promised: false });
@@ -272,7 +286,10 @@ export class Deliveries {
     return this.#unacked.get(tag)!.item;
   }
 
-  /** Reserves deliveries for the commit of a transaction, or releases them again. */
+  /**
+   * Marks deliveries as acknowledged or rejected by an uncommitted transaction. With `promised`
+   * false it removes the mark, as for a rollback.
+   */
   promise(tags: readonly number[], promised: boolean): void {
     for (const tag of tags) this.#unacked.get(tag)!.promised = promised;
     if (this.#ended) this.recover();
@@ -323,8 +340,8 @@ export class Deliveries {
 }
 
 /**
- * Returns the message as the consumer receives it: without `BCC`, and with `x-delivery-count` if
- * the queue counts deliveries.
+ * Returns the message as a consumer receives it. The `BCC` header is removed, and
+ * `x-delivery-count` is added if the queue counts deliveries.
  */
 export function asDelivered({ source, message, deliveryCount }: QueueItem): AmqpMessage {
   if (keepsBlindKeys(source.policy) && notesOf(message!).furtherKeys) {

@@ -19,7 +19,8 @@ export interface ChannelLink {
   /** The authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
   /**
-   * The authenticated user name, or the name that the client gave if the listener checks no names.
+   * The authenticated user name. If the listener does not authenticate clients, this is the
+   * unverified name that the client sent.
    */
   readonly claimedUser: string;
   /** True if the client accepts a basic.cancel from the broker. */
@@ -29,8 +30,8 @@ export interface ChannelLink {
   /** False once the connection has begun to close, for any reason. */
   readonly open: boolean;
   /**
-   * Adjusts the number and the total size of the publishes and methods that were read but have not
-   * finished.
+   * Updates the connection's count of received but unfinished requests (`steps`) and their size
+   * (`bytes`), which is used for backpressure. Negative values subtract finished requests.
    */
   waits(steps: number, bytes: number): void;
   /** Closes the connection with an AMQP exception. */
@@ -40,7 +41,9 @@ export interface ChannelLink {
   internalError(error: unknown): void;
 }
 
-/** The parts of an AMQP channel that its method handlers and its publishes use. */
+/**
+ * The interface of an AMQP channel that is used by the code that handles its methods and publishes.
+ */
 export interface OpenChannel {
   readonly number: number;
   readonly link: ChannelLink;
@@ -50,16 +53,17 @@ export interface OpenChannel {
   /** True after a publish or method was refused. Later work on the channel is not started. */
   readonly failed: boolean;
   /**
-   * Resolves when the channel's acknowledgements and rejections are stored. Synchronous replies
-   * wait for it. It is undefined if nothing is pending.
+   * A promise that resolves when the channel's acknowledgements and rejections are in storage. It
+   * is undefined if none is pending. The broker waits for this promise before it replies to a
+   * method.
    */
   readonly settledStored: Promise<unknown> | undefined;
   /** Records that the channel has acknowledged, rejected or requeued a message. */
   settledSome(): void;
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
   /**
-   * Marks the channel as failing because a publish was refused. `fail` is called once the earlier
-   * work has finished.
+   * Marks the channel as failing because a publish was refused. The channel starts no new work, and
+   * it is closed with an error once the earlier work has finished.
    */
   willFail(): void;
   /**

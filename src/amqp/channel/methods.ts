@@ -22,11 +22,14 @@ type Plain =
 
 /**
  * Handles all channel methods except basic.publish, in order. A reply is sent only after the
- * channel's earlier acknowledgements are stored. If a method fails, an exception is sent instead,
- * even with `no-wait`.
+ * client's earlier acknowledgements on the channel are stored. A method that fails raises an AMQP
+ * exception, even if the client set `no-wait`.
  */
 export class ChannelMethods {
-  /** The queue that was declared last on this channel. An empty queue name refers to it. */
+  /**
+   * The name of the queue that was declared last on this channel. In AMQP, an empty queue name in a
+   * method means this queue.
+   */
   #lastQueue = "";
 
   constructor(private readonly channel: OpenChannel, private readonly publishes: Publishes) {}
@@ -111,8 +114,8 @@ export class ChannelMethods {
   }
 
   /**
-   * Writes a reply once the earlier acknowledgements are stored. If storing fails, it raises an
-   * exception instead.
+   * Sends the reply to a method once the client's earlier acknowledgements are stored. If they
+   * cannot be stored, it raises an AMQP exception instead.
    */
   #reply(method: { method: MethodName }, write: () => void | Promise<void>): void | Promise<void> {
     const settled = this.channel.settledStored;
@@ -194,8 +197,8 @@ export class ChannelMethods {
   }
 
   /**
-   * Handles basic.consume. The checks and the reply happen in one event-loop turn, so no other
-   * consumer can join in between.
+   * Handles basic.consume. It checks the request and adds the consumer without yielding to the
+   * event loop, so that no other consumer can join the queue in between.
    */
   #consume(method: MethodOf<"basic.consume">): void | Promise<void> {
     return this.#reply(method, () => {

@@ -15,7 +15,10 @@ import { Transaction } from "./transaction.ts";
  * transactional.
  */
 export class Publishes implements AmqpPublisher {
-  /** The queue that buffers this channel's direct replies until the socket takes them. */
+  /**
+   * The temporary queue that holds direct reply-to messages for this channel until they can be
+   * written to the socket.
+   */
   replyQueue: AmqpQueue | undefined;
   transaction: Transaction | undefined;
   #committing = false;
@@ -64,7 +67,10 @@ export class Publishes implements AmqpPublisher {
     this.#confirms?.flush();
   }
 
-  /** Starts or queues a publish whose content has been read completely. */
+  /**
+   * Accepts a message that the client has sent completely. It is published at once, or queued
+   * behind the channel's earlier work.
+   */
   add(content: PublishContent): void {
     this.channel.link.host.counters.published++;
     const step = new Publish(content, this);
@@ -79,8 +85,9 @@ export class Publishes implements AmqpPublisher {
   }
 
   /**
-   * Checks and routes a publish. Returns its publication, a refusal, or undefined if there is
-   * nothing to wait for.
+   * Checks a published message, routes it and begins to store it. Returns the publish in progress,
+   * or a refusal. Returns undefined if the message was only added to a transaction, or if the
+   * channel has already failed.
    */
   start({ message, notes, publish }: PublishContent): Publication | AmqpRefusal | undefined {
     const { channel, transaction } = this;
@@ -105,8 +112,9 @@ export class Publishes implements AmqpPublisher {
   }
 
   /**
-   * Completes a publish: enqueues its copies, sends basic.return if needed, and then sends the
-   * confirm. It is called in publish order.
+   * Completes a publish whose storage result is known. It hands the message to its queues, sends
+   * basic.return if needed, and then sends the publisher confirm. Publishes are completed in the
+   * order of arrival.
    */
   finish(publication: Publication, mandatory: boolean): void {
     const { channel } = this;
@@ -134,8 +142,8 @@ export class Publishes implements AmqpPublisher {
   }
 
   /**
-   * Records a refused publish in the list of recent refusals. The MQTT side has already recorded
-   * the ones that its rules refused.
+   * Adds a refused publish to the list of recent refusals that operators can view. A publish that
+   * the broker's MQTT code refused is skipped, because that code has already listed it.
    */
   #trace({ outcome, message }: Publication, refusal: AmqpRefusal): void {
     const { link } = this.channel;
@@ -163,7 +171,10 @@ export class Publishes implements AmqpPublisher {
     return refuse(denied ? Reply.AccessRefused : Reply.PreconditionFailed, outcome.reason);
   }
 
-  /** Handles tx.commit. If any publish would get a nack, the whole transaction fails. */
+  /**
+   * Handles tx.commit. If any one message of the transaction is refused, the whole transaction
+   * fails.
+   */
   async commit(transaction: Transaction): Promise<AmqpRefusal | undefined> {
     const { publishing } = this.channel.link;
     const { publishes } = transaction;
@@ -188,8 +199,8 @@ export class Publishes implements AmqpPublisher {
   }
 
   /**
-   * Rolls back the open transaction when the channel closes. A commit in progress ends its
-   * transaction itself.
+   * Called when the channel closes. Rolls back the open transaction, unless its commit is already
+   * running.
    */
   end(): void {
     if (!this.#committing) this.transaction?.end(false);
@@ -208,7 +219,9 @@ function routingRefusal({ full, onlySuspended, denied }: Publication): AmqpRefus
     refuse(Reply.PreconditionFailed, `queue '${full.queue.name}' is full, by ${full.bound}`);
 }
 
-/** One publish of a channel, from the arrival of its last byte until its confirm. */
+/**
+ * Tracks one published message from the moment it is fully received until the broker confirms it.
+ */
 class Publish implements PublishStep {
   readonly kind = "publish";
   #started = false;
@@ -223,7 +236,10 @@ class Publish implements PublishStep {
       (this.#publication === undefined || this.#publication.outcome !== undefined);
   }
 
-  /** Counts the publish against the connection's limit of unfinished work. */
+  /**
+   * Adds this publish to the connection's count of unfinished requests. The connection stops
+   * reading when that count reaches its limit.
+   */
   waits(): void {
     this.#waits = true;
     this.publishes.channel.link.waits(1, this.content.message.content.length);

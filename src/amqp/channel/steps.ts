@@ -1,14 +1,14 @@
 import { Fifo } from "../../platform/fifo.ts";
 
 /**
- * A publish in a channel's work queue. It starts as soon as only publishes are ahead of it, and it
- * finishes in order.
+ * A publish in an AMQP channel's work queue. It may start while earlier publishes are still
+ * running, but not before earlier methods have finished. Publishes finish in the order of arrival.
  */
 export interface PublishStep {
   readonly kind: "publish";
   /**
-   * True once the outcome of the publish is known. `ChannelSteps.proceed` is called when this
-   * changes.
+   * True once it is known whether the publish succeeded or failed. The work queue can then finish
+   * this step.
    */
   readonly ready: boolean;
   start(): void;
@@ -16,8 +16,8 @@ export interface PublishStep {
 }
 
 /**
- * A method other than a publish. It runs when all earlier steps have finished. If it returns a
- * promise, later steps wait for that promise.
+ * An AMQP method other than basic.publish in a channel's work queue. It runs when all earlier work
+ * has finished. If it returns a promise, later work waits for that promise.
  */
 export interface MethodStep {
   readonly kind: "method";
@@ -25,13 +25,9 @@ export interface MethodStep {
 }
 
 /**
- * Runs the work of one channel in order. While a publish waits for storage, the next publish is
- * read and started. Any other method waits for the publishes ahead of it.
- *
- * ```
- * publish publish publish  method  publish ...
- * '- started: #started -'  '- waits for them; later steps do not start
- * ```
+ * The work queue of one AMQP channel, which processes requests in order. Consecutive publishes
+ * overlap: while one waits for storage, the next one starts. Any other method waits until the
+ * publishes before it have finished, and the requests after that method wait for the method.
  */
 export class ChannelSteps {
   readonly #waiting = new Fifo<PublishStep | MethodStep>();
@@ -40,19 +36,27 @@ export class ChannelSteps {
   #proceeding = false;
   #failed = false;
 
-  /** @param failed is called if a step throws. Later steps do not run. */
+  /**
+   * @param failed is called if processing a queued request throws an error. The channel's later
+   *   requests are then not processed.
+   */
   constructor(private readonly failed: (error: unknown) => void) {}
 
   get length(): number {
     return this.#waiting.length + (this.#running ? 1 : 0);
   }
 
-  /** True if no step is waiting, so that new work can run directly without being queued. */
+  /**
+   * True if the channel has no queued or running request, so that a new request can run directly.
+   */
   get idle(): boolean {
     return this.#waiting.length === 0 && !this.#running;
   }
 
-  /** Adds a publish that the caller has already started while the queue was `idle`. */
+  /**
+   * Adds a publish that is already running to the work queue. The caller may start a publish itself
+   * only when the work queue is empty.
+   */
   addStarted(step: PublishStep): void {
     this.#waiting.push(step);
     this.#started++;
@@ -63,7 +67,10 @@ export class ChannelSteps {
     this.proceed();
   }
 
-  /** Starts and finishes as many steps as possible. */
+  /**
+   * Processes the channel's queued requests in order, until the queue is empty or the next request
+   * has to wait.
+   */
   proceed(): void {
     if (this.#proceeding || this.#running || this.#failed) return;
     this.#proceeding = true;

@@ -19,8 +19,8 @@ export class Transaction {
   #bytes = 0;
 
   /**
-   * @param partial the connection's budget for unfinished messages, which also covers uncommitted
-   *   publishes
+   * @param partial the connection's memory limit for partly received messages. Uncommitted
+   *   publishes count towards the same limit.
    */
   constructor(private readonly deliveries: Deliveries, private readonly partial: PartialBytes) {}
 
@@ -44,8 +44,8 @@ export class Transaction {
   }
 
   /**
-   * Returns the rows that delete the acknowledged messages. They are stored in one transaction with
-   * the publishes.
+   * Returns the storage operations that delete the messages which this transaction has
+   * acknowledged. They are committed atomically with the transaction's publishes.
    */
   drops(): AmqpDropRow[] {
     const tags = this.#verdicts.flatMap(({ tags, verdict }) => verdict === "ack" ? tags : []);

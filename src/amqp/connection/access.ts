@@ -9,8 +9,9 @@ import { lapseOf, passwordMark } from "../../auth/login.ts";
  */
 export class ListenerLogins implements Access {
   /**
-   * @param listener the listener's authentication settings, which a reload replaces
-   * @param mayConnect returns whether the ACL grants the user `{broker: amqp, allow: [connect]}`
+   * @param listener the listener's authentication settings, which are replaced when the broker
+   *   reloads its password files
+   * @param mayConnect returns whether the ACL file allows the user to connect by AMQP
    */
   constructor(
     public listener: ListenerAccess,

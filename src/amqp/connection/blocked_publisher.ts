@@ -20,7 +20,8 @@ export class BlockedPublisher implements AlarmListener {
   ) {}
 
   /**
-   * Starts following the alarm.
+   * Subscribes this connection to the resource alarm, which blocks publishers while storage is full
+   * or failing.
    * @param asked true if the client advertised the `connection.blocked` capability
    */
   join(asked: boolean): void {

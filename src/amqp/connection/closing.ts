@@ -10,12 +10,16 @@ import type { FieldReader } from "../wire/reader.ts";
 import type { Outbound } from "./outbound.ts";
 
 /**
- * How long to wait for the client's close-ok, and how long an idle socket stays open after the
- * broker's close-ok.
+ * The timeout for closing a connection. The broker waits this long for the client's
+ * connection.close-ok. After sending its own close-ok, it waits this long for a silent client to
+ * disconnect.
  */
 const CLOSE_OK_MS = 5_000;
 
-/** How long a client may keep sending after the broker's close-ok. */
+/**
+ * The longest time that the broker keeps a socket open after sending connection.close-ok, if the
+ * client continues to send data.
+ */
 const LONGEST_LINGER_MS = 30_000;
 
 /** The part of a connection that the close handshake uses. */
@@ -30,15 +34,18 @@ export interface Closable {
 }
 
 /**
- * The close handshake of an AMQP connection.
+ * The close handshake of an AMQP connection. Its states are:
  *
- * ```
- * open --exception--> closing --our close--> asked --close-ok, deadline--> ended
- *   '--its close, our close-ok--> lingering <--its close--'                  ^
- *                                     '--it hangs up, deadline---------------'
- * ```
- * A client may send more frames after its close. They are read and discarded, because closing a
- * socket with unread bytes resets it, and the client would then lose the broker's close-ok.
+ * - `open`: no close has begun
+ * - `closing`: an error occurred, and the broker finishes earlier work before it sends
+ *   connection.close
+ * - `asked`: the broker has sent connection.close and waits for close-ok or a timeout
+ * - `lingering`: the broker has answered the client's connection.close and waits for a disconnect
+ *   or a timeout
+ * - `ended`: the socket is closed, or is about to be
+ *
+ * While lingering, the broker reads and discards further frames. Closing a socket with unread bytes
+ * would reset the TCP connection, and the client could lose the broker's close-ok.
  */
 export class Closing {
   state: "open" | "closing" | "asked" | "lingering" | "ended" = "open";
@@ -48,8 +55,8 @@ export class Closing {
   constructor(private readonly connection: Closable, private readonly link: ByteLink) {}
 
   /**
-   * Handles the client's connection.close: commits its publishes and acknowledgements, and then
-   * sends close-ok.
+   * Handles the client's connection.close. It waits until the client's publishes and
+   * acknowledgements are stored, and then sends close-ok.
    */
   async byClient(): Promise<void> {
     const { host, channels, user } = this.connection;
@@ -108,7 +115,10 @@ export class Closing {
     this.#enter("lingering");
   }
 
-  /** Extends the linger timeout when more bytes arrive, up to its maximum. */
+  /**
+   * Called when bytes arrive. If the broker has sent close-ok and waits for the client to
+   * disconnect, this restarts that timeout, up to a maximum total time.
+   */
   heard(): void {
     if (this.state !== "lingering") return;
     if (this.connection.host.clock.monotonic() < this.#lingersUntil) this.#enter("lingering");

@@ -30,8 +30,8 @@ import { FieldReader } from "../wire/reader.ts";
 import type { FieldTable } from "../wire/table.ts";
 
 /**
- * The partly received messages of one connection may together take twice the maximum message size,
- * or 16 MiB if that is more.
+ * The memory limit for partly received messages on one connection, as a multiple of the maximum
+ * message size. The limit is never less than 16 MiB.
  */
 const LARGEST_CONTENTS_AT_ONCE = 2;
 const LEAST_PARTIAL_BYTES = 16 * 1024 * 1024;
@@ -47,9 +47,10 @@ interface Held {
 }
 
 /**
- * One AMQP connection. It dispatches each frame to the handshake or a channel, and applies
- * backpressure. Reading continues while publishes wait for storage, up to a limit. It pauses for a
- * resource alarm, a rate limit, an overloaded provider, or a client that does not read its output.
+ * One AMQP connection. It passes each frame to the handshake or to a channel, and applies
+ * backpressure. It keeps reading while a limited number of publishes wait for storage. It pauses
+ * reading when storage is full, failing or overloaded, when a rate limit is reached, or when the
+ * client does not read its socket.
  */
 export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEvents, Closable {
   readonly host: VirtualHost;
@@ -68,13 +69,22 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   readonly #reader = new FieldReader();
   readonly channels: AmqpChannels;
   readonly #intake: Intake;
-  /** The method to name in connection.close if the current frame causes an error. */
+  /**
+   * The AMQP method that is being handled. If the current frame causes an error, connection.close
+   * names this method as the cause.
+   */
   #offender: MethodName | undefined;
-  /** A login or a close that must finish before the next frame is decoded. */
+  /**
+   * The promise of a login or a close that is in progress. The next frame is not decoded until this
+   * promise settles.
+   */
   #busy: Promise<void> | undefined;
   #held: Held | undefined;
   readonly #blocked: BlockedPublisher;
-  /** True while reading is paused because the client does not read its output. */
+  /**
+   * True while the broker has stopped reading from the client, because the client is not reading
+   * the data that the broker sends.
+   */
   #waitsForRoom = false;
   #heartbeats: Heartbeats | undefined;
   #pace: PublishPace | undefined;

@@ -17,8 +17,8 @@ import { encodeText } from "../wire/text.ts";
 import { EMPTY_TABLE } from "../wire/table.ts";
 
 /**
- * The delay before closing the socket after a wrong password, for a client that does not support
- * `authentication_failure_close`.
+ * The delay before the broker closes the socket after a wrong password. It applies to clients that
+ * cannot receive a login error, because they lack the `authentication_failure_close` capability.
  */
 const WRONG_PASSWORD_MS = 1_000;
 
@@ -49,18 +49,24 @@ export interface HandshakeOptions {
 }
 
 /**
- * The opening handshake of an AMQP connection (section 4.1). A method that arrives out of order
- * causes error 504.
+ * The opening handshake of an AMQP connection (AMQP 0-9-1, section 4.1). A method that arrives out
+ * of order causes error 504.
  *
  * ```
- * header --8 bytes--> starting --start-ok--> (login) --> tuning --tune-ok--> opening --open--> over
- *            start -->                        tune -->                         open-ok -->
+ * The client sends       The broker answers
+ * protocol header        connection.start
+ * connection.start-ok    connection.tune, after checking the login
+ * connection.tune-ok     nothing
+ * connection.open        connection.open-ok
  * ```
  */
 export class Handshake {
   #state: "header" | "starting" | "login" | "tuning" | "opening" = "header";
   user = "";
-  /** The user name that the client sent, even if the listener does not authenticate it. */
+  /**
+   * The user name that the client sent in its login. It is set even if the listener does not check
+   * user names.
+   */
   givenUser = "";
   /** The connection name or product name from the client's properties. */
   name = "";

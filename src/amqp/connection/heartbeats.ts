@@ -10,8 +10,8 @@ export interface HeartbeatEvents {
 }
 
 /**
- * Sends a heartbeat when the broker has written nothing for half the interval, and detects a client
- * that has stopped sending.
+ * Handles AMQP heartbeats for one connection. It sends a heartbeat when the broker has written
+ * nothing for half the heartbeat interval. It also detects a client that has stopped sending.
  */
 export class Heartbeats {
   readonly #intervalMs: number;
@@ -37,7 +37,10 @@ export class Heartbeats {
     this.#paused = false;
   }
 
-  /** Suspends the client's timeout while the broker does not read the connection. */
+  /**
+   * Suspends the heartbeat timeout while the broker is not reading the socket, because the client's
+   * heartbeats cannot be seen during that time.
+   */
   pause(): void {
     this.#paused = true;
   }

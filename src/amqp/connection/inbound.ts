@@ -9,34 +9,47 @@ import { FRAME_END, FrameDecoder, type FrameSink, WrongProtocol } from "../wire/
 export interface FrameConsumer extends FrameSink {
   /** True once the connection has ended. No more frames are handled then. */
   readonly ended: boolean;
-  /** Called when bytes have arrived, and when a pause in reading ends. */
+  /**
+   * Restarts the heartbeat timeout. It is called when bytes arrive from the client, and when the
+   * broker resumes reading after a pause.
+   */
   heard(): void;
-  /** Counts the bytes of one socket read. */
+  /** Adds the size of one socket read to the statistics of received bytes. */
   countRead(bytes: number): void;
   /** Called when reading pauses, so that the heartbeat timeout can be suspended. */
   resting(): void;
   /**
-   * Returns a promise to wait for before the next frame, or undefined if decoding may continue. It
-   * is called again after each wait.
+   * Applies backpressure between frames. Returns a promise if decoding must pause, or undefined if
+   * it may continue. The read loop calls this function again after each pause.
    */
   beforeNextFrame(): Promise<void> | undefined;
-  /** Handles the frame that was postponed when decoding paused. */
+  /**
+   * Called when decoding resumes after a pause. Handles the frame, if any, that the connection had
+   * postponed.
+   */
   goOn(): void;
   /**
-   * Returns a promise to wait for before the next socket read, or undefined if reading may
-   * continue. It is called again after each wait.
+   * Applies backpressure between socket reads. Returns a promise if reading must pause, or
+   * undefined if it may continue. The read loop calls this function again after each pause.
    */
   beforeNextRead(): Promise<void> | undefined;
-  /** Called after a framing error, when the boundaries of later frames can no longer be found. */
+  /**
+   * Called when the client has sent a malformed frame. The rest of the input cannot be split into
+   * frames after that.
+   */
   undecodable(fault: WireFault): void;
   wrongProtocol(): void;
-  /** Called if, after a framing error, the received bytes end with connection.close-ok. */
+  /**
+   * Called when the client confirms the close that followed a malformed frame. The input can no
+   * longer be decoded, so the read loop detects connection.close-ok by its bytes.
+   */
   closeOk(): void;
 }
 
 /**
- * The read loop of one AMQP connection. It decodes each read in place, frame by frame. The next
- * read waits until all those frames are handled and backpressure allows more.
+ * The read loop of one AMQP connection. It reads from the socket and decodes the frames without
+ * copying them. It reads again only when all frames of the last read are handled and backpressure
+ * allows it.
  */
 export class Inbound {
   readonly #decoder: FrameDecoder;
@@ -105,8 +118,9 @@ export class Inbound {
 }
 
 /**
- * The encoded connection.close-ok frame. After a framing error, it is recognized by comparing the
- * last bytes of a read.
+ * The bytes of a connection.close-ok frame. After a malformed frame the broker can no longer decode
+ * the input. It then detects the client's close-ok by comparing the end of each read with these
+ * bytes.
  */
 const CLOSE_OK = Uint8Array.of(1, 0, 0, 0, 0, 0, 4, 0, 10, 0, 51, FRAME_END);
 

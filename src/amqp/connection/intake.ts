@@ -1,8 +1,8 @@
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * The number of publishes and methods of one connection that may wait for storage, as a multiple of
- * `publish_batch`.
+ * Limits how many requests of one connection may wait for storage before reading pauses. The limit
+ * is this number times the setting `publish_batch`.
  */
 const WAITING_BATCHES = 4;
 const WAITING_BYTES = 8 * 1024 * 1024;
@@ -26,8 +26,9 @@ export class Intake {
   }
 
   /**
-   * Returns undefined if the connection may be read. Otherwise returns a promise that resolves when
-   * less work is waiting, or when the overloaded provider accepts writes again.
+   * Applies backpressure. Returns undefined if the broker may read more from the connection. If too
+   * many requests wait for storage, or storage is overloaded, it returns a promise that resolves
+   * when reading may be tried again.
    */
   untilRoom(publishing: { saturated: boolean }, provider: Provider): Promise<void> | undefined {
     if (publishing.saturated && this.#steps > 0) {
@@ -40,14 +41,20 @@ export class Intake {
     return this.#full ? this.paused() : undefined;
   }
 
-  /** Adds operations and bytes to the waiting work. Negative values remove them. */
+  /**
+   * Updates the number (`steps`) and total size (`bytes`) of the requests that wait for storage.
+   * Negative values subtract finished requests.
+   */
   waits(steps: number, bytes: number): void {
     this.#steps += steps;
     this.#bytes += bytes;
     if (steps < 0 && !this.#full) this.wake();
   }
 
-  /** Resolves at the next call of `wake`. Only one caller may wait at a time. */
+  /**
+   * Returns a promise that resolves when the paused connection is woken to continue reading. Only
+   * one caller may wait at a time.
+   */
   paused(): Promise<void> {
     return new Promise((resolve) => this.#resume = resolve);
   }

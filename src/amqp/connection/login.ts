@@ -27,8 +27,8 @@ export type LoginOutcome =
     readonly admitted: true;
     readonly user: string;
     /**
-     * Called after a reload. Returns the reason why the login would now be refused, or undefined if
-     * it is still valid.
+     * Checks the login again after the broker has reloaded its credentials. Returns the reason why
+     * the login would now be refused, or undefined if it is still valid.
      */
     readonly lapsed?: () => string | undefined;
   }
@@ -37,8 +37,8 @@ export type LoginOutcome =
 /** Authenticates AMQP clients. The implementation decides where users and permissions come from. */
 export interface Access {
   /**
-   * Checks the credentials. It calls `gone` to avoid costly work for a client that has already
-   * disconnected.
+   * Checks a client's credentials. The callback `gone` returns true if the client has disconnected,
+   * so that the costly password check can be skipped.
    */
   login(credentials: SaslCredentials, gone: () => boolean): Promise<LoginOutcome>;
 }

@@ -22,12 +22,16 @@ export interface OutboundEvents {
   failed(): void;
 }
 
-/** Reading pauses when the buffered output reaches this multiple of the high-water mark. */
+/**
+ * The broker stops reading from a client when the unsent output for that client reaches this
+ * multiple of `broker.amqp.outbound_high_water`.
+ */
 const FULL_AT = 2;
 
 /**
- * The output of one AMQP connection. It flushes batched confirms before each write, settles no-ack
- * deliveries once they are written, and applies backpressure when the client reads slowly.
+ * Writes the output of one AMQP connection to its socket. It adds the batched publisher confirms
+ * before each write, and treats no-ack deliveries as acknowledged once they are written. It applies
+ * backpressure when the client reads slowly.
  */
 export class Outbound implements WriteEvents {
   readonly frames = new FrameWriter();
@@ -58,9 +62,9 @@ export class Outbound implements WriteEvents {
   }
 
   /**
-   * Returns undefined if there is space for more replies, returns and basic.get results. Otherwise
-   * returns a promise that resolves when the client has read enough. Consumers stop earlier, at
-   * `congested`.
+   * Returns undefined if the output buffer has space for replies to further requests. If the buffer
+   * is full, returns a promise that resolves when the client has read enough. Deliveries to
+   * consumers stop earlier, at the high-water mark.
    */
   untilRoom(): Promise<void> | undefined {
     if (this.#socket.buffered < this.highWater * FULL_AT || this.#stopped) return undefined;
@@ -68,18 +72,24 @@ export class Outbound implements WriteEvents {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Schedules a socket write. Call it after adding frames to `frames`. */
+  /** Schedules a socket write. Call it after adding frames to the output buffer. */
   schedule(): void {
     this.#socket.schedule();
   }
 
-  /** Registers a channel whose confirms must be flushed before the next write. */
+  /**
+   * Registers a channel that has buffered publisher confirms, so that they are sent with the next
+   * socket write.
+   */
   confirmsWait(channel: Confirming): void {
     this.#confirming.push(channel);
     this.#socket.schedule();
   }
 
-  /** Settles a delivery to a no-ack consumer once it has been written to the socket. */
+  /**
+   * Treats a delivery to a no-ack consumer as acknowledged once the message has been written to the
+   * socket.
+   */
   settleWhenWritten(item: QueueItem): void {
     this.#unwritten.add(item, this.#socket.written + this.#socket.buffered);
   }
@@ -89,7 +99,9 @@ export class Outbound implements WriteEvents {
     return this.#socket.flushed();
   }
 
-  /** Stops writing to the socket and wakes the callers that wait for space. */
+  /**
+   * Stops writing to the socket, and wakes all callers that wait for space in the output buffer.
+   */
   stop(): void {
     this.#stopped = true;
     this.#socket.stop();

@@ -4,19 +4,25 @@ import { slowedPublisher } from "../../broker/refusals/refusing.ts";
 import type { Log } from "../../platform/log.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 
-/** The publish rate limits and budgets that MQTT and AMQP share. */
+/**
+ * The publish rate limits, and the record of how much each client has published recently. MQTT and
+ * AMQP share both.
+ */
 export interface Rates {
   readonly access: AccessControl;
   readonly budgets: PublishBudgets;
 }
 
 /**
- * Enforces `publish_rate` and `publish_bytes` on one connection by delaying a publish until its
- * user's budget allows it.
+ * Enforces the rate limits `publish_rate` and `publish_bytes` on one connection. A publish that
+ * would exceed the user's limit is delayed.
  */
 export class PublishPace {
   readonly #login: ClientAccess;
-  /** The timer that ends the current delay. It is undefined until the first delay. */
+  /**
+   * The timer that resumes publishing after a rate limit has delayed it. It is undefined until the
+   * first delay.
+   */
   #timer: Timer | undefined;
 
   /** `resume` is called when a delayed publish may be tried again. */
@@ -29,7 +35,10 @@ export class PublishPace {
     this.#login = rates.access.client(user, "");
   }
 
-  /** Charges one publish to the user's budget. Returns false if the publish must wait. */
+  /**
+   * Counts one publish against the user's rate limit. Returns false if the limit is reached and the
+   * publish must wait.
+   */
   admits(): boolean {
     const over = this.rates.budgets.take(this.#login, this.#login.rates, 0);
     if (over === undefined) return true;
@@ -39,7 +48,7 @@ export class PublishPace {
     return false;
   }
 
-  /** Charges received body bytes to the user's budget, which may delay the next publish. */
+  /** Counts received body bytes against the user's rate limit, which may delay the next publish. */
   read(bytes: number): void {
     this.rates.budgets.owe(this.#login, this.#login.rates, bytes);
   }

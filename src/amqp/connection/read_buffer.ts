@@ -1,11 +1,11 @@
 /**
- * The initial buffer size, which is all that an idle connection holds. The buffer grows after a
- * read fills it.
+ * The initial size of a connection's read buffer. It is small so that idle connections use little
+ * memory. The buffer grows when a read fills it.
  */
 const SMALLEST_BYTES = 512;
 /**
- * The maximum size of one read. A read is decoded and routed without yielding, and with 64 KiB of
- * declarations that made other connections wait for a second.
+ * The maximum size of one socket read. All frames of a read are handled without yielding to the
+ * event loop. With 64 KiB, a burst of declarations could block other connections for a second.
  */
 const LARGEST_BYTES = 16 * 1024;
 

@@ -46,9 +46,10 @@ export function agree(
 export const RABBITMQ_VERSION = "3.13.0";
 
 /**
- * Returns the server properties for connection.start. `product` and `version` name RabbitMQ because
- * clients depend on them: Celery raises its prefetch count correctly only for RabbitMQ 3.3 or
- * later. saguin's own name and version are in `platform` and `information`.
+ * Returns the server properties for connection.start. The properties `product` and `version` name
+ * RabbitMQ, because clients depend on them. For example, Celery raises its prefetch count correctly
+ * only for RabbitMQ 3.3 or later. This broker's own name and version are in `platform` and
+ * `information`.
  */
 export function serverProperties(version: string): FieldTable {
   const on: FieldValue = { type: "t", value: true };

@@ -5,12 +5,18 @@ import type { QueueItem } from "../queues/source.ts";
 export class Unwritten {
   readonly #items = new Fifo<{ readonly item: QueueItem; readonly position: number }>();
 
-  /** @param position the connection's total of written bytes at which this delivery is complete */
+  /**
+   * Adds a delivery that is in the output buffer but not yet written to the socket.
+   * @param position the offset in the connection's output stream at which the delivery ends
+   */
   add(item: QueueItem, position: number): void {
     this.#items.push({ item, position });
   }
 
-  /** Removes and yields the deliveries that are complete once `written` bytes have been written. */
+  /**
+   * Removes and yields the deliveries that have been fully written to the socket. `written` is the
+   * total number of bytes that the connection has written.
+   */
   *upTo(written: number): Iterable<QueueItem> {
     for (let next = this.#items.peek(); next !== undefined; next = this.#items.peek()) {
       if (next.position > written) return;
@@ -19,7 +25,7 @@ export class Unwritten {
     }
   }
 
-  /** Removes and yields all remaining deliveries, which were never written. */
+  /** Removes and yields all deliveries that have not been written to the socket. */
   *all(): Iterable<QueueItem> {
     yield* this.upTo(Infinity);
   }

@@ -1,7 +1,10 @@
 import type { Protocol } from "../../broker/publishing/copies.ts";
 import type { Publisher } from "../../broker/publishing/publish.ts";
 
-/** Whether a channel, a subscriber, a group, a table or a bridge takes a publish to `topic`. */
+/**
+ * Whether a message on `topic` has any receiver outside AMQP. A receiver can be an MQTT subscriber,
+ * a shared subscription, a bridge, or a broker channel or SQL table that stores the topic.
+ */
 export function takenOutsideAmqp(publisher: Publisher, topic: string, origin: Protocol): boolean {
   const { routes, broadcast, shares } = publisher.destinations;
   return routes.route(topic).kind === "channel" ||

@@ -1,14 +1,23 @@
-/** Determines how a binding key matches an MQTT topic that has dots within its levels. */
+/**
+ * An MQTT topic becomes an AMQP routing key by replacing `/` with `.`, so `a.b/c` and `a/b/c` get
+ * the same key. This file finds out whether a binding matches a topic only because of such a dot
+ * inside a level.
+ */
 
-/** The maximum number of cached results. The cache helps because devices repeat their topics. */
+/**
+ * The maximum number of cached comparisons between a binding key and a topic. The cache helps
+ * because devices publish to the same topics repeatedly.
+ */
 const REMEMBERED = 8_192;
 
 export class DottedLevels {
   readonly #known = new Map<string, readonly boolean[] | null>();
 
   /**
-   * Says for each level of `topic` whether `bindingKey`, which matches the topic's routing key, spells it
-   * out without wildcards. Returns undefined if the binding would also match with each level as one word.
+   * Compares a binding key with an MQTT topic that has dots inside its levels, such as `a.b/c`. The
+   * binding must match the topic's routing key. Returns undefined if the binding matches even when
+   * those dots are not treated as separators. In the other case, returns one flag for each topic
+   * level: true if the binding key contains that level literally, without wildcards.
    */
   spelledOut(bindingKey: string, topic: string): readonly boolean[] | undefined {
     const pair = `${topic}\0${bindingKey}`;
@@ -39,7 +48,10 @@ function compare(pattern: readonly string[], levels: readonly string[]): boolean
   });
 }
 
-/** Element `[p][w]` says whether the first `p` words of the pattern match the first `w` words. */
+/**
+ * Matches the words of an AMQP binding pattern against the words of a routing key. In the returned
+ * table, `[p][w]` is true if the first `p` pattern words match the first `w` key words.
+ */
 function prefixMatches(pattern: readonly string[], words: readonly string[]): boolean[][] {
   const rows = [[true, ...words.map(() => false)]];
   for (const wanted of pattern) {

@@ -29,7 +29,10 @@ import { amqpProperties } from "./properties.ts";
 
 const PERSISTENT_MODE = Uint8Array.of(PERSISTENT);
 
-/** Copies MQTT publishes to `amq.topic`. Messages that came from AMQP are not copied back. */
+/**
+ * Copies messages that MQTT clients publish to the AMQP exchange `amq.topic`. Messages that came
+ * from AMQP are not copied back.
+ */
 export class FromMqtt implements Copying {
   readonly #topics: Exchange;
   /** Keeps the publishes of each topic in order on their way into the queues. */
@@ -44,8 +47,10 @@ export class FromMqtt implements Copying {
   }
 
   /**
-   * Refuses an MQTT publish that needs an acknowledgement while a durable queue is too full for its
-   * copy, unless that queue may miss the copy.
+   * Checks whether the durable AMQP queues have space for an MQTT publish with QoS 1 or 2. Returns
+   * a refusal if a queue that must receive the message is full. A full queue is ignored if the
+   * configuration says to skip full queues, or if its user may only read the topic and the message
+   * has another receiver.
    */
   noRoom(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined {
     const { topic, payload, properties } = publish;
@@ -75,8 +80,10 @@ export class FromMqtt implements Copying {
   }
 
   /**
-   * Returns the full queues that may miss the publish because their users may only read the topic.
-   * Returns undefined unless another destination takes the publish.
+   * Returns the full AMQP queues that are skipped instead of causing an MQTT publish to be refused.
+   * These are queues of users who may only read the topic, because a reader must not be able to
+   * block publishers. Queues are skipped only if the message has another receiver; without one the
+   * result is undefined.
    */
   #fullReadersQueues(
     { topic, payload, retain }: Pick<OfferedMessage, "topic" | "payload" | "retain">,
@@ -159,7 +166,10 @@ function skipCause(topic: string) {
   return utf8Length(topic) > LONGEST_SHORT_STRING ? "key_too_long" : undefined;
 }
 
-/** One MQTT publish on its way into AMQP queues. */
+/**
+ * An MQTT message that is being copied into AMQP queues. The copies become visible to consumers
+ * when the MQTT publish is accepted, and are discarded if it is refused.
+ */
 class Crossed implements Copies {
   constructor(
     private readonly publication: Publication,

@@ -1,4 +1,4 @@
-/** Converts between MQTT topics and AMQP routing keys. A `/` in a topic is a `.` in a key. */
+/** Converts an MQTT topic to an AMQP routing key by replacing each `/` with `.`. */
 
 export function keyOf(topic: string): string {
   return topic.replaceAll("/", ".");
@@ -13,8 +13,9 @@ export function isTopic(text: string): boolean {
 }
 
 /**
- * Returns the narrowest MQTT filter that covers a binding key. Unlike a filter, a key may have a
- * `#` at any position.
+ * Converts an AMQP binding key to the narrowest MQTT topic filter that matches at least the same
+ * topics. The filter can be wider, because AMQP allows `#` at any position and MQTT only at the
+ * end.
  */
 export function filterOf(bindingKey: string): string {
   const levels: string[] = [];

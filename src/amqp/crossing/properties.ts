@@ -2,11 +2,14 @@
  * Converts message properties between MQTT 5 and AMQP:
  *
  * ```
- * Content Type      content_type       Correlation Data   correlation_id, or header x-correlation-id
- * Response Topic    reply_to           Message Expiry     expiration
- * User Properties   headers; a name that is repeated is an array
+ * MQTT 5 property    AMQP property
+ * Content Type       content_type
+ * Response Topic     reply_to
+ * Correlation Data   correlation_id, or the header x-correlation-id
+ * Message Expiry     expiration
+ * User Properties    headers (a repeated name becomes an array)
  * ```
- * The callback `leftOut` is called for each property that the other protocol cannot carry.
+ * A property that the other protocol cannot carry is dropped and reported to a callback.
  */
 import type { PublishRequest } from "../../broker/publishing/publish.ts";
 import type { Limits } from "../../config/configuration.ts";
@@ -26,7 +29,8 @@ import { encodeText, wholeText } from "../wire/text.ts";
 import { isTopic, keyOf, topicOf } from "./names.ts";
 
 /**
- * The header for Correlation Data that is not a short UTF-8 string. RabbitMQ uses the same header.
+ * The AMQP header that carries MQTT Correlation Data which does not fit `correlation_id`, because
+ * it is too long or is not UTF-8. RabbitMQ uses the same header.
  */
 const CORRELATION_HEADER = "x-correlation-id";
 

@@ -10,17 +10,25 @@ import type { ResponseTopic } from "./response_topics.ts";
 type Sent = Pick<AcceptedPublish, "message" | "user">;
 
 /**
- * Decides whether a publish to the default exchange answers an MQTT request or is meant for a
- * queue. A device chooses its Response Topic and a user chooses the name of its queue, so the two
- * can collide. Neither may take messages that are meant for the other.
+ * Decides whether an AMQP publish to the default exchange is the answer to an MQTT request, or a
+ * message for a queue. The routing key alone cannot tell, because an MQTT Response Topic and a
+ * queue can have the same name. This class ensures that neither receives messages that are meant
+ * for the other.
  */
 export class Replies {
-  /** For each queue, the users who have sent it a message that was not an answer to a request. */
+  /**
+   * For each queue, the users who have sent it an ordinary message, not an answer to an MQTT
+   * request. An MQTT client must not be able to divert their messages by choosing the queue's name
+   * as its Response Topic.
+   */
   readonly #senders = new WeakMap<AmqpQueue, Set<string | null>>();
 
   constructor(private readonly host: VirtualHost, private readonly publisher: Publisher) {}
 
-  /** Returns the Response Topic that a publish goes to, or undefined if its key is the name of a queue. */
+  /**
+   * If an AMQP publish to the default exchange answers an MQTT request, returns the Response Topic
+   * to deliver it to. Returns undefined if the message is to be routed to an AMQP queue as usual.
+   */
   topicOf(publish: Sent): string | undefined {
     const { host, publisher } = this;
     const { message, user } = publish;
@@ -37,7 +45,10 @@ export class Replies {
     return queue === undefined || this.#bypasses(queue, named, publish) ? topic : undefined;
   }
 
-  /** Whether a publish goes to the Response Topic although `queue` has the name of its key. */
+  /**
+   * Decides where an AMQP publish goes when its routing key names both `queue` and the Response
+   * Topic of an MQTT request. Returns true for the Response Topic, and false for the queue.
+   */
   #bypasses(queue: AmqpQueue, { topic, restoredKey }: ResponseTopic, { message, user }: Sent) {
     const { permissions, responseTopics } = this.host;
     if (queue.declaredBy === user || permissions.mayShadow(queue, topic)) return false;
@@ -51,8 +62,11 @@ export class Replies {
   }
 
   /**
-   * Records a publish that stays within AMQP. If it is no answer, later requests do not divert that user's
-   * messages from the queue. If it is an answer that the user may not publish, it is counted and logged.
+   * Called for a publish to the default exchange that was not forwarded to MQTT.
+   *
+   * - For an ordinary message to a queue, it remembers the sender. A later MQTT request then cannot
+   *   divert that sender's messages to a Response Topic with the queue's name.
+   * - For an answer to an MQTT request that the ACL forbids, it counts and logs the dropped answer.
    */
   stayedInAmqp({ message, user }: Sent): void {
     const { host } = this;

@@ -7,17 +7,21 @@ import { wholeText } from "../wire/text.ts";
 import { isTopic, keyOf, topicOf } from "./names.ts";
 
 /**
- * The maximum number of Response Topics that are remembered for one requester. The total limit is
- * twice this number.
+ * The maximum number of MQTT Response Topics that are remembered for one requesting user. The limit
+ * for all users together is twice this number.
  */
 const REMEMBERED = 16_384;
 
 export interface RequestingUser {
-  /** The requester's user name, or its client id if there is no ACL file. */
+  /**
+   * The user name of the MQTT client that sent the request, or its client id if there is no ACL
+   * file.
+   */
   readonly name: string;
   /**
-   * Whether the requester may read the Response Topic. It is undefined for a job or a restored
-   * message, which does not record its publisher.
+   * Whether the MQTT client that sent the request may read its Response Topic. It is undefined if
+   * the sender is unknown, as for a request that came from a job queue or was stored before a
+   * restart.
    */
   readonly reads: boolean | undefined;
 }
@@ -27,24 +31,33 @@ export interface ResponseTopic {
   readonly requester: RequestingUser;
   /** The AMQP users who have received a message with this topic as `reply_to`. */
   readonly receivers: Set<string | null>;
-  /** The routing key of the request, if the topic was learned from a message that waited over a restart. */
+  /**
+   * The routing key of the request that named this Response Topic. It is set only if the request
+   * was stored before a broker restart and delivered afterwards.
+   */
   readonly restoredKey: string | undefined;
 }
 
-/** A stored message does not record its publisher. */
+/**
+ * The placeholder for the sender of a request that was restored from storage. A stored message does
+ * not record who published it.
+ */
 const UNKNOWN_REQUESTER: RequestingUser = { name: "", reads: undefined };
 
 /**
- * Remembers the Response Topics of recent MQTT requests that reached AMQP. A server written for
- * RabbitMQ answers through the default exchange with `reply_to` as the key, and this class maps
- * that key back to the topic. A device may name any topic, so the mapping applies only to users who
- * have seen the request.
+ * Remembers the Response Topics of recent MQTT requests that were delivered to AMQP consumers. An
+ * AMQP service answers through the default exchange, with the request's `reply_to` as the routing
+ * key. This class maps that key back to the MQTT topic. An MQTT client can name any topic, so the
+ * mapping applies only to AMQP users who have seen the request.
  */
 export class ResponseTopics {
   /** The Response Topics by routing key, oldest first. */
   readonly #byKey = new Map<string, ResponseTopic>();
   readonly #keysOf = new Map<string, Set<string>>();
-  /** The key and the correlation id of the latest requests. */
+  /**
+   * The most recent MQTT requests, each as a string made of its `reply_to` key and its correlation
+   * id. They are used to recognize answers.
+   */
   readonly #correlations = new Set<string>();
 
   remember(
@@ -82,8 +95,10 @@ export class ResponseTopics {
   }
 
   /**
-   * Records that `user` received a message. It may be a request itself, or one that a server passed on.
-   * @param restored the message was stored before the start, so its Response Topic has to be learned again
+   * Records that the AMQP user `user` received a message. If its `reply_to` is the Response Topic
+   * of an MQTT request, that user's answers are forwarded to MQTT from now on.
+   * @param restored true if the message was stored before the broker started, so that its Response
+   *   Topic must be remembered again
    */
   delivered(user: string | null, message: AmqpMessage, restored = false): void {
     if (this.#byKey.size === 0 && !restored || !hasProperty(message, "reply_to")) return;
@@ -97,8 +112,9 @@ export class ResponseTopics {
   }
 
   /**
-   * Returns the Response Topic that a publish to the default exchange answers. Its user must have
-   * received the request, or the message must have the request's correlation id.
+   * Returns the Response Topic of the MQTT request that an AMQP message answers, or undefined if
+   * the message is not an answer. The routing key must be the request's `reply_to`. In addition,
+   * `user` must have received the request, or the message must have the request's correlation id.
    */
   answeredBy(user: string | null, message: AmqpMessage): ResponseTopic | undefined {
     const { routingKey: key } = message;
@@ -107,7 +123,10 @@ export class ResponseTopics {
     return this.isCorrelated(message) ? named : undefined;
   }
 
-  /** Whether a publish has the correlation id of a request whose `reply_to` is its routing key. */
+  /**
+   * Whether an AMQP message matches a recent MQTT request in two ways: its routing key is the
+   * request's `reply_to`, and both have the same correlation id.
+   */
   isCorrelated(message: AmqpMessage): boolean {
     const { correlation_id: id } = propertiesOf(message);
     return id !== undefined && this.#correlations.has(correlated(message.routingKey, id));
@@ -115,8 +134,9 @@ export class ResponseTopics {
 }
 
 /**
- * Whether the known topic keeps its key. Several topics can have one key, such as `a/b` and `a.b`.
- * A requester who may read its topic wins, and otherwise the topic with fewer dots wins.
+ * Chooses between two MQTT Response Topics that map to the same AMQP routing key, such as `a/b` and
+ * `a.b`. Returns true to keep the `known` topic, and false to replace it with the newly `named`
+ * one. A topic that its requester may read wins. In a tie, the topic with fewer dots wins.
  */
 function outranks(known: ResponseTopic, named: ResponseTopic): boolean {
   // A restored request ranks below a job, because it has lost the dots within the levels of its topic.

@@ -15,9 +15,9 @@ import { mqttProperties } from "./properties.ts";
 import { Replies } from "./replies.ts";
 
 /**
- * Passes AMQP publishes on to MQTT. These are publishes to `amq.topic`, and the jobs and answers to
- * MQTT requests that are sent through the default exchange. The copies for AMQP queues succeed or
- * fail together with the MQTT publish.
+ * Forwards AMQP publishes to MQTT. It forwards messages for `amq.topic`. From the default exchange
+ * it forwards answers to MQTT requests and jobs for the broker's job queues (`queue` channels). If
+ * a message also goes to AMQP queues, it is accepted for both protocols or for neither.
  */
 export class ToMqtt implements Elsewhere {
   readonly #replies: Replies;

@@ -90,8 +90,8 @@ function matchRefusal({ exchange, args }: Binding): AmqpRefusal | undefined {
 }
 
 /**
- * Returns the write that stores or deletes a binding. A binding is stored only if its source and
- * its destination are.
+ * Returns the storage operation that saves or deletes a binding. A binding is saved only if its
+ * source exchange and its destination both survive a restart.
  */
 function rowOf(host: VirtualHost, change: "bind" | "unbind", of: Binding): StoredPart[] {
   const { exchange, destination: to, routingKey, boundBy } = of;

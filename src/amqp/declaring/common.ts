@@ -12,8 +12,8 @@ import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { type FieldTable, fieldText } from "../wire/table.ts";
 
 /**
- * The sender of a request: a connection, which can own exclusive queues, or an operator, whose
- * `user` is null.
+ * The sender of a request to declare, bind or delete. It is either an AMQP connection, which can
+ * own exclusive queues, or an operator using the management API, whose `user` is null.
  */
 export interface Asker {
   readonly user: string | null;
@@ -39,7 +39,10 @@ export function channelQueue(name: string, what: string): AmqpRefusal {
   );
 }
 
-/** Refuses an exclusive queue of another connection. */
+/**
+ * Returns a RESOURCE_LOCKED refusal if the named queue is exclusive to another connection, and
+ * undefined if it is not.
+ */
 export function locked(host: VirtualHost, name: string, asker: Asker): AmqpRefusal | undefined {
   const owner = host.queues.get(name)?.owner;
   return owner === undefined || owner === asker ? undefined : lockedQueue(host, name);
@@ -60,8 +63,9 @@ export function invalidArg(place: string, name: string, why: string): AmqpRefusa
 type Compared = readonly [name: string, received: unknown, current: unknown];
 
 /**
- * Refuses a repeated declaration that differs from the existing object, and names the first
- * difference.
+ * Compares a repeated declaration with the existing queue or exchange. Returns a refusal that names
+ * the first difference, or undefined if they are equivalent. `place` describes the queue or
+ * exchange in the error text.
  */
 export function inequivalent(place: string, pairs: readonly Compared[]): AmqpRefusal | undefined {
   const [name, received, current] = pairs.find(([, a, b]) => a !== b) ?? [];
@@ -94,7 +98,10 @@ export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
   );
 }
 
-/** Runs the writes of a durable change before its reply. Returns a refusal if the store fails. */
+/**
+ * Runs, in order, the storage writes for a change to durable queues, exchanges or bindings. Returns
+ * a refusal if a write fails. The caller replies to the client only afterwards.
+ */
 export async function store(parts: readonly StoredPart[]): Promise<AmqpRefusal | undefined> {
   try {
     for (const part of parts) await part();

@@ -68,8 +68,9 @@ export function declareExchange(
 }
 
 /**
- * Makes `user` the owner of an exchange whose owner may no longer write to its alternate exchange.
- * Messages go there with the owner's permissions.
+ * Makes `user`, who declares an existing exchange again, its new owner if the old owner has lost
+ * the permission to write to its alternate exchange. Ownership matters because messages go to the
+ * alternate exchange with the owner's permissions.
  */
 async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
   const { name, type, durable, autoDelete, internal, args, declaredBy, alternate } = found;

@@ -38,7 +38,10 @@ export type DeclaredQueue = Pick<ConsumerSource, "name" | "messageCount" | "cons
 
 type Declare = Omit<Arguments<"queue.declare">, "noWait">;
 
-/** The flags and arguments that a client must use to declare a `queue` channel. */
+/**
+ * A job queue from the broker's configuration (a `queue` channel) appears to AMQP clients as a
+ * queue with these settings. A queue.declare for it must use the same settings.
+ */
 const JOB_QUEUE = { exclusive: false, durable: true, autoDelete: false, args: EMPTY_TABLE };
 
 export function declareQueue(
@@ -92,8 +95,8 @@ function argumentRefusal(
 }
 
 /**
- * Checks the permissions for queue.declare. A dead-letter exchange also needs `read` on the queue
- * and `write` on that exchange.
+ * Checks the permissions for queue.declare, and returns a refusal if one is missing. To set a
+ * dead-letter exchange, the user also needs `read` on the queue and `write` on that exchange.
  */
 function denied(host: VirtualHost, name: string, args: FieldTable, { user }: Asker) {
   const { permissions } = host;
@@ -106,8 +109,8 @@ function denied(host: VirtualHost, name: string, args: FieldTable, { user }: Ask
 }
 
 /**
- * Returns the arguments in canonical form. `x-queue-type: classic` is removed, because it is the
- * default.
+ * Returns the arguments of a queue.declare, normalized for storing and comparing. `x-queue-type:
+ * classic` is removed, because it is the default.
  */
 function keptArguments(request: Declare): FieldTable {
   const args = new Map(request.arguments);
@@ -131,8 +134,9 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
 }
 
 /**
- * Makes `user` the owner of a queue whose owner may not publish its dead letters. Dead letters are
- * routed with the owner's permissions.
+ * Makes `user`, who declares an existing queue again, its new owner if the old owner has lost the
+ * permission to publish its dead letters. Ownership matters because dead letters are routed with
+ * the owner's permissions.
  */
 async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
   const found = host.queues.get(name);
@@ -150,7 +154,10 @@ async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
   return failure;
 }
 
-/** Whether the rules about topics would keep all dead letters of `queue` out of `amq.topic` if `user` had it. */
+/**
+ * Whether the ACL would block all dead letters of `queue` from entering `amq.topic` if `user` owned
+ * the queue. Dead letters are routed with the permissions of the queue's owner.
+ */
 function deadLettersLackTopic(host: VirtualHost, queue: AmqpQueue, user: string | null): boolean {
   const { deadLetterExchange: exchange, deadLetterKey: key } = queue.policy;
   const { permissions } = host;
@@ -201,8 +208,8 @@ export function deleteQueue(
 }
 
 /**
- * Purges a queue and returns the number of messages. The caller must wait until `removals` has
- * deleted their rows.
+ * Purges a queue and returns the number of messages removed. They are deleted from storage in the
+ * background, and the caller must wait for that before it replies.
  */
 export function purgeQueue(
   host: VirtualHost,

@@ -14,8 +14,8 @@ export function isExchangeType(type: string): type is ExchangeType {
 }
 
 /**
- * The size of an exchange's cache of routing results. Each cached key counts once for each of its
- * bindings, and at least once.
+ * The capacity of an exchange's cache that maps routing keys to matching bindings. It is counted in
+ * bindings, and a key that matches no binding counts as one.
  */
 const CACHED_PLACES = 16_384;
 
@@ -27,7 +27,7 @@ export interface ExchangeOptions {
    * True if clients cannot publish to the exchange. Only other exchanges and dead letters reach it.
    */
   readonly internal: boolean;
-  /** The exchange's arguments, in canonical form. */
+  /** The exchange's arguments, normalized so that equivalent declarations compare as equal. */
   readonly args: FieldTable;
   /** The user who declared the exchange, or null if that is unknown. */
   readonly declaredBy: string | null;
@@ -41,16 +41,21 @@ export interface Binding {
   readonly destination: BindingDestination;
   readonly routingKey: string;
   readonly args: FieldTable;
-  /** The user whose permissions apply to the binding, or null if that user is unknown. */
+  /**
+   * The user who created the binding, or null if that is unknown. The binding routes messages with
+   * this user's permissions.
+   */
   boundBy: string | null;
   /**
-   * True while the binding's user lacks the permission for it. A suspended binding routes nothing.
+   * True while the ACL no longer allows the user who created the binding to have it. A suspended
+   * binding routes no messages.
    */
   suspended: boolean;
 }
 
 /**
- * An exchange, which finds the bindings that match a message. `router.ts` follows those bindings.
+ * An AMQP exchange. It holds its bindings and finds those that match a message. The code in
+ * `router.ts` then follows the bindings to the queues.
  */
 export class Exchange implements ExchangeOptions {
   readonly type: ExchangeType;
@@ -67,7 +72,10 @@ export class Exchange implements ExchangeOptions {
   readonly #keys = new Map<string, Set<Binding>>();
   readonly #headers = new Map<Binding, (headers: ComparableHeaders) => boolean>();
   #routes = new Map<string, readonly Binding[]>();
-  /** The current size of the cache `#routes`, counted as for `CACHED_PLACES`. */
+  /**
+   * The current size of the routing cache, as the number of cached bindings. A key that matches no
+   * binding counts as one.
+   */
   #cached = 0;
 
   constructor(readonly name: string, options: ExchangeOptions) {
@@ -96,7 +104,7 @@ export class Exchange implements ExchangeOptions {
     return this.#bindings.values();
   }
 
-  /** Adds a binding. The caller must have checked that it does not exist yet. */
+  /** Adds a binding to the exchange. The caller must have checked that no equal binding exists. */
   bind(binding: Binding): void {
     const { routingKey } = binding;
     this.#bindings.set(identity(binding), binding);

@@ -1,5 +1,6 @@
 /**
- * The values of `x-match`, which decides how the binding of a headers exchange matches a message.
+ * Matches messages against the bindings of a headers exchange. A binding's `x-match` argument
+ * decides whether all or any of its headers must match.
  */
 import {
   canonicalTable,
@@ -15,7 +16,10 @@ export function matchMode(args: FieldTable): string {
   return args.has("x-match") ? fieldText(args.get("x-match")) : "all";
 }
 
-/** Compiles a binding's arguments into a test for headers that `comparable` has prepared. */
+/**
+ * Compiles the arguments of a headers-exchange binding into a function that tests whether a
+ * message's headers match.
+ */
 export function headerMatch(args: FieldTable): (headers: ComparableHeaders) => boolean {
   const mode = matchMode(args);
   const wanted = [...args]

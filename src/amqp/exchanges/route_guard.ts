@@ -7,46 +7,64 @@ import type { AmqpPermissions } from "../permissions.ts";
 import type { Binding } from "./exchange.ts";
 
 /**
- * The user who chose a message's routing keys. For a dead letter it is the user who declared the
- * queue.
+ * The user whose publish permissions are checked while a message is routed. This is the publisher,
+ * or for a dead letter the user who declared the queue that it came from.
  */
 export interface Author {
-  /** The user name, or null for an operator. */
+  /**
+   * The publisher's user name, or null for an operator who publishes through the management API.
+   */
   readonly user: string | null;
-  /** The user's rules, or undefined if the ACL file does not restrict this user. */
+  /** The user's ACL rules, or undefined if the ACL file does not restrict this user. */
   readonly rules: ClientRules | undefined;
-  /** The topic and the client id, if the message was published by MQTT. */
+  /** The MQTT topic of the message. It is set only if an MQTT client published the message. */
   readonly topic?: string;
   readonly clientId?: string;
 }
 
-/** The part of a dead letter's history that the rules about topics apply to. */
+/**
+ * Describes how a dead-lettered message was first published. The ACL rules for its original topic
+ * still apply when the dead letter is routed.
+ */
 export interface DeadLetterOrigin {
-  /** The MQTT topic, if it has dots within a level and was recorded with the message. */
+  /**
+   * The original MQTT topic of the message. It is recorded only if a topic level contains a dot,
+   * because the routing key then does not identify the topic.
+   */
   readonly topic: string | undefined;
-  /** Whether the message came through `amq.topic` under a routing key that `matches` accepts. */
+  /**
+   * Whether the message, before it was dead-lettered, passed through `amq.topic` with a routing key
+   * for which `matches` returns true.
+   */
   crossedUnder(matches: (key: string) => boolean): boolean;
 }
 
-/** A copy that a queue or an exchange did not get. */
+/** Describes a message that the ACL check stopped from reaching one queue or exchange. */
 export interface WithheldCopy {
   readonly cause: WithheldCause;
   readonly destination: string;
   readonly key: string;
-  /** The user who lacks the right. */
+  /** The user who lacks the permission that the message needed, or null if that user is unknown. */
   readonly user: string | null;
 }
 
 /**
- * Applies the ACL file's rules about topics to one message at each step of its route. Publishes of both
- * protocols, commits, the management API and dead letters all pass through here. There is no guard where
- * there is no ACL file or no crossing.
+ * Checks the ACL file's topic permissions at each step while one message is routed through AMQP
+ * exchanges. It is used for MQTT and AMQP publishes, transactions, the management API and dead
+ * letters. No guard is created if there is no ACL file, or if forwarding between MQTT and
+ * `amq.topic` is turned off.
  */
 export class RouteGuard {
-  /** The copies that were withheld so far; undefined while there is none. */
+  /**
+   * The queues and exchanges that the ACL check has stopped this message from reaching. It is
+   * undefined while there is none.
+   */
   withheld: WithheldCopy[] | undefined;
 
-  /** @param empty the message has no body, which on a `latest` channel is a deletion */
+  /**
+   * @param empty true if the message has no body. On a topic that stores only its latest value, an
+   *   empty message deletes the value and needs the `delete` permission.
+   */
   constructor(
     private readonly permissions: AmqpPermissions,
     private readonly author: Author,
@@ -54,19 +72,27 @@ export class RouteGuard {
     private readonly origin?: DeadLetterOrigin,
   ) {}
 
-  /** Returns a guard for the same message that has withheld nothing yet. */
+  /**
+   * Returns a new ACL guard for the same message, with an empty list of blocked destinations. It is
+   * used for trial routing.
+   */
   fresh(): RouteGuard {
     return new RouteGuard(this.permissions, this.author, this.empty, this.origin);
   }
 
-  /** Returns a guard for a dead letter, which also applies the rules of the message's first route. */
+  /**
+   * Returns an ACL guard for routing a dead letter. That guard also checks the permissions for the
+   * topic on which the message was first published.
+   */
   withOrigin(origin: DeadLetterOrigin): RouteGuard {
     return new RouteGuard(this.permissions, this.author, this.empty, origin);
   }
 
   /**
-   * Whether the message may go on to `amq.topic` by a binding, an alternate exchange or a dead-letter exchange
-   * that `owner` set up. A grant of either user suffices, and a denial of either outweighs it.
+   * Whether the ACL lets a message enter `amq.topic` indirectly, through a binding, an alternate
+   * exchange or a dead-letter exchange. `owner` is the user who set up that route. Either the
+   * publisher or `owner` must be allowed to publish with each of `keys`, and neither may have a
+   * deny rule for them.
    */
   entersTopics(owner: string | null, keys: readonly string[], destination: string): boolean {
     const { permissions, author, empty } = this;
@@ -85,18 +111,27 @@ export class RouteGuard {
     return true;
   }
 
-  /** Whether the user of a binding to `amq.topic` may read the message. */
+  /**
+   * Whether the user who created a binding on `amq.topic` may read the topic of the message that is
+   * being routed.
+   */
   reads(binding: Binding, key: string): boolean {
     return this.permissions.hears(binding, this.author.topic ?? topicOf(key));
   }
 
-  /** Whether the user of a binding further behind `amq.topic` is denied the message. */
+  /**
+   * Whether the user who created a binding has a deny rule for reading the message's topic. It is
+   * checked on exchanges that the message reaches after it has passed through `amq.topic`.
+   */
   deniesReading({ boundBy }: Binding, key: string): boolean {
     const topic = this.author.topic ?? topicOf(key);
     return this.permissions.rulesOf(boundBy)?.deniesReading(topic) ?? false;
   }
 
-  /** Whether the user of a binding is denied the topic that a dead letter had in `amq.topic`. */
+  /**
+   * Whether a dead letter must not follow a binding, because the binding's creator has a deny rule
+   * for reading the message's original topic.
+   */
   deniesOrigin({ boundBy }: Binding): boolean {
     const { origin } = this;
     const rules = origin && this.permissions.rulesOf(boundBy);
@@ -106,8 +141,10 @@ export class RouteGuard {
   }
 
   /**
-   * Applies the rule about dots to a dead letter. Its publisher is unknown by now, so a binding that matches
-   * only because of the dots has to spell out every level that contains one.
+   * Whether a dead letter may follow a binding although its original MQTT topic has a dot inside a
+   * level. Such a dot becomes a separator in the routing key, so a binding for a different topic
+   * can match. The publisher's permissions are no longer known. A binding that matches only because
+   * of such dots must therefore name each dotted level literally, without wildcards.
    */
   #deadLetterPassesDots({ exchange, routingKey, destination }: Binding, key: string): boolean {
     const topic = this.origin?.topic;
@@ -118,7 +155,12 @@ export class RouteGuard {
       this.withhold({ cause: "dotted_level", destination: destination.name, key, user: null });
   }
 
-  /** Whether a binding that matches `key` gets its copy, although dots in the topic may be why it matches. */
+  /**
+   * Whether a message may follow a binding that matches its routing key `key`. The MQTT topics
+   * `a.b/c` and `a/b/c` have the same key, so a publisher could use dots to reach bindings for a
+   * forbidden topic. If the binding matches only because of such dots, the publisher must also be
+   * allowed to publish with that key.
+   */
   passesDots(binding: Binding, key: string): boolean {
     const { topic } = this.author;
     if (topic === undefined) return this.#deadLetterPassesDots(binding, key);
@@ -132,7 +174,11 @@ export class RouteGuard {
       this.#ownsKey(topic, key, (level) => spelled[level], destination.name);
   }
 
-  /** Applies the rule about dots to a destination that is addressed by the exact key. */
+  /**
+   * Whether a message may go to a destination that is selected by the exact routing key, as in a
+   * direct exchange. The MQTT topics `a.b/c` and `a/b/c` have the same key. So if the topic
+   * contains a dot, the publisher must also be allowed to publish with that key.
+   */
   passesByName(key: string, destination: string): boolean {
     const { topic } = this.author;
     return !topic?.includes(".") || this.#ownsKey(topic, key, EVERY_LEVEL, destination);
@@ -144,7 +190,10 @@ export class RouteGuard {
       this.withhold({ cause: "dotted_level", destination, key, user });
   }
 
-  /** Whether the author is denied any of these keys. */
+  /**
+   * Whether a deny rule of the ACL forbids the message's publisher to publish with any of these
+   * routing keys.
+   */
   deniesAny(keys: readonly string[]): boolean {
     const { rules, topic } = this.author;
     return rules !== undefined && keys.some((key) => rules.deniesKey(topic ?? topicOf(key)));
@@ -155,7 +204,10 @@ export class RouteGuard {
     return false;
   }
 
-  /** Counts and logs the withheld copies. Do not call it for a trial routing. */
+  /**
+   * Counts and logs each destination that the ACL check stopped the message from reaching. Do not
+   * call it after a trial routing, which delivers nothing.
+   */
   report(host: Reporting): void {
     if (this.withheld === undefined) return;
     const { clientId, topic = this.origin?.topic } = this.author;
@@ -168,7 +220,7 @@ interface Reporting {
   readonly log: Log;
 }
 
-/** Counts and logs one withheld copy. */
+/** Counts and logs that the ACL check stopped a message from reaching one destination. */
 export function reportWithheld(
   { counters, log }: Reporting,
   { cause, destination, key, user }: WithheldCopy,

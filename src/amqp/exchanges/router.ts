@@ -15,9 +15,12 @@ export interface Topology {
   readonly permissions: Pick<AmqpPermissions, "passesOn">;
 }
 
-/** Collects what routing met on its way, besides the queues. */
+/** Records whether routing skipped a route of a message for lack of permission. */
 export class RouteTrace {
-  /** True if a suspended binding, or an alternate exchange that its user may not write, was skipped. */
+  /**
+   * True if routing skipped a binding or an alternate exchange, because the user who set it up no
+   * longer has the permission.
+   */
   skipped = false;
 }
 
@@ -27,11 +30,12 @@ const NO_QUEUES: readonly AmqpQueue[] = [];
  * Returns the queues that a message reaches through bindings, further exchanges and alternate
  * exchanges. Each queue is listed once. Each exchange is visited once, so cycles end.
  *
- * @param keys the routing key and the keys of `CC` and `BCC`
- * @param guard applies the rules about topics, and collects the copies that it withholds
- * @param follows selects the bindings to follow, instead of all that are not suspended. It is for
- *   callers that only ask where the message would go.
- * @param trace records whether a suspended binding or a forbidden alternate exchange was skipped
+ * @param keys the routing key and the keys in the `CC` and `BCC` headers
+ * @param guard checks the ACL's topic permissions, and records the destinations that it blocks
+ * @param follows selects the bindings to follow in a trial routing. By default all active bindings
+ *   are followed.
+ * @param trace records whether a binding or an alternate exchange was skipped for lack of
+ *   permission
  */
 export function route(
   topology: Topology,
@@ -48,7 +52,7 @@ export function route(
   return queues.filter((queue) => staysPermitted(topology, queue, message, keys, guard));
 }
 
-/** Returns the queues that a dead letter of `queue` reaches. */
+/** Routes a message that `queue` has dead-lettered, and returns the queues that receive it. */
 export function routeDeadLetter(
   topology: Topology,
   queue: AmqpQueue,
@@ -63,8 +67,9 @@ export function routeDeadLetter(
 }
 
 /**
- * Whether the dead letters of `queues` could reach a binding that the MQTT topic of the message rules out:
- * by the dots in a level, or by a denial of reading. The routing key alone does not show where the dots were.
+ * Whether the original MQTT topic must be stored with a message that enters `queues`. The routing
+ * key does not show which of its dots were inside a topic level. The topic is needed if the message
+ * could later be dead-lettered to a binding that the ACL forbids for this exact topic.
  */
 export function deadLettersNeedTopic(
   topology: Topology,
@@ -92,7 +97,10 @@ export function deadLettersNeedTopic(
   return denied || trial.withheld !== undefined;
 }
 
-/** Whether a message that is published to `exchange` under `key` passes through `amq.topic`. */
+/**
+ * Whether a message that is published to `exchange` with the routing key `key` is routed through
+ * `amq.topic`.
+ */
 export function passesTopics(
   topology: Topology,
   message: AmqpMessage,
@@ -113,8 +121,10 @@ function deadLettersKeepKeys({ policy }: AmqpQueue): boolean {
 }
 
 /**
- * Whether a message may enter the queue `first`. A queue does not record publishers, so it must not
- * take a message whose dead letter would reach a key that the publisher is denied.
+ * Whether a message may enter the queue `first`, given where it could be dead-lettered later.
+ * Returns false if the dead letter would be published with a routing key that the ACL forbids for
+ * the original publisher. This must be checked now, because a queue does not record who published a
+ * message.
  */
 function staysPermitted(
   topology: Topology,
@@ -139,7 +149,11 @@ function staysPermitted(
   return true;
 }
 
-/** Whether a message may take a step that `owner` set up to the exchange `name`. */
+/**
+ * Whether the ACL lets a message be forwarded to the exchange `name`. `owner` is the user who set
+ * up the binding, alternate exchange or dead-letter exchange that leads there. Only forwarding to
+ * `amq.topic` is checked.
+ */
 function mayGoOn(
   { exchanges }: Topology,
   name: string,
@@ -169,7 +183,10 @@ function walk(
   }
   const queues: AmqpQueue[] = [];
   const names = [message.exchange];
-  /** Maps each exchange that was reached to whether the message came to it through `amq.topic`. */
+  /**
+   * The exchanges that the message has reached so far. The value is true if the message passed
+   * through `amq.topic` on its way to that exchange.
+   */
   let asked: Map<string, boolean> | undefined;
   let headers: ComparableHeaders | undefined;
   const goOnTo = (name: string, from: string, owner: string | null) => {

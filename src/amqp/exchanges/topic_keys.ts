@@ -10,10 +10,16 @@ interface KeyNode<T> {
   readonly children: Map<string, KeyNode<T>>;
   one: KeyNode<T> | undefined;
   many: KeyNode<T> | undefined;
-  /** True if the node follows a `#`, so that it also matches any further word. */
+  /**
+   * True if this node stands for a `#` in a binding key, so that it matches any number of further
+   * words.
+   */
   readonly stays: boolean;
   readonly values: Map<T, number>;
-  /** The last matching step that reached this node. It prevents duplicates within a step. */
+  /**
+   * The number of the last matching step that visited this node. Matching takes one step for each
+   * word of the routing key, and this number prevents a second visit in the same step.
+   */
   reached: number;
 }
 
@@ -36,7 +42,10 @@ export class TopicKeys<T> {
   readonly #root = node<T>(false);
   #step = 0;
 
-  /** Adds one binding of `value` under `pattern`. */
+  /**
+   * Adds `value` to the tree under the binding key `pattern`. A value that is added twice must be
+   * removed twice.
+   */
   add(pattern: string, value: T): void {
     let at = this.#root;
     for (const word of wordsOf(pattern)) {
@@ -52,7 +61,7 @@ export class TopicKeys<T> {
     at.values.set(value, (at.values.get(value) ?? 0) + 1);
   }
 
-  /** Removes one binding of `value` under `pattern`, if there is one. */
+  /** Removes one occurrence of `value` under the binding key `pattern`, if there is one. */
   remove(pattern: string, value: T): void {
     const words = wordsOf(pattern);
     const path = [this.#root];
@@ -97,7 +106,10 @@ export class TopicKeys<T> {
     for (const at of reached) for (const value of at.values.keys()) found(value);
   }
 
-  /** Adds a node to `reached`, together with the `#` nodes after it, which match zero words. */
+  /**
+   * Adds the tree node `from` to `reached`, the list of nodes that match the routing key so far.
+   * The `#` nodes directly after it are added too, because `#` can match zero words.
+   */
   #reach(from: KeyNode<T>, reached: KeyNode<T>[]): void {
     for (let at: KeyNode<T> | undefined = from; at !== undefined; at = at.many) {
       if (at.reached === this.#step) return;

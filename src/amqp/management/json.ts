@@ -78,7 +78,7 @@ function entriesOf(value: unknown): [string, unknown][] {
 
 /**
  * Converts a JSON object to an AMQP field table.
- * @throws ApiError for invalid input, as do the other `...From` functions
+ * @throws ApiError if the input is invalid
  */
 export function tableFrom(value: unknown, depth = 0): FieldTable {
   return new Map(

@@ -21,8 +21,8 @@ import {
 } from "./json.ts";
 
 /**
- * The limits of one response. It ends at this many messages, or after the message that exceeds the
- * byte limit.
+ * The maximum number of messages in one response of the management API. A response also ends after
+ * the message that exceeds its size limit in bytes.
  */
 const MOST_MESSAGES = 10_000;
 const MOST_BYTES = 16 * 1024 * 1024;
@@ -34,14 +34,14 @@ const LOOKING = ["ack_requeue_true", "reject_requeue_true"];
 const TAKING = ["ack_requeue_false", "reject_requeue_false"];
 
 /**
- * The publisher identity of an operator. The ACL file does not apply to it, and it has no AMQP user
- * name.
+ * The identity with which an operator publishes through the management API. The ACL file does not
+ * apply to an operator, who has no AMQP user name.
  */
 export const OPERATOR = { user: null, claimedUser: "", replyAddress: undefined };
 
 /**
- * Returns the outcome of an operation that succeeded.
- * @throws ApiError if the outcome is a refusal
+ * Returns `outcome` if the operation succeeded, and turns an AMQP refusal into an HTTP error.
+ * @throws ApiError if `outcome` is a refusal
  */
 export function granted<T>(outcome: T | AmqpRefusal): T {
   if (!isRefusal(outcome)) return outcome;
@@ -55,8 +55,8 @@ export function takesMessages({ ackmode }: Json): boolean {
 }
 
 /**
- * Returns the first messages of a queue. The requeue modes change nothing, not even the
- * `redelivered` flag.
+ * Returns the first messages of a queue for the management API. If the request asks to requeue
+ * them, the queue stays unchanged, and the messages are not even marked as redelivered.
  */
 export async function getMessages(
   host: VirtualHost,

@@ -35,15 +35,16 @@ export function deathOf(message: AmqpMessage) {
 }
 
 /**
- * Returns `text` only if it fits the 255 bytes of a short string. Any publisher can write an
- * `x-death` header.
+ * Returns `text` if it fits the 255 bytes of an AMQP short string, and undefined if not. Values
+ * from an `x-death` header need this check, because any publisher can write that header.
  */
 function short(text: string | undefined): string | undefined {
   return new TextEncoder().encode(text).length <= 255 ? text : undefined;
 }
 
 /**
- * Returns the ready entry with the sequence number `only`, or else the first `most` ready entries.
+ * Selects ready messages of a queue. If `only` is given, it selects the message with that sequence
+ * number. Without `only`, it selects the first `most` messages.
  */
 export function entriesOf(queue: AmqpQueue, only?: number, most = Infinity): QueueEntry[] {
   const ready = Iterator.from(queue.ready);
@@ -81,7 +82,7 @@ export async function* batchesOf(
 
 /**
  * Moves each dead letter directly back to the queue that it came from, bypassing exchanges. If some
- * cannot be moved, returns the first reason.
+ * messages cannot be moved, returns the reason for the first of them.
  * @throws StorageFailure
  */
 export async function sendBack(
@@ -127,7 +128,10 @@ function placeBack(
   return publication;
 }
 
-/** Stores the new copies and deletes the originals in one transaction. */
+/**
+ * Moves dead letters back to their original queues. One storage transaction writes the new copies
+ * and deletes the dead letters.
+ */
 async function move(
   host: VirtualHost,
   queue: AmqpQueue,

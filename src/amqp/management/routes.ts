@@ -1,5 +1,6 @@
 /**
- * Implements a subset of RabbitMQ's management API. The operations listener handles HTTP itself.
+ * Implements a subset of RabbitMQ's management API. The broker's HTTP server for operators receives
+ * the requests and calls these handlers.
  */
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Amqp } from "../amqp.ts";
@@ -83,7 +84,10 @@ function found<T>(object: T | undefined): T {
   return object;
 }
 
-/** Creates the two routes for a list: one with the virtual host in its path and one without. */
+/**
+ * Creates the two GET routes that list one kind of object, such as queues. One route has the
+ * virtual host in its path and the other does not.
+ */
 function listed(name: string, rows: () => Iterable<Json>): Handlers {
   const handler = () => ({ rows: rows() });
   return { [`GET ${name}`]: handler, [`GET ${name}/{vhost}`]: handler };

@@ -1,6 +1,6 @@
 /**
- * The default exchange as the management API shows it. The views below omit values that this broker
- * does not measure.
+ * Builds the JSON that the RabbitMQ management API returns for queues, exchanges, bindings and
+ * connections. Values that this broker does not measure are omitted.
  */
 import { createHash } from "node:crypto";
 import { VERSION } from "../../version.ts";
@@ -160,8 +160,8 @@ export class Views {
 }
 
 /**
- * Returns the key that identifies a binding in a URL among the bindings with the same source and
- * destination.
+ * Returns the `properties_key` of a binding. In a management API URL, this key distinguishes
+ * bindings that have the same source and destination.
  */
 export function propertiesKey({ routingKey, args }: Pick<Binding, "routingKey" | "args">): string {
   const key = encodeURIComponent(routingKey).replaceAll("~", "%7E");

@@ -20,8 +20,8 @@ import { Publication, type PublicationHost } from "./publication.ts";
 const LONGEST_RETRY_MS = 60_000;
 
 /**
- * Dead letters may fill a queue to twice the broker's limit. Otherwise a full work queue and its
- * full retry queue would wait for each other for ever.
+ * Dead letters may fill a queue up to this multiple of the broker's queue size limit. Without the
+ * extra space, two full queues that dead-letter to each other would block each other forever.
  */
 const SLACK = 2;
 
@@ -41,8 +41,9 @@ interface PendingDeadLetter {
 }
 
 /**
- * Moves dead letters from their queues to the dead-letter exchanges. The copies and the removal are
- * one transaction, so after a crash a stored message is in exactly one of the two places.
+ * Moves dead letters from their queues to the dead-letter exchanges. One transaction stores the new
+ * copies and deletes the original. After a crash, a stored message is therefore either in its old
+ * queue or in the new queues, never in both.
  */
 export class DeadLetters {
   readonly #lines = new Map<AmqpQueue, DeadLetterBacklog>();
@@ -65,16 +66,16 @@ export class DeadLetters {
   }
 
   /**
-   * Returns promises that resolve when all dead letters that clients have caused so far have had a
-   * routing attempt. Expired messages are not included.
+   * Returns promises that resolve when the broker has tried to route every dead letter that clients
+   * have caused so far, for example by a reject. Messages that expired are not waited for.
    */
   caused(): Promise<void>[] {
     return [...this.#lines.values()].flatMap((line) => line.tried(line.caused) ?? []);
   }
 
   /**
-   * Waits until all dead letters of one queue have had a routing attempt. Returns undefined if they
-   * already have.
+   * Returns a promise that resolves when the broker has tried to route all current dead letters of
+   * `queue`. Returns undefined if none is waiting.
    */
   of(queue: AmqpQueue): Promise<void> | undefined {
     const line = this.#lines.get(queue);
@@ -82,8 +83,8 @@ export class DeadLetters {
   }
 
   /**
-   * Waits for the batches in progress and stops. Expired messages that were not moved expire again
-   * at the next start.
+   * Stops moving dead letters, after waiting for the batches in progress. Expired messages that
+   * were not moved are dead-lettered after the next broker start.
    */
   async stop(): Promise<void> {
     this.#stopped = true;
@@ -95,22 +96,22 @@ export class DeadLetters {
 class DeadLetterBacklog {
   readonly #waiting = new Fifo<PendingDeadLetter>();
   /**
-   * The dead letters that could not be routed and wait for a retry. They keep their rows and do not
-   * block the others.
+   * The dead letters that could not be routed and wait for a retry. They stay in storage, and they
+   * do not block later dead letters.
    */
   #held: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
   /**
-   * `added` counts all dead letters, and `#tried` those that have had a routing attempt. `caused`
-   * is the value of `added` after the last one that a client caused.
+   * The total number of dead letters that were added to this backlog. A caller notes this count,
+   * and can then wait until the broker has tried to route that many.
    */
   added = 0;
   caused = 0;
   #tried = 0;
   #batch: Promise<void> | undefined;
   /**
-   * The batch size limit. It restarts at 1 after a failure, because a full store may still accept a
-   * small write.
+   * The maximum number of dead letters in the next batch. It drops to 1 after a failed write,
+   * because nearly full storage may still accept a small write. It doubles after each success.
    */
   #most = Infinity;
   #sinceTurn = 0;
@@ -130,8 +131,8 @@ class DeadLetterBacklog {
   }
 
   /**
-   * Waits until `mark` dead letters have had a routing attempt. Returns undefined if they already
-   * have.
+   * Returns a promise that resolves when the broker has tried to route the first `mark` dead
+   * letters of this queue. Returns undefined if that has already happened.
    */
   tried(mark: number): Promise<void> | undefined {
     return this.#tried >= mark ? undefined : this.#batch?.then(() => this.tried(mark));
@@ -221,8 +222,8 @@ class DeadLetterBacklog {
   }
 
   /**
-   * Routes a dead letter and reserves space in its queues. Returns false if it has to wait for a
-   * retry.
+   * Routes a dead letter and reserves space in the destination queues. Returns false if the dead
+   * letter cannot be delivered now and must be retried later.
    */
   #post({ entry, reason }: PendingDeadLetter, publications: Publication[]): boolean {
     const { queue, host } = this;

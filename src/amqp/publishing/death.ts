@@ -19,15 +19,15 @@ export interface DeadLetter {
   readonly message: AmqpMessage;
   readonly keys: readonly string[];
   /**
-   * The queues that have dead-lettered the message since a client last rejected it. Routing it to
-   * one of them would create an endless loop.
+   * The names of the queues that have dead-lettered the message since a client last rejected it.
+   * The message is not routed to these queues again, because that would create an endless loop.
    */
   readonly circle: readonly (string | undefined)[];
 }
 
 /**
- * Whether a queue keeps the `BCC` header, hidden from consumers. It does if its dead letters keep
- * their original routing keys.
+ * Whether a queue must keep the `BCC` header of its messages, which consumers never see. The header
+ * is needed if the queue dead-letters messages with their original routing keys.
  */
 export function keepsBlindKeys(policy: QueuePolicy | undefined): boolean {
   return policy?.deadLetterExchange !== undefined && policy.deadLetterKey === undefined;
@@ -84,8 +84,8 @@ export function deadLetterOf(
 }
 
 /**
- * Returns the `x-death` entries with `death` added, newest first. An entry with the same queue and
- * reason has its count increased instead.
+ * Adds `death` to the entries of a message's `x-death` header, and returns all entries, newest
+ * first. If an entry with the same queue and reason exists, its count is increased instead.
  */
 function history(header: FieldValue | undefined, death: FieldTable): FieldTable[] {
   const before = header?.type === "A"

@@ -2,8 +2,8 @@ import { NAME } from "../queues/arguments.ts";
 import { type FieldValue, textOf } from "../wire/table.ts";
 
 /**
- * The maximum number of routing keys in one `CC` or `BCC` header. All keys are routed in a single
- * event-loop turn.
+ * The maximum number of routing keys in one `CC` or `BCC` header. The limit exists because all keys
+ * are routed without yielding to the event loop.
  */
 export const MOST_FURTHER_KEYS = 1_024;
 

@@ -1,4 +1,7 @@
-/** Finds the queues that may miss a message although a binding leads to them. */
+/**
+ * Finds the queues that are bound for a message but do not receive it, because of missing
+ * permissions or because they are full.
+ */
 import { topicOf } from "../crossing/names.ts";
 import { type Binding, CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
 import type { RouteGuard } from "../exchanges/route_guard.ts";
@@ -7,7 +10,10 @@ import type { AmqpMessage } from "../message.ts";
 import type { AmqpPermissions } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 
-/** The arguments with which a message was routed. */
+/**
+ * The inputs that were used to route a message, kept so that the routing can be repeated as a
+ * trial.
+ */
 export interface Routing {
   readonly message: AmqpMessage;
   readonly keys: readonly string[];
@@ -17,8 +23,8 @@ export interface Routing {
 }
 
 /**
- * Returns the queues that the message would reach if exactly the bindings that `follows` accepts
- * were active.
+ * Routes a message as a trial, using only the bindings for which `follows` returns true. Returns
+ * the queues that the message would reach.
  */
 function routeAlong(
   topology: Topology,
@@ -29,8 +35,8 @@ function routeAlong(
 }
 
 /**
- * Returns the queues that are missing from `routed` only because a binding is suspended or because
- * a user has lost the permission for an alternate exchange.
+ * Returns the queues that a message did not reach only because a user has lost the permission for a
+ * binding or an alternate exchange. `routed` lists the queues that the message did reach.
  */
 export function behindSuspendedBindings(
   topology: Topology,
@@ -47,9 +53,10 @@ export function behindSuspendedBindings(
 }
 
 /**
- * Whether `queue` is a `reject-publish` queue of a user who may not publish to the message's topic. That
- * user either declared the queue or made a binding without which the message would not get there. Such a
- * queue must not refuse a publish that another destination takes.
+ * Whether `queue`, when it is full, is skipped instead of causing the publish to be refused. A user
+ * who may only read a topic must not be able to block its publishers with a `reject-publish` queue.
+ * Returns true if such a user declared the queue, or created a binding that the message needs to
+ * reach it. The caller skips the queue only if the message has another receiver.
  */
 export function isReadersBoundedQueue(
   host: Topology & {

@@ -1,4 +1,7 @@
-/** Carries the MQTT origin of a message into the routing of its dead letters, also over a restart. */
+/**
+ * Records the original MQTT topic of a message in a header, which survives a restart. The ACL rules
+ * for that topic can then be applied when the message is dead-lettered.
+ */
 import type { DeadLetterOrigin } from "../exchanges/route_guard.ts";
 import { passesTopics, type Topology } from "../exchanges/router.ts";
 import type { AmqpMessage } from "../message.ts";
@@ -6,7 +9,11 @@ import { headersOf, withHeader } from "../wire/headers.ts";
 import { textField, textOf } from "../wire/table.ts";
 import { furtherKeys } from "./further_keys.ts";
 
-/** A publisher that writes this header itself can only narrow the route of its own dead letters. */
+/**
+ * The header that records the original MQTT topic of a message, for ACL checks when it is
+ * dead-lettered. Forging the header gains nothing, because it can only restrict where the dead
+ * letter goes.
+ */
 const TOPIC_HEADER = "x-mqtt-topic";
 
 /** Returns the message with a header that records its MQTT topic. */
@@ -15,8 +22,9 @@ export function withTopic(message: AmqpMessage, topic: string): AmqpMessage {
 }
 
 /**
- * Reads the origin of a dead letter from its headers. `x-death` names the exchange and the routing keys with
- * which the message entered each queue that it has died in.
+ * Reads from a dead letter's headers how the message was first published, for ACL checks. The
+ * `x-death` header gives the exchange and routing keys for each queue that has dead-lettered the
+ * message.
  */
 export function originOf(topology: Topology, deadLetter: AmqpMessage): DeadLetterOrigin {
   const headers = headersOf(deadLetter);

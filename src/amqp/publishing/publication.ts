@@ -15,17 +15,20 @@ import type { PropertyNotes } from "../wire/properties.ts";
 import { keepsBlindKeys } from "./death.ts";
 
 /**
- * The estimated overhead of a row in bytes. It counts towards the provider's limit on pending
- * writes.
+ * The estimated overhead of one stored message row, in bytes. It counts towards the storage
+ * provider's limit on pending writes.
  */
 const ROW_BYTES = 64;
 
 const NO_ROWS: readonly AmqpCopyRow[] = [];
 
-/** The outcome of a publish: it was stored, the store failed, or the MQTT side refused it. */
+/**
+ * The outcome of an AMQP publish: success, a storage failure, or a refusal that occurred when the
+ * message was forwarded to MQTT.
+ */
 export type PublishOutcome = "stored" | StorageFailure | MqttRefusal;
 
-/** A queue that was too full for its copy, and the limit that it reached. */
+/** A queue that was too full to accept the message, and the limit that it reached. */
 interface Full {
   readonly queue: AmqpQueue;
   readonly bound: Bound;
@@ -40,35 +43,44 @@ export interface PublicationHost {
 }
 
 /**
- * One message on its way into the queues that it was routed to. Durable copies are stored first,
- * and then all copies become ready in memory. If storing fails, no queue gets the message.
+ * A message that is being added to the queues that it was routed to. The copies for durable queues
+ * are stored first, and then all copies become available to consumers. If storing fails, no queue
+ * gets the message.
  */
 export class Publication implements PublishEntry, Copies, PublishCallback {
   /** The message without its `BCC` header. */
   readonly message: AmqpMessage;
-  /** The rows of the durable copies. The list is empty if nothing has to be stored. */
+  /**
+   * The database rows to insert, one for each queue that stores the message durably. The list is
+   * empty if nothing has to be stored.
+   */
   rows = NO_ROWS;
   bytes = 0;
   /** The outcome of the publish, or undefined while it is pending. */
   outcome: PublishOutcome | undefined;
-  /** A callback that runs once, as soon as the outcome is known. */
+  /** A callback that runs once, as soon as the publish has succeeded or failed. */
   decided: (() => void) | undefined;
   /**
-   * Publishes the message to MQTT, which then decides the outcome. It is undefined if the message
-   * stays within AMQP.
+   * A function that forwards the message to MQTT. The result of that MQTT publish becomes the
+   * result of this AMQP publish. It is undefined if the message stays within AMQP.
    */
   handOver: (() => void) | undefined;
-  /**
-   * True if a destination outside AMQP, such as a subscriber or a channel, receives the message.
-   */
+  /** True if the message has a receiver outside AMQP, such as an MQTT subscriber. */
   takenElsewhere = false;
-  /** The user name under which the MQTT side records a refusal. */
+  /**
+   * The publisher's user name. It is recorded if the message is refused when it is forwarded to
+   * MQTT.
+   */
   user = "";
   /**
-   * True if only a suspended binding would have routed the message. The publish is then refused.
+   * True if the message reached no queue only because the bindings that match it are suspended for
+   * lack of permission. The publish is then refused.
    */
   onlySuspended = false;
-  /** Set when the ACL file withheld every copy. The publish is then refused. */
+  /**
+   * The error for the publisher if the ACL blocked the message from all its destinations. It is
+   * undefined in all other cases.
+   */
   denied: AmqpRefusal | undefined;
   #full: Full[] | undefined;
   #missed: { readonly queue: AmqpQueue; readonly cause: MissCause }[] | undefined;
@@ -92,7 +104,10 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     return this.host.provider;
   }
 
-  /** Whether the message matched any destination, including a full queue that was skipped. */
+  /**
+   * Whether the message matched any destination. A queue counts even if it was too full to accept
+   * the message.
+   */
   get routed(): boolean {
     return this.entered || this.takenElsewhere || this.#full !== undefined;
   }
@@ -103,15 +118,17 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * A full queue that refuses the message, preferably one at a broker limit. The other queues keep
-   * their copies.
+   * The full queue to name in the error for the publisher, or undefined if no queue refused the
+   * message. A queue at a broker-wide limit is chosen before one at its own `x-max-length`. Queues
+   * that are not full still receive the message.
    */
   get full(): Full | undefined {
     return this.#full?.findLast(({ bound }) => bound !== "x-max-length") ?? this.#full?.[0];
   }
 
   /**
-   * Lets the full queues that `mayMiss` accepts miss the message instead of refusing the publish.
+   * Skips each full queue for which `mayMiss` returns true. Such a queue does not get the message,
+   * but it no longer causes the publish to be refused.
    */
   skipFull(mayMiss: (queue: AmqpQueue) => boolean): void {
     this.#full = this.#full?.filter(({ queue }) => {
@@ -122,14 +139,17 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * Records that `queue` misses its copy. `enqueue` counts the miss, so a failed publish is not
-   * counted.
+   * Records that `queue` does not get this message, and why. The metric is increased only later, if
+   * the publish succeeds.
    */
   miss(queue: AmqpQueue, cause: MissCause): void {
     (this.#missed ??= []).push({ queue, cause });
   }
 
-  /** Reserves space in `queue` unless it is full. Call it before the publish is submitted. */
+  /**
+   * Reserves space for the message in `queue`, or records that the queue is full. Call it before
+   * the message is sent to storage.
+   */
   offer(queue: AmqpQueue, slack?: number): void {
     const bound = queue.boundReached(bodyBytes(this.message), this.notes.persistent, slack);
     if (bound === undefined) return this.enter(queue);
@@ -140,7 +160,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     }
   }
 
-  /** Reserves space in `queue` regardless of its limits. */
+  /** Reserves space for the message in `queue`, even if the queue is full. */
   enter(queue: AmqpQueue): void {
     const { notes, host } = this;
     const message = this.#messageIn(queue);
@@ -194,7 +214,10 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
 
   // ------------------------------------------------------------------------------ the outcome
 
-  /** Makes the copies ready for delivery. The caller must call it in publish order. */
+  /**
+   * Makes the message available to consumers in all its queues. Call it for successful publishes in
+   * the order in which they arrived.
+   */
   enqueue(): void {
     for (const entry of this.#entries) entry.source.enqueue(entry, this.#ttlIn(entry.source));
     if (this.#missed === undefined) return;
@@ -209,15 +232,18 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     }
   }
 
-  /** Cancels the copies of a failed publish, and deletes any rows that were already stored. */
+  /**
+   * Undoes a failed publish. It releases the space reserved in the queues, and deletes any copies
+   * that were already stored.
+   */
   withdraw(): void {
     for (const entry of this.#entries) entry.source.withdraw(entry, this.#written);
   }
 }
 
 /**
- * Counts a copy that a full queue refused. It also logs a warning, unless the limit is the queue's
- * own `x-max-length`.
+ * Counts a message that a full queue refused. It also logs a warning, unless the limit is the
+ * queue's own `x-max-length`.
  */
 export function reportFull(host: PublicationHost, { name: queue }: AmqpQueue, bound: Bound): void {
   host.counters.queueFull++;

@@ -18,11 +18,14 @@ import { Publication } from "./publication.ts";
 export interface AmqpPublisher {
   /** The user whose permissions are checked. It is null for an operator, who needs none. */
   readonly user: string | null;
-  /** The name that the client gave. It equals `user` if the listener checks names. */
+  /**
+   * The authenticated user name. If the listener does not authenticate clients, this is the
+   * unverified name that the client sent.
+   */
   readonly claimedUser: string;
   /**
-   * The address for the publisher's direct replies. It is undefined while the publisher does not
-   * consume them.
+   * The `reply_to` address at which the publisher receives direct reply-to messages. It is
+   * undefined while the publisher is not consuming from `amq.rabbitmq.reply-to`.
    */
   readonly replyAddress: string | undefined;
 }
@@ -36,35 +39,49 @@ export interface AcceptedPublish {
 }
 
 /**
- * The destinations outside AMQP, which receive some publishes besides or instead of AMQP queues.
+ * The interface for forwarding AMQP publishes to receivers outside AMQP, such as MQTT subscribers.
+ * A message can go to these receivers in addition to AMQP queues, or instead of them.
  */
 export interface Elsewhere {
   /**
-   * Returns a refusal if a publish to `amq.topic` or to the default exchange may not be passed on.
+   * Checks a publish to `amq.topic` or to the default exchange that may be forwarded to MQTT.
+   * Returns a refusal if it is not allowed, for example by the ACL or a size limit.
    */
   objection(publish: AcceptedPublish): AmqpRefusal | undefined;
-  /** Whether the routing key of a publish to the default exchange leads out of AMQP, and to no queue. */
+  /**
+   * Whether a publish to the default exchange goes to an MQTT topic instead of the AMQP queue that
+   * its routing key names.
+   */
   takes(publish: AcceptedPublish): boolean;
-  /** Sets the publication's `handOver` if the message also goes to a destination outside AMQP. */
+  /**
+   * Checks whether the message must also be forwarded to MQTT. If so, it stores the function that
+   * forwards the message in `publication`.
+   */
   claim(publication: Publication, user: string | null): void;
-  /** Whether any destination outside AMQP receives a publication that `claim` has handled. */
+  /**
+   * Whether a message that is forwarded to MQTT has any receiver there, such as a subscriber. Call
+   * it only after the forwarding has been set up.
+   */
   hasDestination(publication: Publication, user: string | null): boolean;
 }
 
 /**
- * Publishes messages to the virtual host in three steps: `accept` checks, `place` routes and
- * `submit` stores.
+ * Publishes AMQP messages in three steps. `accept` validates a message, `place` routes it to
+ * queues, and `submit` stores it.
  */
 export class Publishing {
   /**
-   * True if the storage provider signalled backpressure at the last publish. Publishing connections
-   * then stop reading.
+   * True if the storage provider signalled backpressure at the last publish. Connections that are
+   * publishing then stop reading from their sockets.
    */
   saturated = false;
 
   constructor(private readonly host: VirtualHost, private readonly elsewhere: Elsewhere) {}
 
-  /** Checks a publish without changing any state. */
+  /**
+   * Validates a published message and checks the publisher's permissions, without changing any
+   * state. Returns the accepted publish or a refusal.
+   */
   accept(
     message: AmqpMessage,
     notes: PropertyNotes,
@@ -83,8 +100,8 @@ export class Publishing {
   }
 
   /**
-   * Checks a publish's permissions again at the commit, because rules and owners may have changed
-   * meanwhile.
+   * Checks the permissions for a publish again when its transaction is committed. The ACL or the
+   * owner of a queue may have changed since the message arrived.
    */
   deniedSince(publish: AcceptedPublish): AmqpRefusal | undefined {
     const refusal = this.#addressRefusal(publish);
@@ -107,14 +124,17 @@ export class Publishing {
     return refuse(Reply.AccessRefused, `cannot publish to internal ${place}`);
   }
 
-  /** Returns the routing keys of a publish that are routed within AMQP. */
+  /**
+   * Returns the routing keys with which a publish is routed to AMQP queues. A key that sends the
+   * message to MQTT instead is left out.
+   */
   #queueKeys(publish: AcceptedPublish): readonly string[] {
     return this.elsewhere.takes(publish) ? publish.keys.slice(1) : publish.keys;
   }
 
   /**
-   * Routes a publish and reserves space in its queues. The caller must then call the publication's
-   * `enqueue` or `withdraw`.
+   * Routes a message and reserves space in the destination queues. The caller must later either
+   * enqueue or withdraw the returned publication.
    */
   place(publish: AcceptedPublish): Publication {
     const { message, notes, user } = publish;
@@ -143,7 +163,10 @@ export class Publishing {
     return publication;
   }
 
-  /** Stores a publication. Its outcome may be known before this returns. */
+  /**
+   * Starts storing a routed message, and forwards it to MQTT if needed. The publish may already
+   * have succeeded or failed when this function returns.
+   */
   submit(publication: Publication): void {
     const { provider } = this.host;
     if (publication.handOver !== undefined) publication.handOver();
@@ -153,9 +176,10 @@ export class Publishing {
   }
 
   /**
-   * Stores publications and removals in one transaction, and returns the failure if there is one.
-   * Publications that also go to MQTT are stored first, each in its own transaction. If one of
-   * those fails, the rest is not tried.
+   * Commits an AMQP transaction: stores its messages and deletes its acknowledged messages
+   * (`drops`) in one storage transaction. Returns the failure, if there is one. Messages that also
+   * go to MQTT are stored first, each in its own storage transaction. If one of them fails, the
+   * remaining work is not attempted.
    */
   async commit(publications: readonly Publication[], drops: readonly AmqpDropRow[]) {
     const crossing = publications.filter(({ handOver }) => handOver !== undefined);

@@ -1,4 +1,7 @@
-/** Defines and validates the arguments of queue.declare, and converts them to a queue policy. */
+/**
+ * Defines and validates the arguments of queue.declare, such as `x-max-length`, and converts them
+ * to the queue's settings.
+ */
 import { type FieldTable, fieldText, type FieldValue, integerOf, textOf } from "../wire/table.ts";
 import { LONGEST_SHORT_STRING } from "../wire/properties.ts";
 
@@ -8,7 +11,10 @@ export const LONGEST_TTL_MS = 315_360_000_000;
 export interface Form {
   readonly wanted: string;
   fits(field: FieldValue): boolean;
-  /** The queue type that the argument is restricted to, if any. */
+  /**
+   * The only queue type for which this queue.declare argument is valid. It is undefined if the
+   * argument is valid for both types.
+   */
   readonly only?: "classic" | "quorum";
 }
 
@@ -53,8 +59,8 @@ const FORMS: Readonly<Record<string, Form>> = {
 };
 
 /**
- * The arguments that must be equal when a queue is declared again. Other arguments are stored but
- * ignored.
+ * The names of the queue arguments that the broker supports. Their values must be unchanged when a
+ * queue is declared again. Other arguments are stored but ignored.
  */
 export const QUEUE_ARGUMENTS = Object.keys(FORMS);
 
@@ -75,7 +81,10 @@ export function invalidArgument(args: FieldTable): [name: string, why: string] |
 
 export type QueuePolicy = Readonly<ReturnType<typeof policyOf>>;
 
-/** Converts valid queue arguments to a policy. An absent limit becomes `Infinity`. */
+/**
+ * Converts the validated arguments of queue.declare to the queue's settings. A limit that is not
+ * given becomes `Infinity`.
+ */
 export function policyOf(args: FieldTable) {
   const bound = (name: string) => {
     const value = integerOf(args.get(name));

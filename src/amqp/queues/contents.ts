@@ -6,8 +6,8 @@ import type { QueueEntry } from "./entry.ts";
 const RESIDENT_BYTES = 64 * 1024 * 1024;
 
 /**
- * The size of the cache for one queue, in bytes. It is more than a consumer takes between two reads
- * of the store.
+ * The size of the in-memory message cache for one queue, in bytes. It is more than a consumer
+ * receives between two reads from storage.
  */
 const RESIDENT_BYTES_PER_QUEUE = 4 * 1024 * 1024;
 
@@ -15,8 +15,8 @@ const RESIDENT_BYTES_PER_QUEUE = 4 * 1024 * 1024;
 const OBJECT_BYTES = 256;
 
 /**
- * The limits of one batch that is read or moved: the number of messages and the total size of their
- * bodies.
+ * The maximum number of messages in one batch that is read from storage or dead-lettered. The next
+ * constant limits the total size of their bodies.
  */
 const BATCH_MESSAGES = 256;
 const BATCH_BYTES = 512 * 1024;
@@ -27,8 +27,8 @@ export interface Residence {
 }
 
 /**
- * Whether a batch with this many messages and bytes is within the limits. A single message always
- * is.
+ * Whether a batch with this many messages and bytes is small enough to be read or moved at once. A
+ * batch of one message always fits.
  */
 export function fitsBatch(messages: number, bytes: number): boolean {
   return messages === 1 || messages <= BATCH_MESSAGES && bytes <= BATCH_BYTES;
@@ -64,7 +64,8 @@ export class Contents {
   }
 
   /**
-   * Whether the message should be evicted from memory, because it is stored and the cache is full.
+   * Whether a message should be evicted from memory. This is true if the message is also in storage
+   * and the message cache is full.
    */
   isSpare({ durable }: QueueEntry): boolean {
     return durable &&

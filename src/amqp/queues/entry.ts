@@ -2,16 +2,13 @@ import type { AmqpMessage } from "../message.ts";
 import type { ConsumerSource, QueueItem } from "./source.ts";
 
 /**
- * The states of a message in a queue. `out` means delivered but not acknowledged, and `dying` means
- * waiting to be dead-lettered.
+ * The states of a message in a queue.
  *
- * ```
- * pending --stored--> ready --deliver--> out --ack--> gone
- *                     |   ^--- requeue ---'|            ^
- *     expired, maxlen |                    | rejected,  | its dead letter is stored
- *                     '-----> dying <------' limit      |
- *                               '-----------------------'
- * ```
+ * - `pending`: the publish is still being stored
+ * - `ready`: the message waits for delivery, for the first time or after a requeue
+ * - `out`: the message was delivered and is not acknowledged yet
+ * - `dying`: the message expired, was rejected or exceeded a limit, and waits to be dead-lettered
+ * - `gone`: the message has left the queue
  */
 export type EntryState = "pending" | "ready" | "out" | "dying" | "gone";
 
@@ -20,7 +17,7 @@ export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implement
   state: EntryState = "pending";
   redelivered = false;
   restored = false;
-  /** The message, or undefined while it is only in the store. */
+  /** The message content, or undefined while it is in storage but not loaded into memory. */
   message: AmqpMessage | undefined = undefined;
   /** The number of times that the message was requeued. Only quorum queues count it. */
   deliveryCount: number | undefined = undefined;
@@ -36,7 +33,7 @@ export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implement
     readonly seq: number,
     /** The size of the message body in bytes. */
     readonly bytes: number,
-    /** True if the message has a row in the store. */
+    /** True if the message is saved in storage and not only kept in memory. */
     readonly durable: boolean,
     readonly priority: number,
   ) {}

@@ -4,8 +4,8 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { QueueEntry } from "./entry.ts";
 
 /**
- * The maximum number of messages that expire in one event-loop turn. The rest wait for a
- * millisecond.
+ * The maximum number of messages that are expired without yielding to the event loop. Further
+ * expired messages are handled a millisecond later.
  */
 const PER_TURN = 4_096;
 
@@ -34,7 +34,7 @@ export class Expiry {
     return expiresAt !== undefined && expiresAt <= this.time.clock.monotonic();
   }
 
-  /** Calls `expired` for up to `most` expired messages, and sets the timer for the next one. */
+  /** Expires up to `most` messages whose TTL has passed, and sets the timer for the next expiry. */
   run(most = PER_TURN): void {
     for (let first = this.#heap.first; first !== undefined; first = this.#heap.first) {
       if (most-- === 0 || !this.isOver(first)) return this.#arm(first.expiresAt!);
@@ -53,7 +53,7 @@ export class Expiry {
     });
   }
 
-  /** Stops watching all messages and cancels the timer. */
+  /** Forgets the expiry times of all messages and cancels the timer. */
   clear(): void {
     this.#heap.clear();
     this.#timer?.cancel();

@@ -13,10 +13,16 @@ import { integerField, textField } from "../wire/table.ts";
 import { encodeText } from "../wire/text.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 
-/** A job of a `queue` channel that has been delivered to an AMQP client. */
+/**
+ * A job that has been delivered to an AMQP client from one of the broker's job queues (`queue`
+ * channels).
+ */
 class JobItem implements QueueItem {
   readonly durable = true;
-  /** The lease on the job. The worker slot that received the job sets it. */
+  /**
+   * The lease that reserves this job for the consumer until it is acknowledged, returned or times
+   * out.
+   */
   held: LeasedJob | undefined;
 
   constructor(
@@ -27,8 +33,9 @@ class JobItem implements QueueItem {
 }
 
 /**
- * Represents an AMQP consumer in the channel's worker pool, for one job at a time. A consumer with
- * a prefetch of ten has up to ten busy slots and one free slot.
+ * Represents an AMQP consumer as a worker of a job queue. A worker holds only one job at a time, so
+ * a consumer needs several of these slots. With a prefetch of ten it has up to ten busy slots and
+ * one free slot.
  */
 class WorkerSlot implements Worker {
   readonly acknowledges = false;
@@ -63,7 +70,10 @@ class WorkerSlot implements Worker {
     return this.taker.hasCapacity;
   }
 
-  /** Always returns true, because AMQP limits the number of deliveries and not their size. */
+  /**
+   * Whether a job is small enough for this consumer. It is always true, because AMQP limits the
+   * number of deliveries and not their size.
+   */
   fits(): boolean {
     return true;
   }
@@ -77,12 +87,16 @@ class WorkerSlot implements Worker {
   }
 
   /**
-   * Does nothing, because the consumer's AMQP channel resumes delivery when it has capacity again.
+   * Called when the consumer cannot take another job. Nothing needs to be done, because the AMQP
+   * channel itself resumes delivery when the consumer has capacity again.
    */
   waitForRoom(): void {}
 }
 
-/** Creates a temporary worker for a basic.get. It does not join the worker pool. */
+/**
+ * Creates a temporary worker that leases one job for a basic.get. The job queue offers it no
+ * further jobs.
+ */
 function visitor(holder: string): Worker {
   return {
     acknowledges: false,
@@ -99,18 +113,24 @@ function visitor(holder: string): Worker {
   };
 }
 
-/** The worker slots of one consumer. */
+/**
+ * The workers that represent one AMQP consumer in a job queue. Each worker (a slot) holds at most
+ * one job.
+ */
 interface Slots {
-  /** The slots without a job. At most one is kept, because the next job needs only one. */
+  /**
+   * The consumer's worker slots that hold no job. At most one is kept, because one is enough to
+   * receive the next job.
+   */
   readonly free: Set<WorkerSlot>;
   readonly busy: Set<WorkerSlot>;
 }
 
 /**
- * Presents a `queue` channel to AMQP clients as a durable queue with the same name. A delivery
- * leases a job, and an ack completes it. A nack or reject counts an attempt, so the channel's
- * backoff and dead letters apply. MQTT workers and AMQP consumers share one pool, and each job has
- * one holder at a time.
+ * Presents one of the broker's job queues (a `queue` channel) to AMQP clients as a durable queue
+ * with the same name. A delivery leases a job, and an ack completes it. A nack or reject counts as
+ * a failed attempt, so the job queue's retry delay and dead-lettering apply. MQTT workers and AMQP
+ * consumers compete for the same jobs, and only one of them holds a job at a time.
  */
 export class JobQueue implements ConsumerSource {
   readonly heldExclusively = false;
@@ -184,7 +204,10 @@ export class JobQueue implements ConsumerSource {
     }
   }
 
-  /** Updates the free and busy sets after a slot has received or finished a job. @internal */
+  /**
+   * Marks one of a consumer's worker slots as busy after it received a job, or as free after the
+   * job ended. @internal
+   */
   slotChanged(slot: WorkerSlot): void {
     const slots = this.#slots.get(slot.taker);
     if (slots === undefined) return;
@@ -200,7 +223,10 @@ export class JobQueue implements ConsumerSource {
     slots.free.add(slot);
   }
 
-  /** Gives the consumer a new free slot after a delivery, if it has capacity. @internal */
+  /**
+   * Called after a job was delivered to a consumer. If the consumer has capacity left, it is
+   * registered as waiting for one more job. @internal
+   */
   delivered(taker: QueueConsumer): void {
     this.#haveFreeSlot(taker);
   }
@@ -232,8 +258,9 @@ export class JobQueue implements ConsumerSource {
   }
 
   /**
-   * Requeues jobs. Only a nack or reject can count as an attempt, because a consumer that
-   * disconnects may never have started the job.
+   * Puts jobs back into the queue. `failed` is true after a nack or reject, and only that can count
+   * as a failed attempt. A disconnect does not count, because the consumer may never have started
+   * the job.
    */
   requeue(items: readonly QueueItem[], failed = false): void {
     const counts = failed && this.host.settings.requeueCountsAttempt;
@@ -250,8 +277,8 @@ export class JobQueue implements ConsumerSource {
   // --------------------------------------------------------------------------------- jobs as messages
 
   /**
-   * Converts a job to an AMQP message. The topic becomes the routing key, and values without an
-   * AMQP property become headers. @internal
+   * Converts a job to an AMQP message. The topic becomes the routing key. The job's topic, offset
+   * and attempt number are also added as headers. @internal
    */
   item({ message, offset, attempt }: Offer): JobItem {
     const { topic, messageId, payload } = message;

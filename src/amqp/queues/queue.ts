@@ -17,8 +17,8 @@ import { Ring } from "./ring.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 
 /**
- * The limit on a queue's messages that exist only in memory, in bytes. It applies if
- * `max_ready_bytes` is not set.
+ * The maximum total size, in bytes, of the messages that one queue holds only in memory. It applies
+ * if `max_ready_bytes` is not configured.
  */
 const UNSTORED_BYTES = 256 * 1024 * 1024;
 
@@ -27,7 +27,10 @@ export interface QueueOptions {
   readonly id: number;
   readonly durable: boolean;
   readonly autoDelete: boolean;
-  /** The queue's arguments, validated and in canonical form. */
+  /**
+   * The queue's arguments, validated and normalized so that equivalent declarations compare as
+   * equal.
+   */
   readonly args: FieldTable;
   /** The connection that owns an exclusive queue. It is undefined for other queues. */
   readonly owner: object | undefined;
@@ -45,9 +48,12 @@ export interface QueueHost {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** Dead-letters an entry, and calls the queue's `buried` in a later event-loop turn. */
+  /**
+   * The service that moves a message to its queue's dead-letter exchange. It works asynchronously,
+   * and notifies the queue when the message has been moved.
+   */
   readonly deadLetters: { add(queue: AmqpQueue, entry: QueueEntry, reason: DeathReason): void };
-  /** Schedules a call of `queue.pump` in a microtask. */
+  /** Schedules a microtask that delivers the queue's ready messages to its consumers. */
   schedule(queue: { pump(): void }): void;
   /**
    * Deletes a queue whose `x-expires` has passed, or an auto-delete queue whose last consumer has
@@ -56,13 +62,16 @@ export interface QueueHost {
   unused(queue: AmqpQueue): void;
 }
 
-/** The name of the limit that refuses a message: the queue's own limit or one of the broker's. */
+/**
+ * The name of the size limit that makes a full queue refuse a message. It is the queue's own
+ * `x-max-length` or a broker-wide setting.
+ */
 export type Bound = "x-max-length" | "broker.amqp.max_ready" | "broker.amqp.max_ready_bytes";
 
 /**
  * An AMQP queue, which keeps messages in order and delivers them to its consumers round-robin. It
- * does not deal with exchanges or sockets. It writes only removals to the store; publishes and dead
- * letters store their own copies.
+ * does not deal with exchanges or sockets. The queue deletes messages from storage, but the
+ * publishing code is responsible for storing them.
  */
 export class AmqpQueue implements ConsumerSource, QueueOptions {
   readonly id: number;
@@ -77,8 +86,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   /** The number of messages that the queue's length limit has dropped. */
   dropped = 0;
   /**
-   * The number of messages that the queue has missed since the start, because it was full or a
-   * binding was suspended.
+   * The number of messages that this queue did not receive since the broker started. The queue was
+   * full, or a binding was suspended for lack of permission.
    */
   missed = 0;
   unackedCount = 0;
@@ -111,7 +120,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.owner !== undefined;
   }
 
-  /** True if the queue and its persistent messages are stored. */
+  /**
+   * True if the queue and its persistent messages are saved in storage, so that they survive a
+   * restart.
+   */
   get stored(): boolean {
     return this.id !== 0;
   }
@@ -158,8 +170,9 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   // -------------------------------------------------------------------------------------- arrival
 
   /**
-   * Returns the limit that refuses a body of `bytes`, or undefined if it fits. `slack` multiplies
-   * the broker's limits.
+   * Checks whether a new message with a body of `bytes` fits into the queue. Returns the name of
+   * the limit that it would exceed, or undefined if it fits. The broker-wide limits are multiplied
+   * by `slack`, which gives dead letters extra space.
    */
   boundReached(bytes: number, persistent: boolean, slack = 1): Bound | undefined {
     const bound = this.#bound(bytes, persistent, slack);
@@ -201,8 +214,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Reserves space for a message that is being published. The caller must then call `enqueue` or
-   * `withdraw`.
+   * Reserves space in the queue for a message that is being published, and returns its entry. The
+   * caller must enqueue the entry if the publish succeeds, and withdraw it if the publish fails.
    */
   admit(
     message: AmqpMessage,
@@ -220,8 +233,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Makes an entry ready for delivery after its publish was stored. The entry expires after
-   * `ttlMs`.
+   * Makes a message available to consumers after its publish has succeeded. The message expires
+   * after `ttlMs`.
    */
   enqueue(entry: QueueEntry, ttlMs: number): void {
     tally(this.#pending, entry, -1);
@@ -241,8 +254,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Releases an entry whose publish failed. `written` is true if its row was stored anyway and must
-   * be deleted.
+   * Releases the space reserved for a message whose publish failed. `written` is true if the
+   * message had already been stored, so that it must be deleted.
    */
   withdraw(entry: QueueEntry, written: boolean): void {
     tally(this.#pending, entry, -1);
@@ -250,7 +263,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     else this.#forget(entry);
   }
 
-  /** Dead-letters a message that the queue refused under `reject-publish-dlx`. */
+  /**
+   * Dead-letters a new message that the full queue refused. It is used for queues with `x-overflow:
+   * reject-publish-dlx`.
+   */
   turnAway(message: AmqpMessage): void {
     // The publish was refused, so the dead letter may be dropped if too many are waiting.
     if (this.contents.unstoredBytes >= UNSTORED_BYTES) return;
@@ -260,8 +276,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Adds a message that was found in the store at the start. Its content is loaded when it is
-   * needed.
+   * Adds a message that was found in storage when the broker started. Its content is loaded only
+   * when it is needed.
    */
   restore(entry: QueueEntry): void {
     entry.redelivered = entry.restored = true;
@@ -327,8 +343,9 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Takes a ready message from any position. An entry that was removed from the middle cannot be
-   * requeued, so this returns a copy of the entry.
+   * Removes a ready message from any position in the queue, and marks it as delivered but
+   * unacknowledged. Returns a new entry for the message, because an entry that was removed from the
+   * middle cannot be requeued.
    */
   takeOut(entry: QueueEntry): QueueEntry {
     const out = new QueueEntry(this, entry.seq, entry.bytes, entry.durable, entry.priority);
@@ -357,8 +374,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Returns the next entry to deliver. It expires overdue entries first, because their timer may be
-   * late.
+   * Returns the next message to deliver. Messages at the front whose TTL has passed are expired
+   * first, because the expiry timer may run late.
    */
   #head(): QueueEntry | undefined {
     for (;;) {
@@ -412,7 +429,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     }
   }
 
-  /** Logs that a message's row is missing, which means that another program deleted it. */
+  /**
+   * Logs that a queued message is missing from the database, which means that another program
+   * deleted it.
+   */
   reportMissing({ seq: position }: QueueEntry): void {
     const queue = this.name;
     this.host.log.error("a message of an AMQP queue is missing in its store", { queue, position });
@@ -429,8 +449,9 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Ends the delivery of an item. Returns false if it was not being delivered or the queue is
-   * deleted.
+   * Removes a delivery from the count of unacknowledged messages after an ack, a reject or a
+   * requeue. Returns false if the message was not awaiting acknowledgement, or if the queue has
+   * been deleted.
    */
   #cameBack(item: QueueItem): item is QueueEntry {
     const entry = item as QueueEntry;
@@ -483,14 +504,18 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Forgets an entry after its dead letter was stored. The same transaction has deleted its row.
+   * Removes a message from memory after it was moved to the dead-letter exchange. That move has
+   * already deleted the message from this queue's storage.
    */
   buried(entry: QueueEntry): void {
     tally(this.dying, entry, -1);
     this.#forget(entry);
   }
 
-  /** Deletes all ready messages and their rows. Returns their number. */
+  /**
+   * Deletes all ready messages from memory and from storage. Returns the number of deleted
+   * messages.
+   */
   purge(): number {
     const entries = this.#ready.clear();
     this.#expiry.clear();
@@ -499,8 +524,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Deletes the queue in memory and cancels its consumers. The caller deletes its rows. Returns the
-   * number of messages that were ready.
+   * Deletes the queue in memory and cancels its consumers. The caller must delete the queue from
+   * storage. Returns the number of messages that were ready.
    */
   delete(): number {
     this.deleted = true;

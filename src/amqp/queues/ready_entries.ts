@@ -1,12 +1,16 @@
 import { Fifo } from "../../platform/fifo.ts";
 import type { QueueEntry } from "./entry.ts";
 
-/** The minimum number of entries removed from the middle before the lists are compacted. */
+/**
+ * A message that is removed from the middle of a queue leaves a dead entry in the list. The list is
+ * compacted only when it has at least this many dead entries.
+ */
 const COMPACT_AT = 1024;
 
 /**
- * Up to this many requeued entries are inserted one by one. Otherwise a consumer that requeues
- * thousands of messages singly, newest first, would cause a full sort for each.
+ * If at most this many messages are requeued together, each is inserted at its position. A larger
+ * batch is appended, and the list is sorted. Sorting every time would be slow when a consumer
+ * requeues thousands of messages one by one.
  */
 const FEW = 8;
 
@@ -16,8 +20,8 @@ const FEW = 8;
  */
 export class ReadyEntries {
   /**
-   * The entries, indexed by priority. The last element is the highest priority that may have
-   * entries.
+   * One list of ready messages for each priority, indexed by priority. The last list belongs to the
+   * highest priority that may have messages.
    */
   #lanes: (PriorityLevel | undefined)[] = [];
   #struck = 0;
@@ -68,7 +72,10 @@ export class ReadyEntries {
     return entry;
   }
 
-  /** Removes an entry from any position. The entry must never become ready again. */
+  /**
+   * Removes a message from any position in the queue. Its entry stays in the list and is skipped,
+   * so the same entry object must never be requeued.
+   */
   strike(entry: QueueEntry): void {
     this.#counted(entry, -1);
     if (++this.#struck < COMPACT_AT || this.#struck < this.count) return;
@@ -92,13 +99,14 @@ export class ReadyEntries {
 }
 
 /**
- * The entries of one priority. New and requeued entries are kept apart but are read as one ordered
- * list.
+ * The ready messages of one priority. New and requeued messages are kept in separate lists, which
+ * are read together in sequence order.
  */
 class PriorityLevel {
   readonly #fresh = new Fifo<QueueEntry>();
   /**
-   * The requeued entries in ascending order. `#head` is the index of the first one that remains.
+   * The requeued messages, sorted by sequence number. The array may begin with entries that were
+   * already delivered again and are skipped.
    */
   #returned: QueueEntry[] = [];
   #head = 0;

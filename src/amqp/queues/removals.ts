@@ -2,7 +2,10 @@ import type { AckDrain, Flushable } from "../../broker/drain.ts";
 import { type AmqpStore, type Fate, MESSAGES_PER_REMOVAL } from "../../storage/amqp.ts";
 import type { Priority } from "../../storage/contract.ts";
 
-/** The number of pending removals that triggers a write at once. */
+/**
+ * When this many message deletions and updates are waiting, they are written to storage at once,
+ * without waiting for the commit interval.
+ */
 const ENOUGH = 4 * MESSAGES_PER_REMOVAL;
 
 /**
@@ -16,14 +19,17 @@ export class Removals implements Flushable {
   readonly #seqs: number[] = [];
   readonly #fates: Fate[] = [];
   /**
-   * The number of changes added so far. They are written in order, and `#written` counts the
-   * written ones.
+   * The total number of message deletions and updates that were queued for storage so far. They are
+   * written in order, so a caller can note this count and wait until that many are written.
    */
   added = 0;
   #written = 0;
   #writing: Promise<void> | undefined;
 
-  /** @param freed is called after each committed batch */
+  /**
+   * @param freed is called after each committed batch of deletions, because storage space may have
+   *   been freed
+   */
   constructor(
     private readonly store: AmqpStore,
     private readonly drain: AckDrain,
@@ -45,14 +51,18 @@ export class Removals implements Flushable {
   }
 
   /**
-   * Waits until the first `mark` changes are written. Returns undefined if they already are.
+   * Returns a promise that resolves when the first `mark` queued deletions and updates are in
+   * storage. Returns undefined if they already are.
    * @throws StorageFailure
    */
   gone(mark: number): Promise<void> | undefined {
     return this.#written >= mark ? undefined : this.flush("answering").then(() => this.gone(mark));
   }
 
-  /** Writes all pending changes. If a write is in progress, returns that write's promise. */
+  /**
+   * Writes all queued message deletions and updates to storage. If a write is already in progress,
+   * returns the promise of that write.
+   */
   flush(priority: Priority): Promise<void> {
     return this.#writing ??= this.#writeAll(priority).finally(() => this.#writing = undefined);
   }

@@ -8,7 +8,7 @@ interface Rank {
 
 /** Holds the consumers of one queue and chooses which one gets the next message. */
 export class Ring {
-  /** The consumer groups, highest priority first. No group is empty. */
+  /** The queue's consumers, grouped by priority, highest priority first. No group is empty. */
   #ranks: Rank[] = [];
   /** The only consumer that is served if the queue has `x-single-active-consumer`. */
   #active: QueueConsumer | undefined;
@@ -35,7 +35,7 @@ export class Ring {
     return this.#ranks.find(({ takers }) => takers[0].priority === priority);
   }
 
-  /** Removes a consumer. Returns false if it was not in the ring. */
+  /** Removes a consumer. Returns false if it was not a consumer of this queue. */
   remove(taker: QueueConsumer): boolean {
     const rank = this.#rankOf(taker);
     const at = rank?.takers.indexOf(taker) ?? -1;
@@ -49,8 +49,8 @@ export class Ring {
   }
 
   /**
-   * Returns the next consumer with capacity, by priority and then round-robin, and advances the
-   * cursor.
+   * Chooses the consumer for the next message: the one with the highest priority that has capacity.
+   * Consumers of equal priority take turns.
    */
   next(): QueueConsumer | undefined {
     if (this.#active !== undefined) return this.#active.hasCapacity ? this.#active : undefined;

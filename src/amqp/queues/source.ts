@@ -3,31 +3,38 @@ import type { AmqpRefusal } from "../reply.ts";
 import type { QueuePolicy } from "./arguments.ts";
 
 /**
- * A source of messages for consumers and basic.get: an AMQP queue or a `queue` channel of the
- * broker. Each delivered message is handed back through exactly one of `acknowledged`, `discarded`
- * and `requeue`.
+ * A queue that AMQP clients can consume from. It is an ordinary AMQP queue or one of the broker's
+ * job queues (a `queue` channel). Each delivered message must later be acknowledged, discarded or
+ * requeued, exactly once.
  */
 export interface ConsumerSource {
   readonly name: string;
-  /** The settings from the queue's arguments. It is undefined for a `queue` channel. */
+  /**
+   * The settings from the queue's arguments, such as TTL and maximum length. It is undefined for a
+   * job queue from the broker's configuration, which has no arguments.
+   */
   readonly policy?: QueuePolicy;
   /** The number of messages that are ready for delivery. */
   readonly messageCount: number;
   readonly consumerCount: number;
-  /** True if the source has an exclusive consumer. */
+  /** True if the queue has an exclusive consumer. */
   readonly heldExclusively: boolean;
   /** The number of deliveries that are not acknowledged yet. */
   readonly unackedCount: number;
-  /** A copy of the list of the source's AMQP consumers. */
+  /** A copy of the list of the queue's AMQP consumers. */
   readonly takers: readonly QueueConsumer[];
-  /** The refusal for an exclusive consumer, or undefined if the source allows one. */
+  /**
+   * The error for a client that asks to be the exclusive consumer, if this queue does not allow
+   * one. It is undefined if the queue allows an exclusive consumer.
+   */
   readonly shared: AmqpRefusal | undefined;
   /**
-   * Resolves when the acknowledgements of this source are stored. It is undefined if none is
-   * pending or if `Removals` tracks them.
+   * For a job queue, a promise that resolves when its pending acknowledgements are stored. It is
+   * undefined if none is pending, and for ordinary AMQP queues, whose acknowledgements are tracked
+   * together elsewhere.
    */
   readonly settling?: Promise<void> | undefined;
-  /** True once the source is deleted. It then accepts and delivers no messages. */
+  /** True once the queue is deleted. A deleted queue accepts and delivers no messages. */
   readonly deleted: boolean;
   join(taker: QueueConsumer): void;
   leave(taker: QueueConsumer): void;
@@ -47,7 +54,9 @@ export interface ConsumerSource {
 
 /** A message that a queue has handed out for delivery. */
 export interface QueueItem {
-  /** True if the message was read from the store at the start of the broker. */
+  /**
+   * True if the message was published before the last broker restart and was restored from storage.
+   */
   readonly restored?: boolean;
   readonly source: ConsumerSource;
   /** The message. It is set at delivery, and may be evicted from memory afterwards. */
@@ -55,7 +64,7 @@ export interface QueueItem {
   readonly redelivered: boolean;
   /** The number of times that the message was requeued, if its queue counts deliveries. */
   readonly deliveryCount?: number;
-  /** True if the message is stored, so that acknowledging it needs a write. */
+  /** True if the message is saved in storage, so that an acknowledgement must delete it there. */
   readonly durable: boolean;
 }
 
@@ -74,7 +83,8 @@ export interface QueueConsumer {
   /** Whether one more delivery may be made now. */
   readonly hasCapacity: boolean;
   /**
-   * Sends a message to the consumer, which later acknowledges or requeues it at the item's source.
+   * Sends a message to the consumer. The consumer later acknowledges, rejects or requeues the
+   * message.
    */
   deliver(item: QueueItem): void;
   /**

@@ -7,7 +7,10 @@ import { type Arguments, formOf, type MethodForm, type MethodName } from "./meth
 import { encodeTable, type FieldTable } from "./table.ts";
 import { writeText } from "./text.ts";
 
-/** A body of this size or more is sent from its own memory, without a copy into the output page. */
+/**
+ * A message body of this size or more is written to the socket from its own memory. A smaller body
+ * is copied into the output buffer.
+ */
 const SHARED_BODY_BYTES = 32 * 1024;
 
 /**
@@ -35,19 +38,22 @@ function writeLongLong(output: OutputBuffer, value: number): void {
  * Encodes the outgoing frames of one connection into its output buffer, in the order of the calls.
  */
 export class FrameWriter {
-  /** The encoded frames. The first page is small, since most connections write little at a time. */
+  /**
+   * The buffer of encoded frames that wait to be sent. It starts small, because most connections
+   * write little at a time.
+   */
   readonly output = new OutputBuffer(sharedPages, SMALLEST_PAGE_BYTES);
   /** The maximum frame size that the client accepts. It is updated after connection.tune-ok. */
   frameMax = FRAME_MIN_BYTES;
 
-  /** The number of encoded bytes that the socket writer has not taken yet. */
+  /** The number of encoded bytes that have not yet been passed to the socket. */
   get length(): number {
     return this.output.length;
   }
 
   /**
-   * Writes the AMQP 0-9-1 protocol header, which a client of another protocol receives before it is
-   * disconnected (section 4.2.2).
+   * Writes the AMQP 0-9-1 protocol header. The broker sends it to a client that asked for another
+   * protocol, and then disconnects (section 4.2.2 of the standard).
    */
   protocolHeader(): void {
     this.output.reserve(PROTOCOL_HEADER.length);
@@ -128,8 +134,8 @@ export class FrameWriter {
   // -------------------------------------------------------------------------- methods with content
 
   /**
-   * Writes basic.deliver followed by the message. It is encoded by hand for speed, since it runs
-   * for every delivery.
+   * Writes basic.deliver followed by the message. It has its own encoder, which is faster than the
+   * generic one, because it runs for every delivery.
    */
   deliver(
     channel: number,
@@ -185,8 +191,8 @@ export class FrameWriter {
   }
 
   /**
-   * Writes the content header frame and the body frames. The caller must have reserved
-   * `contentRoom(message)` bytes.
+   * Writes the content header frame and the body frames of a message. The caller must already have
+   * reserved space for them in the output buffer.
    */
   #content(channel: number, message: AmqpMessage): void {
     const { output } = this;
@@ -240,8 +246,8 @@ export class FrameWriter {
   }
 
   /**
-   * Writes a frame header and returns the index at which the frame starts. `#end` fills in the
-   * size.
+   * Writes a frame header and returns the buffer index at which the frame starts. The size field is
+   * filled in later, when the frame is complete.
    */
   #begin(type: number, channel: number): number {
     const { output } = this;
@@ -263,8 +269,9 @@ export class FrameWriter {
 }
 
 /**
- * Returns the bytes to reserve for a message's header frame and body. A body that is large or split
- * into frames reserves its space later.
+ * Returns how many bytes to reserve in the output buffer for a message's content header and body. A
+ * body that is large or needs several frames is not counted, because its space is reserved when it
+ * is written.
  */
 function contentRoom(message: AmqpMessage): number {
   const size = bodyBytes(message);

@@ -14,7 +14,10 @@ export const FRAME_HEADER_BYTES = 7;
 /** The bytes that a frame adds to its payload: the header and the end byte. */
 export const FRAME_OVERHEAD_BYTES = 8;
 
-/** The frame size that every peer must accept. The broker sends no larger frame before tuning. */
+/**
+ * The frame size in bytes that every AMQP peer must accept. The broker sends no larger frame until
+ * a maximum is negotiated in connection.tune.
+ */
 export const FRAME_MIN_BYTES = 4096;
 const UNTUNED_PAYLOAD_BYTES = 8192;
 
@@ -44,7 +47,8 @@ export interface FrameSink {
   /** Called when a valid eight-byte protocol header has been received. */
   greeted(): boolean;
   /**
-   * Called for each frame. The payload is `bytes[start, end)` and is valid only during the call.
+   * Called for each decoded frame. Its payload is the part of `bytes` from `start` up to, but not
+   * including, `end`. The payload is valid only during the call.
    */
   frame(type: number, channel: number, bytes: Uint8Array, start: number, end: number): boolean;
 }
@@ -53,20 +57,22 @@ export interface FrameSink {
 export class WrongProtocol extends Error {}
 
 /**
- * Splits the incoming bytes of one connection into frames.
+ * Splits the incoming bytes of one connection into AMQP frames. The stream begins with an 8-byte
+ * protocol header. Each frame then has a type (1 byte), a channel (2), a payload size (4), the
+ * payload and the end byte 0xCE.
  *
- * ```
- * protocol header (8 bytes), then frames: type u8 | channel u16 | size u32 | payload | 0xCE
- * ```
- * Complete frames are passed on in place in the chunk. The bytes of an incomplete frame are copied
- * into a carry buffer. That buffer starts at 64 bytes and grows only after the declared size has
- * been checked, to at most twice the bytes received and never beyond the declared size.
+ * Complete frames are passed on without copying. An incomplete frame is copied into a separate
+ * buffer, which starts at 64 bytes and grows only after the declared size has been validated. That
+ * buffer never exceeds the declared size, or twice the bytes received.
  */
 export class FrameDecoder {
   /** The maximum size of a frame's payload in bytes. */
   maximumPayload = UNTUNED_PAYLOAD_BYTES;
   #greeting = 0;
-  /** The accepted protocol headers that still match the bytes received so far. */
+  /**
+   * The supported protocol headers that still match the first bytes from the client. The list
+   * shrinks as the header arrives.
+   */
   #headers = [PROTOCOL_HEADER, OLDER_HEADER];
   #paused = false;
   #chunk: Uint8Array = NO_BYTES;
@@ -88,9 +94,10 @@ export class FrameDecoder {
   }
 
   /**
-   * Passes every frame that `chunk` completes to the sink. If the decoder pauses, `chunk` must not
-   * change until `resume` has returned with `paused` false.
-   * @throws WireFault with code 501, or WrongProtocol; the decoder cannot be used afterwards
+   * Decodes received bytes and calls the frame handler for each complete frame. If the handler
+   * pauses the decoder, the caller must not change `chunk` until decoding has resumed and finished.
+   * @throws WireFault with code 501 for a malformed frame, or WrongProtocol for a wrong protocol
+   *   header. The decoder cannot be used afterwards.
    */
   decode(chunk: Uint8Array): void {
     if (this.#paused) throw new Error("bytes were pushed into a paused decoder");
@@ -120,8 +127,8 @@ export class FrameDecoder {
   }
 
   /**
-   * Reads the protocol header. Returns false if more bytes are needed or the sink paused the
-   * decoder.
+   * Reads the protocol header at the start of the connection. Returns false if more bytes are
+   * needed, or if the frame handler paused the decoder.
    */
   #greet(): boolean {
     while (this.#at < this.#chunk.length) {
@@ -163,7 +170,7 @@ export class FrameDecoder {
     return this.#handOver(carry, 0);
   }
 
-  /** Moves `count` bytes from the chunk to the carry buffer. */
+  /** Copies the next `count` received bytes into the buffer that collects an incomplete frame. */
   #keep(count: number): void {
     const needed = this.#kept + count;
     if (needed > this.#carry.length) {
@@ -177,7 +184,10 @@ export class FrameDecoder {
     this.#at += count;
   }
 
-  /** Reads and validates as much of the frame header as `[start, end)` contains. */
+  /**
+   * Reads and validates a frame header in `bytes`, between `start` and `end`. If the header is
+   * incomplete, it checks the part that has arrived.
+   */
   #readHeader(bytes: Uint8Array, start: number, end: number): void {
     this.#frameBytes = 0;
     if (end === start) return;

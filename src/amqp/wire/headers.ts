@@ -1,6 +1,6 @@
 /**
- * Reads and changes the `headers` property of a message. The table is already validated, but its
- * names may be invalid UTF-8.
+ * Reads and changes the `headers` property of a message. The encoding of the headers was validated
+ * when the message arrived, but a header name may still be invalid UTF-8.
  */
 import { type AmqpMessage, bodyOf } from "../message.ts";
 import { WireFault } from "./fault.ts";
@@ -21,7 +21,7 @@ export type HeaderChanges = ReadonlyMap<string, FieldValue | undefined>;
 
 /**
  * Decodes the headers of a message. A header that cannot be decoded, such as one whose name is not
- * UTF-8, is skipped here but stays in the message.
+ * UTF-8, is left out of the result but stays in the message.
  */
 export function readHeaders(bytes: Uint8Array | undefined): FieldTable {
   if (bytes === undefined) return EMPTY_TABLE;

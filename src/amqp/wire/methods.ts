@@ -24,8 +24,8 @@ interface Definition {
   /** The side that may send this method. */
   readonly from: "client" | "server" | "both";
   /**
-   * The arguments in their encoded order. Those whose names begin with `reserved` are written as
-   * zero and ignored when read.
+   * The names and types of the method's arguments, in wire order. Arguments whose names begin with
+   * `reserved` are written as zero and ignored when read.
    */
   readonly arguments: Readonly<Record<string, Domain>>;
 }
@@ -318,7 +318,10 @@ type CloseArguments = {
 type Definitions = typeof DEFINITIONS;
 export type MethodName = keyof Definitions;
 
-/** The arguments of a method, without the reserved ones. */
+/**
+ * The decoded arguments of the AMQP method `N`. Arguments that the standard marks as reserved are
+ * left out.
+ */
 export type Arguments<N extends MethodName> = {
   -readonly [
     A in keyof Definitions[N]["arguments"] as A extends `reserved${string}` ? never : A
@@ -337,7 +340,10 @@ export interface Argument {
   readonly name: string;
   readonly domain: Domain;
   readonly reserved: boolean;
-  /** For a flag, its bit position within the shared byte. Position 0 starts a new byte. */
+  /**
+   * For a boolean argument, its bit position in the byte that consecutive booleans share. Position
+   * 0 starts a new byte.
+   */
   readonly bit: number;
 }
 
@@ -373,7 +379,7 @@ for (const [name, definition] of Object.entries<Definition>(DEFINITIONS)) {
   BY_ID.set(classId << 16 | methodId, form);
 }
 
-/** Returns the ids and the argument list of the named method. */
+/** Returns the class id, the method id and the argument list of the named AMQP method. */
 export function formOf(name: MethodName): MethodForm {
   return METHODS.get(name)!;
 }

@@ -1,6 +1,6 @@
 /**
- * Reads and writes AMQP message properties. Messages keep their properties encoded, and they are
- * fully decoded only when needed.
+ * Reads and writes AMQP message properties. A message keeps its properties in wire format, and they
+ * are fully decoded only when needed.
  */
 import type { AmqpMessage } from "../message.ts";
 import { Reply } from "../reply.ts";
@@ -8,13 +8,16 @@ import { type FieldReader, readerOf } from "./reader.ts";
 import { walkTable } from "./table.ts";
 import { decodeText } from "./text.ts";
 
-/** Marks a property whose value is preceded by a one-byte length. */
+/**
+ * The size that the table of message properties lists for a short string. Such a value has no fixed
+ * size, and begins with a one-byte length.
+ */
 const SHORT_STRING = 0;
 const TABLE = -1;
 
 /**
- * The properties of the AMQP class `basic` and their sizes in bytes, in order from the highest flag
- * bit down.
+ * The AMQP message properties and their sizes in bytes. They are in wire order, which is also the
+ * order of the property flags from the highest bit down.
  */
 const PROPERTIES = [
   ["content_type", SHORT_STRING],
@@ -47,7 +50,10 @@ export const PERSISTENT = 2;
 /** The name of the pseudo-queue that RabbitMQ uses for direct reply-to. */
 export const DIRECT_REPLY = "amq.rabbitmq.reply-to";
 
-/** The message properties that the broker itself acts on. */
+/**
+ * The decoded values of those message properties that the broker itself needs, such as priority and
+ * expiration.
+ */
 export class PropertyNotes {
   persistent = false;
   priority = 0;

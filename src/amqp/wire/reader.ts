@@ -5,8 +5,9 @@ import { decodeText } from "./text.ts";
 export const NO_BYTES = new Uint8Array(0);
 
 /**
- * Reads the AMQP 0-9-1 data types (section 4.2.5) from `bytes[at, end)`. Reading past `end` throws
- * a `WireFault` with the current `code`: 501 in method arguments, and 502 in tables and properties.
+ * Reads AMQP 0-9-1 data types (section 4.2.5 of the standard) from a range of bytes. Reading past
+ * the end of the range throws a protocol error. Its reply code is 501 in method arguments, and 502
+ * in tables and properties.
  */
 export class FieldReader {
   bytes: Uint8Array = NO_BYTES;
@@ -26,7 +27,7 @@ export class FieldReader {
     throw new WireFault(this.code, detail);
   }
 
-  /** Skips `count` bytes and returns the index of the first one. */
+  /** Skips `count` bytes and returns the index of the first skipped byte. */
   skip(count: number): number {
     const start = this.at;
     if (count > this.end - start) this.fail("a value reaches beyond the end of its frame");

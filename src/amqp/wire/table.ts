@@ -3,11 +3,19 @@ import type { FieldReader } from "./reader.ts";
 import { bytesText, encodeText, wholeText } from "./text.ts";
 
 /**
- * A value in an AMQP field table. It keeps the type letter with which it was received:
+ * A value in an AMQP field table. It keeps the letter that identified its type on the wire:
  *
  * ```
- * t bool   b i8   B u8   s i16   u u16   I i32   i u32   l i64   L u64   f f32   d f64
- * D decimal (scale, value)   S bytes   A array   T u64 seconds   F table   V nothing   x bytes
+ * Letter     Type
+ * t          boolean
+ * b s I l    signed integer of 8, 16, 32 and 64 bits
+ * B u i L    unsigned integer of 8, 16, 32 and 64 bits
+ * f d        float of 32 and 64 bits
+ * D          decimal (scale and value)
+ * S x        long string and byte array
+ * T          timestamp in seconds (64 bits)
+ * A F        array and nested table
+ * V          no value
  * ```
  */
 export type FieldValue =
@@ -72,8 +80,9 @@ export function readValue(reader: FieldReader): FieldValue {
 }
 
 /**
- * Validates and skips a table without decoding its values. Calls `visit` for each field with the
- * indexes of its start, its value and its end.
+ * Validates an encoded field table and moves the reader past it, without decoding its values. For
+ * each field, it calls `visit` with three buffer positions: the field's start, its value's start
+ * and its end.
  * @throws WireFault if the table is malformed
  */
 export function walkTable(
@@ -92,8 +101,8 @@ export function walkTable(
 }
 
 /**
- * Reads the length prefix of a table or array and limits the reader to that length. Returns the
- * reader's previous end.
+ * Reads the length prefix of a table or array, and limits the reader to that many bytes. Returns
+ * the reader's previous end position, which the caller restores afterwards.
  */
 function enter(reader: FieldReader, depth: number): number {
   if (depth > DEEPEST_NESTING) {
@@ -226,7 +235,7 @@ class TableWriter {
     return this.#bytes.slice(0, this.#at);
   }
 
-  /** Reserves `count` bytes and returns the index of the first one. */
+  /** Reserves `count` bytes in the encoding buffer and returns the index at which they start. */
   #take(count: number): number {
     const at = this.#at;
     this.#at += count;
@@ -307,8 +316,9 @@ class TableWriter {
 // -------------------------------------------------------------------------------------- comparing
 
 /**
- * Normalizes a table for storing and comparing. Names are sorted and integers of up to 32 bits
- * become type `l`, because clients choose an integer's width by its value.
+ * Normalizes a field table for storing and comparing. Fields are sorted by name, and integers of up
+ * to 32 bits become 64-bit integers. Clients encode the same number in different widths, which must
+ * compare as equal.
  */
 export function canonicalTable(fields: FieldTable): FieldTable {
   const names = [...fields.keys()].sort();
@@ -371,7 +381,10 @@ export function integerOf(field: FieldValue | undefined): number | undefined {
   return wide?.type === "l" || wide?.type === "L" ? Number(wide.value) : undefined;
 }
 
-/** Returns a string that is the same for equal canonical tables, for use as a key. */
+/**
+ * Converts a normalized field table to a string that can be used as a map key. Equal tables give
+ * the same string.
+ */
 export function tableIdentity(fields: FieldTable): string {
   const bytes = encodeTable(fields);
   return bytesText(bytes, 0, bytes.length);

@@ -9,7 +9,10 @@ const { latin1Slice, utf8Slice } = Buffer.prototype as unknown as {
   utf8Slice(this: Uint8Array, start: number, end: number): string;
 };
 
-/** Up to this length, building a string in a loop is faster than calling the runtime. */
+/**
+ * A text of at most this many bytes is decoded in a JavaScript loop, which is faster for short
+ * texts than calling the native decoder.
+ */
 const QUICK_TEXT_BYTES = 12;
 
 /**
@@ -49,7 +52,10 @@ export function bytesText(bytes: Uint8Array, start: number, end: number): string
   return latin1Slice.call(bytes, start, end);
 }
 
-/** Up to this size, V8 stores the bytes of a typed array inline, without a separate buffer. */
+/**
+ * The largest typed array, in bytes, that the V8 engine stores inline. Such an array is cheap to
+ * create, because it needs no separate buffer.
+ */
 const SMALL_ARRAY_BYTES = 64;
 
 const encoder = new TextEncoder();

@@ -1,4 +1,7 @@
-/** Holds the current ACL and keeps each client's permissions up to date after a reload. */
+/**
+ * Holds the current ACL, and keeps each client's permissions up to date when the ACL file is
+ * reloaded.
+ */
 import type { PublishRates } from "../publish_rates.ts";
 import { type Acl, broadRates, channelsByName } from "./acl.ts";
 import { type ClientRules, EverythingAllowed } from "./client_rules.ts";
@@ -15,13 +18,16 @@ export class AccessControl {
   readonly #open: ClientRules;
   readonly #onReplaced: (() => void)[] = [];
 
-  /** `acl` is undefined if there is no `acl_file`. Every admitted client may then do everything. */
+  /**
+   * `acl` is undefined if no `acl_file` is configured. Without an ACL file, every client that has
+   * logged in may do everything.
+   */
   constructor(
     aclContext: AclContext,
     acl: Acl | undefined,
     /**
-     * Returns why the password or certificate of an MQTT login is no longer valid, or undefined if
-     * it still is.
+     * Checks an earlier MQTT login against the current passwords and certificates. Returns why the
+     * login is no longer valid, or undefined if it still is.
      */
     readonly lapse: (login: Login) => Lapse | undefined = () => undefined,
   ) {
@@ -29,7 +35,10 @@ export class AccessControl {
     this.#open = new EverythingAllowed(channelsByName(aclContext.channels), broadRates(aclContext));
   }
 
-  /** The broker-wide rate limits, which apply unless the ACL file gives a user others. */
+  /**
+   * The broker-wide publish rate limits. They apply to every user for whom the ACL file sets no
+   * limits.
+   */
   get broadRates(): PublishRates {
     return this.#open.rates;
   }
@@ -39,8 +48,8 @@ export class AccessControl {
   }
 
   /**
-   * A number that increases with every reload, so that callers can invalidate cached permission
-   * checks.
+   * A number that increases each time the ACL file is reloaded, so that callers can invalidate
+   * cached permission checks.
    */
   get version(): number {
     return this.#version;
@@ -58,19 +67,25 @@ export class AccessControl {
   }
 
   /**
-   * Registers a callback that runs after every reload. A reader that stopped at a forbidden record
-   * may be allowed to read it then.
+   * Registers a callback that runs after every reload of the ACL file. For example, a delivery that
+   * stopped for lack of permission can use it to try again.
    */
   onReplaced(heard: () => void): void {
     this.#onReplaced.push(heard);
   }
 
-  /** Whether the user may connect with the client id of its CONNECT, which may be empty. */
+  /**
+   * Whether the ACL allows `user` to connect with this MQTT client id. The id is empty if the
+   * client sent none.
+   */
   admits(user: string, clientId: string, listener?: string): boolean {
     return this.#acl === undefined || this.#acl.at(listener).admits(user, clientId);
   }
 
-  /** Builds a client's current rules. For repeated checks use `client`, which caches them. */
+  /**
+   * Builds a client's permissions from the current ACL. The result is not cached, so avoid calling
+   * this for every message.
+   */
   rules(user: string, clientId: string | undefined, listener?: string): ClientRules {
     return this.#acl?.at(listener).rules(user, clientId) ?? this.#open;
   }
@@ -80,7 +95,10 @@ export class AccessControl {
   }
 }
 
-/** One client's permissions. They are rebuilt at the first use after a reload. */
+/**
+ * One client's cached permissions. They are rebuilt at their first use after the ACL file was
+ * reloaded.
+ */
 export class ClientAccess {
   #rules: ClientRules;
   #version: number;

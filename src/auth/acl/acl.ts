@@ -13,8 +13,8 @@ import type { AclContext } from "./read.ts";
 import { atOnce, type Steps } from "../../platform/steps.ts";
 
 /**
- * A role with at most this many rules is compiled only when a client first needs it, because a file
- * may have a role for every device.
+ * A role with at most this many rules is compiled lazily, when a client first needs it. This keeps
+ * loading fast for an ACL file that has one small role for every device.
  */
 const FEW_RULES = 64;
 
@@ -22,10 +22,13 @@ export class Acl {
   readonly amqp: AmqpRules;
   readonly #channels: ChannelsByName;
   readonly #holders: TopicHolders<ChannelConfiguration>;
-  /** The broker-wide rate limits, which apply to users without their own. */
+  /**
+   * The broker-wide publish rate limits. They apply to every user for whom the ACL file sets no
+   * limits.
+   */
   readonly broadRates: PublishRates;
   readonly #exact = new Map<string, UserEntry>();
-  /** The entries whose pattern contains a `*`. */
+  /** The `users:` entries of the ACL file whose user name contains the wildcard `*`. */
   readonly #open = new PatternIndex<UserEntry>();
   readonly #listeners = new Map<string, Acl>();
 
@@ -82,7 +85,8 @@ export class Acl {
   }
 
   /**
-   * Returns all entries that match the user, the most specific first. Only the first one applies.
+   * Returns all `users:` entries of the ACL file that match the user name, the most specific first.
+   * Only the most specific entry takes effect.
    */
   matching(user: string): readonly UserEntry[] {
     const { anonymous } = this.document;
@@ -95,8 +99,9 @@ export class Acl {
   }
 
   /**
-   * Returns the entry that applies to the user, or undefined if none matches. An exact name always
-   * wins, and validation has ruled out ties between patterns.
+   * Returns the `users:` entry of the ACL file that applies to the user, or undefined if none
+   * matches. An exact name wins over a pattern. Two equally specific patterns cannot both match,
+   * because validation rejects such a file.
    */
   entry(user: string): UserEntry | undefined {
     return this.#exact.get(user) ?? this.matching(user)[0];
@@ -118,7 +123,10 @@ export class Acl {
     );
   }
 
-  /** Whether one user may take over the session that another has under this id. */
+  /**
+   * Whether the ACL file marks this client id as shared. A user who connects with a shared id may
+   * take over the MQTT session of a different user.
+   */
   shares(clientId: string): boolean {
     return this.document.sharedClientIds.some((pattern) => pattern.matches(clientId));
   }
@@ -128,8 +136,8 @@ export class Acl {
   }
 
   /**
-   * Whether the user's `client_ids:` allows the client id of a CONNECT. The id is empty if the
-   * broker is to assign one.
+   * Whether the user's `client_ids:` list in the ACL file allows this MQTT client id. The id is
+   * empty if the client asks the broker to assign one.
    */
   admits(user: string, clientId: string): boolean {
     const patterns = this.entry(user)?.clientIds;
@@ -139,8 +147,9 @@ export class Acl {
 }
 
 /**
- * Whether a client id matches a pattern. A user name with a `*` would widen the pattern, so a
- * pattern with `%u` matches nothing for that user.
+ * Whether a client id matches an ACL pattern, in which `%u` stands for the user name. If the user
+ * name contains `*`, a pattern with `%u` matches nothing, because the inserted `*` would act as a
+ * wildcard.
  */
 function clientIdMatches(pattern: string, user: string, clientId: string): boolean {
   if (!pattern.includes("%u")) return new Pattern(pattern).matches(clientId);

@@ -1,4 +1,7 @@
-/** The rules of an ACL file about AMQP queues and exchanges, which it identifies by name. */
+/**
+ * Evaluates the `amqp:` rules of an ACL file, which give permissions on AMQP queues and exchanges
+ * by name.
+ */
 import type { Configuration } from "../../config/configuration.ts";
 import type {
   AclDocument,
@@ -13,32 +16,45 @@ import type {
 import { Implicit } from "./implicit_rights.ts";
 import { Pattern } from "./pattern.ts";
 
-/** The explicit form of the rights that a file without any `amqp:` rule grants. */
+/**
+ * The ACL rule that allows everything on all queues and exchanges. A file without any `amqp:` rule
+ * implies this rule, and a warning suggests writing it explicitly.
+ */
 const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
 
 /**
- * Whether one user may do `verb` on `name`. `own` is true if the user declared that object or is
- * about to.
+ * Tests whether one user has the permission `verb` on the queue or exchange `name`. `own` is true
+ * if the user declared that queue or exchange, or is about to.
  */
 export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
 
 /**
- * Computes users' rights on AMQP names. A user with `amqp:` rules has the names that they match. A
- * user without any has the objects that it declares, unless a rule of another user names them. A
- * file without any such rule grants every name to every user. `implicit_amqp_rights: refuse` turns
- * off the last two cases.
+ * Computes users' permissions on AMQP queues and exchanges from the ACL file.
+ *
+ * - A user with `amqp:` rules may use the names that these rules match.
+ * - A user without `amqp:` rules may use the queues and exchanges that it declares, unless another
+ *   user's rule names them.
+ * - If the whole file has no `amqp:` rule, every user may use every name.
+ *
+ * The setting `implicit_amqp_rights: refuse` turns off the last two cases.
  */
 export class AmqpRules {
   readonly #silent: boolean;
-  /** The `amqp` rules of each role. Many users may share one large role, which is searched only once. */
+  /**
+   * The `amqp:` rules of each role. They are extracted once for each role, because many users may
+   * share one large role.
+   */
   readonly #byRole: ReadonlyMap<Role, readonly AmqpRule[]>;
   readonly #rolesWithTopics: ReadonlySet<Role>;
   readonly #hasAmqpRule: boolean;
-  /** The first levels of the filters that grants name; computed at the first use. */
+  /**
+   * The first topic levels that the ACL's allow rules name, such as `replies` for `replies/#`. The
+   * set is computed at its first use.
+   */
   #branches: ReadonlySet<string> | undefined;
   /**
-   * The names that rules mention. Users without rules may not declare them, or they could read what
-   * others send there.
+   * The patterns of queue and exchange names that appear in `amqp:` rules. A user without such
+   * rules may not declare these names, because that user could then read messages meant for others.
    */
   readonly #claimed: readonly Pattern[];
 
@@ -57,7 +73,9 @@ export class AmqpRules {
       .filter(({ literals }) => literals > 0);
   }
 
-  /** The roles that have every queue and exchange only because the file has no `amqp:` rule. */
+  /**
+   * The roles that may use every queue and exchange only because the ACL file has no `amqp:` rule.
+   */
   get grantedBySilence(): { readonly role: string; readonly everyTopic: boolean }[] {
     if (!this.#silent) return [];
     const { roles, entries } = this.document;
@@ -70,7 +88,10 @@ export class AmqpRules {
     }));
   }
 
-  /** The roles whose users have implicit rights, although other AMQP users are restricted by rules. */
+  /**
+   * The roles that get AMQP permissions by default because they lack rules, while other AMQP users
+   * in the same ACL file are restricted by rules.
+   */
   get implicitBesideRules(): string[] {
     if (!this.document.implicitAmqpRights) return [];
     const entries = this.document.entries.filter(({ roles }) => roles.some(connects));
@@ -80,7 +101,10 @@ export class AmqpRules {
     return [...new Set(implicit.map(({ roles }) => roles.find(connects)!.name))];
   }
 
-  /** Returns the implicit rights that follow from the rules, whatever `implicit_amqp_rights` is set to. */
+  /**
+   * Returns the level of AMQP permissions that a user gets by default, where the ACL file has no
+   * rule. The result ignores the setting `implicit_amqp_rights`, which can turn these defaults off.
+   */
   implicitLevel({ roles }: UserEntry): Implicit {
     if (roles.some((role) => this.#byRole.get(role)?.length)) return Implicit.Nothing;
     if (this.#hasAmqpRule) return Implicit.OwnNames;
@@ -89,20 +113,30 @@ export class AmqpRules {
       : Implicit.EveryTopic;
   }
 
-  /** Whether the entry may log in to AMQP and would have implicit rights above `limit`. */
+  /**
+   * Whether the users of an ACL entry may log in to AMQP and would get more default permissions
+   * than `limit` allows. Default (implicit) permissions are those that a user gets where the ACL
+   * file has no rule.
+   */
   exceeds(entry: UserEntry, limit: Implicit): boolean {
     return this.implicitLevel(entry) > limit && entry.roles.some(connects);
   }
 
-  /** Whether the user may bind every topic, because it has no topic rule and the file has no `amqp` rule. */
+  /**
+   * Whether the user may bind a queue to any topic of `amq.topic`. This is the default if the user
+   * has no topic rule and the ACL file has no `amqp:` rule. A lower `limit` on default permissions
+   * turns it off.
+   */
   bindsEveryTopic(entry: UserEntry | undefined, limit: Implicit = Implicit.EveryTopic): boolean {
     return this.#silent && entry !== undefined && limit === Implicit.EveryTopic &&
       this.exceeds(entry, Implicit.EveryName);
   }
 
   /**
-   * Whether `topic` has several levels and a grant names its first level, as `replies/%u` and `%u/reply` do
-   * for `replies/d1` and `d1/reply`. A filter that begins with a wildcard names no branch.
+   * Whether `topic` has several levels and some allow rule of the ACL names its first level. For
+   * example, a rule for `replies/%u` names the first level of `replies/d1`. If a rule begins with
+   * `%u` or `%c`, its second level is compared instead. A rule that begins with a wildcard does not
+   * count.
    */
   namesBranchOf(topic: string): boolean {
     const levels = topic.split("/");
@@ -114,12 +148,18 @@ export class AmqpRules {
       (this.#branches.has(levels[0]) || this.#branches.has(`%/${levels[1]}`));
   }
 
-  /** Whether some user has a rule other than `*` that covers `name`. */
+  /**
+   * Whether the queue or exchange `name` matches an `amqp:` rule of any user. Rules for the
+   * catch-all pattern `*` do not count.
+   */
   claims(name: string): boolean {
     return this.#claimed.some((names) => names.matches(name));
   }
 
-  /** Returns the rights of a user on names. `limit` caps the rights that come from having no rule. */
+  /**
+   * Returns a function that tests the user's permissions on AMQP queues and exchanges. `limit` caps
+   * the permissions that a user without `amqp:` rules gets by default.
+   */
   grant(
     entry: UserEntry | undefined,
     user: string,
@@ -139,8 +179,9 @@ export class AmqpRules {
 }
 
 /**
- * Returns the roles that implicitly have every AMQP name, each with the rules that would grant the
- * same. The start and `--check-config` warn about each.
+ * Returns the roles that may use every queue and exchange only because the ACL file has no `amqp:`
+ * rule. Each role comes with the explicit rules that would allow the same. The broker warns about
+ * these roles at startup and in `--check-config`.
  */
 export function rolesWithEveryAmqpName(
   { amqp, channels }: Configuration,
@@ -157,16 +198,25 @@ export function rolesWithEveryAmqpName(
   });
 }
 
-/** The advice in the warnings about implicit rights. */
+/**
+ * The advice that is added to warnings about users who get AMQP permissions only because the ACL
+ * file lacks rules.
+ */
 export const IMPLICIT_RIGHTS_HINT =
   "write the rules that these users need, and set implicit_amqp_rights: refuse in the ACL file";
 
-/** Whether a rule grants something on topics or on a channel. */
+/**
+ * Whether an ACL rule allows access to topics, either by a topic filter or by the name of the
+ * broker channel that stores them.
+ */
 export function isTopicGrant(rule: Rule): rule is ChannelRule | TopicRule {
   return rule.kind === "channel" || rule.kind === "topic" && !rule.deny;
 }
 
-/** Returns the first level of a filter, or `%/` and the second level if the first is a user or a client id. */
+/**
+ * Returns the first level of a topic filter. If that level contains the placeholder `%u` or `%c`,
+ * it returns `%/` followed by the second level.
+ */
 function branchOf(filter: string): string {
   const [first, second] = filter.split("/");
   return /%[uc]/.test(first) ? `%/${second}` : first;
@@ -183,8 +233,8 @@ export function amqpNames({ written }: AmqpRule, user: string): string {
 }
 
 /**
- * Whether a `%u` rule grants nothing to this user. A name that is empty or contains a `*` would
- * widen the pattern.
+ * Whether an `amqp:` rule must be ignored for this user, because the user name cannot safely
+ * replace `%u`. An empty name, or a name with `*`, would make the rule match too much.
  */
 export function amqpRuleWithheld({ written }: AmqpRule, user: string): boolean {
   return written.includes("%u") && (user === "" || user.includes("*"));

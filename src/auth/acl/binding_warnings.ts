@@ -1,4 +1,7 @@
-/** Finds the users of an ACL file who probably lack the `read` that a binding to `amq.topic` needs. */
+/**
+ * Binding a queue to `amq.topic` needs the `read` permission on the bound topics. This file warns
+ * about users in an ACL file who probably lack that permission.
+ */
 import type { ChannelConfiguration, Configuration } from "../../config/configuration.ts";
 import { covers } from "../../topics/filter.ts";
 import { type AmqpRules, connects } from "./amqp_rules.ts";
@@ -8,13 +11,14 @@ import { Pattern } from "./pattern.ts";
 type GrantingRule = ChannelRule | TopicRule;
 
 /**
- * One sentence for each role whose users may log in to AMQP and cannot bind what they are likely to, with
- * the rules to add. Bindings are made by clients, so the file can only show the likely cases:
+ * Returns one warning for each role whose AMQP users probably lack the `read` permission that
+ * binding to `amq.topic` needs. Each warning lists the rules to add. The ACL file does not show
+ * which bindings clients will create, so only likely cases are reported:
  *
- * - A file without `amqp` rules may date from before bindings needed `read`. There a user is named who may
- *   read nothing, or who may write topics that it may not read.
- * - In any other file a user is named who may read no topic, although it may read AMQP queues and either
- *   writes topics or has a rule for `amq.topic` by name.
+ * - In a file without `amqp:` rules: users who may read nothing, or who may write topics that they
+ *   may not read.
+ * - In any other file: users who may read AMQP queues but no topic, and who either write topics or
+ *   have a rule that names `amq.topic`.
  */
 export function bindingWarnings(
   { amqp, channels }: Configuration,
@@ -69,7 +73,7 @@ function missingRules(
   return [...new Set(subjects)].map((subject) => `{${subject}, allow: [read]}`);
 }
 
-/** Whether `reads` grant reading all the topics of `rule`. */
+/** Whether the ACL rules in `reads` allow reading every topic that `rule` applies to. */
 function isRead(rule: GrantingRule, reads: readonly GrantingRule[]): boolean {
   const alike = reads.filter((read) => channelOf(read) === channelOf(rule));
   if (alike.some(({ written }) => written === undefined)) return true;

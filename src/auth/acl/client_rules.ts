@@ -1,6 +1,6 @@
 /**
- * The permission checks for one client. The ACL only restricts: invalid topics and filters are
- * refused before it is consulted.
+ * The permission checks for one client. They do not validate topics and filters, because the broker
+ * refuses invalid ones before it consults the ACL.
  */
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { compareExactness, covers } from "../../topics/filter.ts";
@@ -14,46 +14,61 @@ const QUEUE_FORM = "$saguin/queue/";
 const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
 
 /**
- * The permissions of one client. A `channel` parameter is the name of the channel that holds the
- * topic, or undefined if none does.
+ * The permissions of one client. A channel is a configured set of topics whose messages the broker
+ * stores. In these methods, `channel` names the channel that the topic belongs to, or is undefined
+ * if there is none.
  */
 export interface ClientRules {
   /**
-   * Whether the client may publish to `topic`. `empty` is true for an empty payload, which is a
-   * deletion on a `latest` channel.
+   * Whether the client may publish to `topic`. `empty` is true for an empty payload. On a topic
+   * that stores only its latest value, an empty payload deletes the value and needs the `delete`
+   * permission.
    */
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
   /**
-   * Whether the routing key of `topic`, which has dots within a level, is the client's to write. Grants and
-   * denials are read as patterns of keys, and a grant's `+` also covers the `whole` levels.
+   * Whether the client may publish with the AMQP routing key of `topic`, an MQTT topic with dots
+   * inside a level. Such a key is ambiguous: `a.b/c` and `a/b/c` both become `a.b.c`. The ACL
+   * filters are therefore matched against the key. `whole` selects the topic levels that one `+` in
+   * an allow rule may match completely, including their dots.
    */
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean;
-  /** Whether a denial of writing matches the routing key of `topic`. */
+  /**
+   * Whether a deny rule for writing matches `topic` when both are converted to AMQP routing keys,
+   * where `/` and `.` are the same separator.
+   */
   deniesKey(topic: string): boolean;
   deniesReading(topic: string): boolean;
-  /** Whether a denial of reading matches the routing key of `topic`. */
+  /**
+   * Whether a deny rule for reading matches `topic` when both are converted to AMQP routing keys,
+   * where `/` and `.` are the same separator.
+   */
   deniesReadingKey(topic: string): boolean;
   /**
-   * Whether the client may subscribe to a valid filter: an ordinary one, the inner filter of a
-   * shared subscription, `$saguin/queue/<queue>`, or a seek reply topic. The whole filter must be
-   * granted, unless `narrows` is set.
+   * Whether the client may subscribe to `filter`, which must be valid. The client must be allowed
+   * to read every topic that the filter matches, unless the ACL file sets `wide_filters: narrow`.
+   * For a shared subscription, pass the filter without its `$share` prefix. The broker's own
+   * `$saguin/` topics for job queues and seek replies need the `consume` and `seek` permissions.
    */
   maySubscribe(filter: string): boolean;
-  /** True if every filter is accepted and delivers only the topics that the client may read. */
+  /**
+   * True if the broker accepts every subscription of this client, but delivers only the topics that
+   * the client may read.
+   */
   readonly narrows: boolean;
-  /** False if no entry of the ACL file matches the user. */
+  /** True if the ACL file has an entry that matches the user, or if there is no ACL file. */
   readonly listed: boolean;
   /**
-   * Whether the client may receive a message on `topic`, as a delivery, a current value or a point
-   * read.
+   * Whether the client may read messages on `topic`. This applies to deliveries for a subscription,
+   * and to requests for a stored value.
    */
   mayRead(topic: string, channel: string | undefined): boolean;
-  /** Whether the client may receive and acknowledge the jobs of a `queue` channel. */
+  /** Whether the client may receive and acknowledge jobs from the named job queue. */
   mayConsume(queue: string): boolean;
   maySeek(channel: string): boolean;
   /**
-   * Returns the verbs that the client has on any part of a channel, in the order of
-   * `CHANNEL_VERBS`.
+   * Returns the actions, such as `read` and `write`, that the client may perform on at least one
+   * topic of the named channel. A channel is a configured set of stored topics. The actions are in
+   * display order.
    */
   verbs(channel: string): readonly Verb[];
   denies(feature: Feature): boolean;
@@ -62,16 +77,19 @@ export interface ClientRules {
   readonly mayConnectAmqp: boolean;
   readonly rates: PublishRates;
   /**
-   * The rules that grant nothing because the client's user name or id cannot be inserted. They are
-   * logged once.
+   * The ACL rules that are ignored for this client, because its user name or client id cannot
+   * safely replace `%u` or `%c`. They are logged once.
    */
   readonly withheld: readonly WithheldRule[];
 }
 
-/** Every configured channel by name, derived dead-letter channels included. */
+/**
+ * The configuration of every channel (a set of topics whose messages the broker stores), by name.
+ * It includes the dead-letter channels that the broker creates for job queues.
+ */
 export type ChannelsByName = ReadonlyMap<string, ChannelConfiguration>;
 
-/** The rules of every client where there is no ACL file. */
+/** The permissions that every client has when no ACL file is configured. */
 export class EverythingAllowed implements ClientRules {
   readonly mayDisconnect = true;
   readonly mayConnectAmqp = true;
@@ -130,7 +148,10 @@ export class EverythingAllowed implements ClientRules {
   }
 }
 
-/** The rules of a client under an ACL file. `grants` is undefined if no entry matches the user. */
+/**
+ * The permissions of one client according to the ACL file. A user whom no entry of the file matches
+ * has no permissions.
+ */
 export class GrantedRules implements ClientRules {
   readonly withheld: readonly WithheldRule[];
 

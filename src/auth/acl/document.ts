@@ -3,12 +3,15 @@ import type { Place } from "../../config/configuration.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import type { Pattern } from "./pattern.ts";
 
-/** An action on a channel or on a broadcast topic. */
+/** An action that an ACL rule can allow on topics. */
 export type Verb = "write" | "read" | "seek" | "delete" | "consume";
 
 export type ChannelType = "append" | "latest" | "queue";
 
-/** The verbs of each channel type, in the order in which they are shown. */
+/**
+ * The actions that an ACL rule can allow for each type of channel (a configured set of stored
+ * topics), in display order.
+ */
 export const CHANNEL_VERBS: Readonly<Record<ChannelType, readonly Verb[]>> = {
   append: ["write", "read", "seek"],
   latest: ["write", "read", "delete"],
@@ -21,7 +24,10 @@ export const TOPIC_VERBS: readonly Verb[] = ["write", "read"];
 export const FEATURES = ["persistent", "will", "share", "retained", "qos2"] as const;
 export type Feature = typeof FEATURES[number];
 
-/** The subjects of `broker:` rules that grant something, each with its only verb. */
+/**
+ * The broker-level permissions that a `broker:` rule in the ACL file can give. Each key is the
+ * rule's target, and its value is the only action allowed for that target.
+ */
 export const BROKER_VERBS = { sessions: "disconnect", amqp: "connect" } as const;
 export type BrokerSubject = keyof typeof BROKER_VERBS;
 
@@ -35,11 +41,15 @@ export interface ChannelRule {
   readonly kind: "channel";
   readonly place: Place;
   readonly channel: string;
-  /** The filter as written in the file. It is undefined if the rule covers the whole channel. */
+  /**
+   * The rule's topic filter as written in the ACL file. It is undefined if the rule applies to all
+   * topics of its channel.
+   */
   readonly written: string | undefined;
   /**
-   * The filters that the braces of `written` expand to, with `%u` and `%c` not yet replaced. The
-   * list is empty if the rule covers the whole channel.
+   * The rule's topic filters, after alternatives in braces such as `{a,b}` are expanded. The
+   * placeholders `%u` and `%c` are not yet replaced. The list is empty if the rule applies to all
+   * topics of its channel.
    */
   readonly filters: readonly string[];
   readonly verbs: readonly Verb[];
@@ -47,7 +57,10 @@ export interface ChannelRule {
 
 export interface TopicRule {
   readonly kind: "topic";
-  /** True for a denial. It overrides every grant of its verbs, also on the topics of channels. */
+  /**
+   * True for a deny rule. A deny rule overrides every allow rule for the same actions, including
+   * rules that name a channel instead of a topic.
+   */
   readonly deny: boolean;
   readonly place: Place;
   readonly written: string;
@@ -58,7 +71,10 @@ export interface TopicRule {
 export interface AmqpRule {
   readonly kind: "amqp";
   readonly place: Place;
-  /** The pattern for the names of queues and exchanges, with `%u` not yet replaced. */
+  /**
+   * The rule's pattern for queue and exchange names, as written in the ACL file. The user name
+   * placeholder `%u` is not yet replaced.
+   */
   readonly written: string;
   readonly verbs: readonly AmqpVerb[];
 }
@@ -81,28 +97,37 @@ export interface Role {
   readonly rules: readonly Rule[];
 }
 
-/** One entry under `users:`, which gives roles to a user name or a pattern. */
+/**
+ * One entry under `users:` in the ACL file. It gives roles to one user name, or to all names that
+ * match a pattern.
+ */
 export interface UserEntry {
   readonly pattern: Pattern;
   readonly place: Place;
   readonly roles: readonly Role[];
-  /** The patterns of the allowed client ids, as written. Undefined allows any client id. */
+  /**
+   * The patterns of the client ids that the user may connect with, as written in the ACL file.
+   * Undefined allows any client id.
+   */
   readonly clientIds: readonly string[] | undefined;
   /**
-   * The user's rate limits, which replace both broker-wide limits. If it is undefined, the
-   * broker-wide limits apply.
+   * The user's publish rate limits. If they are set, they replace the broker-wide limits on both
+   * messages and bytes per second.
    */
   readonly limits: PublishRates | undefined;
 }
 
 /**
- * The assignment of roles to users, either for one listener or for all listeners that the file does
- * not name.
+ * The part of an ACL file that gives roles to users. There is a default one, and a listener can
+ * have its own.
  */
 export interface Assignments {
   /** The `users:` entries in file order. */
   readonly entries: readonly UserEntry[];
-  /** The entry for anonymous clients. If it is undefined, the pattern `*` applies to them. */
+  /**
+   * The ACL entry for anonymous clients. If it is undefined, anonymous clients get the entry for
+   * the user pattern `*`.
+   */
   readonly anonymous: UserEntry | undefined;
 }
 
@@ -111,17 +136,23 @@ export interface AclDocument extends Assignments {
   readonly file: string;
   readonly roles: ReadonlyMap<string, Role>;
   /**
-   * The assignments for single MQTT listeners, by listener name. They replace the top-level
-   * assignments on those listeners.
+   * The role assignments of the MQTT listeners that have their own, by listener name. On such a
+   * listener they replace the file's default assignments.
    */
   readonly listeners: ReadonlyMap<string, Assignments>;
   /**
-   * True with `wide_filters: narrow`, where every subscription is accepted but delivers only
-   * readable topics.
+   * True if the ACL file sets `wide_filters: narrow`. The broker then accepts every subscription,
+   * but delivers only the topics that the client may read.
    */
   readonly narrows: boolean;
-  /** False with `implicit_amqp_rights: refuse`, where the absence of a rule grants nothing. */
+  /**
+   * True if users without `amqp:` rules get default permissions on queues and exchanges. The
+   * setting `implicit_amqp_rights: refuse` makes it false.
+   */
   readonly implicitAmqpRights: boolean;
-  /** Client ids whose session one user may take over from another. */
+  /**
+   * The patterns of shared client ids. A user who connects with such an id may take over the MQTT
+   * session of a different user.
+   */
   readonly sharedClientIds: readonly Pattern[];
 }

@@ -1,4 +1,7 @@
-/** Explains a user's permissions, for `--acl` and for `/v1/operations/acl`. */
+/**
+ * Lists the permissions that the ACL file gives a user, for the command-line option `--acl` and the
+ * HTTP route `/v1/operations/acl`.
+ */
 import type { PublishRates } from "../publish_rates.ts";
 import type { Acl } from "./acl.ts";
 import { amqpNames, amqpRuleWithheld } from "./amqp_rules.ts";
@@ -12,20 +15,26 @@ import {
   type WithheldValue,
 } from "./substitution.ts";
 
-/** One row of an explanation: a rule with one of the filters that its braces expand to. */
+/**
+ * One row in the list of a user's permissions. A rule with alternatives in braces, such as `{a,b}`,
+ * gets one row for each alternative.
+ */
 export interface GrantRow {
   readonly role: string;
   readonly kind: "channel" | "topic" | "broker" | "amqp";
   /**
-   * The target of the rule: `<channel>`, `<channel> (<filter>)`, `<filter>`, `sessions`, `features`
-   * or `amqp`.
+   * The text that shows what the ACL rule applies to. It is a topic filter, a channel name with an
+   * optional filter in parentheses, or one of the words `sessions`, `features` and `amqp`.
    */
   readonly subject: string;
   readonly verbs: readonly string[];
   readonly denies: readonly (Feature | Verb)[];
 }
 
-/** A rule that grants nothing to this client, shown as it is written in the file. */
+/**
+ * An ACL rule that is ignored for this client, because its user name or client id cannot safely
+ * replace `%u` or `%c`. The rule is shown as written in the file.
+ */
 export interface WithheldRow extends GrantRow {
   readonly because: WithheldValue;
 }
@@ -37,7 +46,10 @@ export interface AclExplanation {
   readonly file: string;
   /** The `users:` entry that applies. It is undefined if no pattern matches the user. */
   readonly entry: UserEntry | undefined;
-  /** The other matching entries, which have no effect. The most specific comes first. */
+  /**
+   * The ACL entries that also match the user, but have no effect because a more specific entry
+   * matches. The most specific comes first.
+   */
   readonly shadowed: readonly UserEntry[];
   readonly patterns: readonly string[];
   readonly grants: readonly GrantRow[];
@@ -45,7 +57,10 @@ export interface AclExplanation {
   /** Whether the user may use the client id. It is undefined if no client id was given. */
   readonly clientIdAllowed: boolean | undefined;
   readonly rates: PublishRates;
-  /** True if any rule in the file uses `%c`. Clients choose their ids freely. */
+  /**
+   * True if any rule in the ACL file uses the client id placeholder `%c`. The report then warns
+   * that such rules do not isolate clients, because a client can choose any id.
+   */
   readonly usesClientId: boolean;
 }
 

@@ -1,8 +1,8 @@
 /**
- * The compiled grants of an ACL file. Each role is compiled once, to the allowed filters for each
- * verb on each channel and on broadcast topics. A client has the union of its roles' grants, minus
- * their denials. Only filters with `%u` or `%c` are stored for each client, because there may be
- * very many clients.
+ * Compiles the rules of an ACL file for fast permission checks. Each role is compiled once, into
+ * the topic filters that it allows for each action. A client may do what any of its roles allows,
+ * unless one of them denies it. To save memory, only filters with the placeholders `%u` or `%c` are
+ * stored separately for each client.
  */
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { covers, matches } from "../../topics/filter.ts";
@@ -23,8 +23,8 @@ type Reaches = Map<Verb, Reach>;
 type NarrowedRule = ChannelRule | TopicRule;
 
 /**
- * The compiled rules of one role. Rules with `%u` or `%c` are kept as templates and are filled in
- * for each client.
+ * The compiled ACL rules of one role. Rules with `%u` (user name) or `%c` (client id) are kept as
+ * templates, which are filled in for each client.
  */
 export class RoleGrants {
   readonly #channels = new Map<string, Reaches>();
@@ -35,7 +35,10 @@ export class RoleGrants {
    * case.
    */
   deniedTopics: Reaches | undefined;
-  /** Rules with `%u` or `%c`. */
+  /**
+   * The role's rules that contain `%u` (user name) or `%c` (client id). They are filled in
+   * separately for each client.
+   */
   readonly templates: NarrowedRule[] = [];
   mayDisconnect = false;
   mayConnectAmqp = false;
@@ -83,7 +86,8 @@ export class RoleGrants {
 }
 
 /**
- * A filter in which `%u` and `%c` are replaced for one client, with the rule that it comes from.
+ * A topic filter of an ACL rule, with one client's user name and client id filled in for `%u` and
+ * `%c`. It also refers to the rule that it comes from.
  */
 interface OwnGrant {
   readonly rule: NarrowedRule;
@@ -91,14 +95,15 @@ interface OwnGrant {
 }
 
 /**
- * A rule that grants nothing to a client, because its user name or client id cannot be inserted.
+ * An ACL rule that is ignored for a client, because the client's user name or client id cannot
+ * safely replace `%u` or `%c`.
  */
 export interface WithheldRule {
   readonly role: string;
   readonly rule: Rule;
 }
 
-/** The grants and denials of one client, combined from all its roles. */
+/** The allow rules and deny rules of one client, combined from all its roles. */
 export class Grants {
   readonly withheld: WithheldRule[] = [];
   readonly #own: OwnGrant[] = [];
@@ -133,8 +138,8 @@ export class Grants {
   }
 
   /**
-   * Whether `verb` is granted for `topic`. `channel` is the channel that holds the topic, or
-   * undefined for a broadcast topic.
+   * Whether the client may perform the action `verb` on `topic`. `channel` names the configured
+   * channel that stores the topic, or is undefined for an ordinary MQTT topic.
    */
   includes(verb: Verb, topic: string, channel: string | undefined): boolean {
     for (const denied of this.#denied) {
@@ -153,17 +158,27 @@ export class Grants {
     return this.#denied.some((denied) => denied.get("read")?.includes(topic));
   }
 
-  /** Whether a denial of reading, read as a pattern of routing keys, matches the key of `topic`. */
+  /**
+   * Whether a deny rule for reading matches `topic` when both are converted to AMQP routing keys,
+   * where `/` and `.` are the same separator.
+   */
   deniesReadingKey(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("read")?.includesKey(topic, EVERY_LEVEL));
   }
 
-  /** Whether a denial of writing, read as a pattern of routing keys, matches the key of `topic`. */
+  /**
+   * Whether a deny rule for writing matches `topic` when both are converted to AMQP routing keys,
+   * where `/` and `.` are the same separator.
+   */
   deniesKey(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("write")?.includesKey(topic, EVERY_LEVEL));
   }
 
-  /** Whether a grant of `verb` on `channel`, read as a pattern of routing keys, matches the key of `topic`. */
+  /**
+   * Whether an allow rule for the action `verb` matches `topic` when both are converted to AMQP
+   * routing keys, where `/` and `.` are the same separator. Only the rules for `channel` are
+   * checked, or the rules for ordinary topics if `channel` is undefined.
+   */
   includesKey(
     verb: Verb,
     topic: string,
@@ -182,22 +197,26 @@ export class Grants {
     );
   }
 
-  /** Whether `verb` is granted on any part of `channel`. */
+  /** Whether the client may perform the action `verb` on at least one topic of `channel`. */
   #some(verb: Verb, channel: string): boolean {
     return this.roles.some((role) => role.reach(verb, channel) !== undefined) ||
       this.#own.some(({ rule }) => isAbout(rule, verb, channel));
   }
 
   /**
-   * Whether a single rule grants `verb` on all topics that `filter` matches in `channel`. An
-   * undefined `channel` means broadcast topics.
+   * Whether a single rule allows the action `verb` on every topic that `filter` matches. `channel`
+   * names the configured channel that stores these topics, or is undefined for ordinary MQTT
+   * topics.
    */
   covers(verb: Verb, channel: string | undefined, filter: string): boolean {
     return this.roles.some((role) => role.reach(verb, channel)?.covers(filter)) ||
       this.#own.some((grant) => isAbout(grant.rule, verb, channel) && covers(grant.filter, filter));
   }
 
-  /** Returns the verbs that the client has on a channel, in the order of `CHANNEL_VERBS`. */
+  /**
+   * Returns the actions, such as `read` and `write`, that the client may perform on the topics of
+   * `channel`. They are in display order.
+   */
   verbs(channel: ChannelConfiguration): readonly Verb[] {
     return CHANNEL_VERBS[channel.type].filter((verb) =>
       // A job goes to any free worker, so `consume` must cover the whole queue.

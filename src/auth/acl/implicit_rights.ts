@@ -1,20 +1,33 @@
 /**
- * The AMQP rights that a user has because the ACL file lacks a rule. Removing a rule can make them grow, so
- * a reload caps them at the lowest level that the user has had since the start.
+ * Implicit rights are the AMQP permissions that a user gets by default where the ACL file has no
+ * rule. Removing a rule from the file could therefore give a user more permissions. To prevent
+ * that, a reload never raises a user's implicit rights; only a restart does.
  */
 import { Pattern, PatternIndex } from "./pattern.ts";
 import type { AmqpRules } from "./amqp_rules.ts";
 import type { AclDocument, UserEntry } from "./document.ts";
 
-/** Each level includes the ones below it. */
+/**
+ * The levels of AMQP permissions that a user gets by default where the ACL file has no rule. Each
+ * level includes the permissions of the lower levels.
+ */
 export const Implicit = {
-  /** The user has `amqp` rules, and gets only what they name. */
+  /** No default permissions. The user has `amqp:` rules, and may do only what they allow. */
   Nothing: 0,
-  /** Only other users have `amqp` rules. The user has the queues and exchanges that it declares. */
+  /**
+   * The user may use the queues and exchanges that it declares. This level applies if only other
+   * users have `amqp:` rules.
+   */
   OwnNames: 1,
-  /** The file has no `amqp` rule. The user has every queue and exchange. */
+  /**
+   * The user may use every queue and exchange. This level applies if the ACL file has no `amqp:`
+   * rule.
+   */
   EveryName: 2,
-  /** The user has no rule about topics either, and may bind every topic in `amq.topic`. */
+  /**
+   * The user may use every queue and exchange, and may bind to every topic of `amq.topic`. This
+   * level applies if the ACL file has no `amqp:` rule and the user has no topic rule.
+   */
   EveryTopic: 3,
 } as const;
 export type Implicit = typeof Implicit[keyof typeof Implicit];
@@ -25,13 +38,23 @@ interface CompiledAcl {
   entry(user: string): UserEntry | undefined;
 }
 
-/** The highest level of implicit rights that each user of an earlier ACL file can still have. */
+/**
+ * Remembers the lowest level of default (implicit) AMQP permissions that each user has had since
+ * the broker started. That level is the user's limit, so that reloading the ACL file cannot raise
+ * these permissions.
+ */
 export class ImplicitLimits {
-  /** The limits by the user's name or pattern, as `users:` spelled it. */
+  /**
+   * The highest allowed level of default AMQP permissions, by user name or pattern as written under
+   * `users:` in the ACL file.
+   */
   readonly #byName = new Map<string, Implicit>();
   readonly #patterns = new PatternIndex<Pattern>();
 
-  /** Returns the limit of a user. A user whom no earlier file knew has no limit. */
+  /**
+   * Returns the highest level of default AMQP permissions that `user` may get after a reload. A
+   * user who was in no earlier ACL file is not limited.
+   */
   of(user: string): Implicit {
     const exact = this.#byName.get(user);
     if (exact !== undefined) return exact;
@@ -42,7 +65,10 @@ export class ImplicitLimits {
     return best === undefined ? Implicit.EveryTopic : this.#byName.get(best.text)!;
   }
 
-  /** Lowers the limits to the levels of a file that is being replaced. */
+  /**
+   * Called with the old ACL when a reload replaces it. Records each user's level of default AMQP
+   * permissions, so that the new ACL cannot give a higher level.
+   */
   record(acl: CompiledAcl): void {
     const names = new Set(this.#byName.keys());
     for (const { pattern } of acl.document.entries) names.add(pattern.text);
@@ -60,7 +86,10 @@ export class ImplicitLimits {
     }
   }
 
-  /** Returns the AMQP users and patterns that have fewer rights than a start with `acl` would give them. */
+  /**
+   * Returns the user names and patterns whose default AMQP permissions are still limited by an
+   * earlier ACL file. These users would get more permissions if the broker restarted with `acl`.
+   */
   limitedIn(acl: CompiledAcl): string[] {
     if (!acl.document.implicitAmqpRights) return [];
     return [...this.#byName].flatMap(([name, limit]) => {

@@ -1,22 +1,34 @@
 /**
- * The filters of an ACL file, read as patterns of AMQP routing keys. A key has a word for each level of its
- * topic, and more where a level contains dots: `home/locks.front` has the key of `home/locks/front`.
+ * Matches the topic filters of an ACL file against AMQP routing keys. In a routing key, both `/`
+ * and `.` of a topic become separators. For example, `home/locks.front` and `home/locks/front` have
+ * the same key.
  */
 
-/** Says whether the `+` of a filter may stand for all words of the topic's level with this index. */
+/**
+ * A topic level with dots, such as `a.b`, becomes several words in an AMQP routing key. This
+ * function returns true if one `+` in a filter may match all words of the level with the given
+ * index.
+ */
 export type WholeLevels = (level: number) => boolean;
 
 export const EVERY_LEVEL: WholeLevels = () => true;
 
-/** Turns every dot of a topic or a filter into a level separator. */
+/** Replaces every `.` in a topic or a filter with the level separator `/`. */
 export function splitAtDots(topicOrFilter: string): string {
   return topicOrFilter.replaceAll(".", "/");
 }
 
-/** Whether `filter` matches the key of `topic`. A `+` stands for one word, or for one of the `whole` levels. */
+/**
+ * Whether an ACL topic filter matches the AMQP routing key of `topic`, in which dots also separate
+ * words. A `+` matches one word. It can also match a complete topic level with dots, if `whole`
+ * returns true for that level.
+ */
 export function matchesKey(filter: string, topic: string, whole: WholeLevels): boolean {
   const words: string[] = [];
-  /** Maps the first word of a level that may be taken whole to the word behind that level. */
+  /**
+   * The topic levels that one `+` may match completely. Each entry maps the index of the level's
+   * first word to the index after its last word.
+   */
   const ends = new Map<number, number>();
   topic.split("/").forEach((level, index) => {
     const start = words.length;

@@ -10,8 +10,8 @@ export class Pattern {
   /** The pattern split at each `*`. A pattern without `*` has one piece. */
   readonly #pieces: readonly string[];
   /**
-   * The number of characters other than `*`. If two patterns match a name, the one with more of
-   * them wins.
+   * The number of characters in the pattern other than `*`. If two patterns match a name, the
+   * pattern with the higher number is more specific and wins.
    */
   readonly literals: number;
 
@@ -24,7 +24,7 @@ export class Pattern {
     return this.#pieces.length === 1;
   }
 
-  /** The pattern without its stars, which is the shortest name that it matches. */
+  /** The shortest name that the pattern matches, which is the pattern with every `*` removed. */
   get shortest(): string {
     return this.#pieces.join("");
   }
@@ -58,15 +58,18 @@ export class Pattern {
 }
 
 /**
- * Two patterns that match a common name and have the same number of literal characters, so that
- * neither wins.
+ * Two patterns that can match the same name and are equally specific, so that neither wins. They
+ * have the same number of characters other than `*`.
  */
 export interface Tie {
   readonly first: Pattern;
   readonly second: Pattern;
 }
 
-/** A map whose entries are found by any text that begins, or ends, with their key. */
+/**
+ * A map with string keys that finds all entries whose key is a prefix of a given text. It can also
+ * be set up to match suffixes instead.
+ */
 class Affixes<T> {
   readonly #values = new Map<string, T>();
   readonly #lengths = new Set<number>();
@@ -98,8 +101,8 @@ export class PatternIndex<T> {
   }
 
   /**
-   * Yields the values whose `beginning` is a prefix of `first` and whose `end` is a suffix of
-   * `last`.
+   * Yields the values of the patterns that might match a name. The text before a pattern's first
+   * `*` must be a prefix of `first`, and the text after its last `*` a suffix of `last`.
    */
   *within(first: string, last: string): Generator<T> {
     for (const ends of this.#beginnings.of(first, "beginning")) {
@@ -109,14 +112,15 @@ export class PatternIndex<T> {
 }
 
 /**
- * The maximum number of competing patterns that one lookup examines. A file with more already gets
- * enough errors.
+ * The maximum number of other patterns that one pattern is compared with when looking for ambiguous
+ * patterns. An ACL file with more candidates already produces enough errors.
  */
 const MOST_RIVALS = 64;
 
 /**
- * Finds the ties among `patterns`, which must all differ. Each pattern is reported at most once,
- * paired with an earlier one.
+ * Finds ambiguous pairs of patterns: two that can match the same name and are equally specific.
+ * `patterns` must contain no duplicates. Each pattern is reported at most once, paired with an
+ * earlier pattern.
  */
 export function* ties(patterns: readonly Pattern[]): Steps<Tie[]> {
   const order = new Map(patterns.map((pattern, i) => [pattern, i]));

@@ -3,31 +3,39 @@ import { SubscriptionTree } from "../../topics/tree.ts";
 import { matchesKey, splitAtDots, type WholeLevels } from "./key_patterns.ts";
 
 /**
- * Results are cached only from this number of filters on. With fewer, matching is as fast as a
- * cache lookup.
+ * The results of topic checks are cached only if a set has at least this many filters. With fewer
+ * filters, matching is as fast as a cache lookup.
  */
 const FILTERS_WORTH_REMEMBERING = 4;
 export const REMEMBERED_TOPICS = 1_024;
 
-/** Up to this many filters are scanned in a list. More are indexed in a tree. */
+/**
+ * A set with at most this many topic filters is searched one filter at a time. A larger set is
+ * indexed in a tree.
+ */
 const SCANNED_FILTERS = 32;
 
 /**
- * The set of topics that one verb applies to, either in one channel or among the broadcast topics.
+ * The set of topics on which ACL rules allow or deny one action, such as `read`. The set is given
+ * as topic filters. It belongs either to one channel (a configured group of stored topics) or to
+ * the ordinary MQTT topics.
  */
 export class Reach {
-  /** True if the set includes the whole channel. */
+  /**
+   * True if the ACL rule names a channel (a configured group of stored topics) without a filter, so
+   * that all its topics are included.
+   */
   whole = false;
   readonly #filters: string[] = [];
   #tree: SubscriptionTree<true> | undefined;
   /**
-   * An index of the filters by the leading words of their routing keys. It is built at the first
-   * lookup of a key.
+   * An index for matching the set's topic filters against AMQP routing keys. Each filter is indexed
+   * by the words before its first wildcard. The index is built at its first use.
    */
   #byKey: SubscriptionTree<string> | undefined;
   readonly #remembered = new Map<string, boolean>();
 
-  /** The number of cached results. */
+  /** The number of topics for which the result of the permission check is cached. */
   get remembered(): number {
     return this.#remembered.size;
   }
@@ -43,8 +51,8 @@ export class Reach {
   }
 
   /**
-   * Returns the candidate filters that may match `topic`. The argument may also be a filter that
-   * they should cover.
+   * Returns the filters of this set that might match `topic`, so that the caller need not test all
+   * of them. `topic` may also be a filter, to find the filters that might include it.
    */
   #near(topic: string): readonly string[] {
     if (this.#tree === undefined) return this.#filters;
@@ -77,7 +85,10 @@ export class Reach {
     return false;
   }
 
-  /** Whether a filter, read as a pattern of routing keys, matches the key of `topic`. */
+  /**
+   * Whether any filter of this set matches `topic` when both are converted to AMQP routing keys,
+   * where `/` and `.` are the same separator.
+   */
   includesKey(topic: string, whole: WholeLevels): boolean {
     // The prefix `key/` avoids MQTT's rule that wildcards do not match a leading `$`. Routing keys
     // have no such rule.
@@ -94,7 +105,7 @@ export class Reach {
     return found;
   }
 
-  /** Whether a single filter of the set covers all topics that `filter` matches. */
+  /** Whether a single filter of this set matches every topic that `filter` matches. */
   covers(filter: string): boolean {
     return this.whole || this.#near(filter).some((granted) => covers(granted, filter));
   }

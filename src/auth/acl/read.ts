@@ -37,8 +37,8 @@ const LIMIT_KEYS = {
 } as const satisfies Record<string, Key>;
 
 /**
- * The maximum number of roles that a misspelt role is compared with, because every user of a large
- * file may have the same mistake.
+ * For an unknown role name, the error suggests a similar name from at most this many roles. The
+ * limit keeps validation fast when every user in a large file has the same typo.
  */
 const COMPARED_ROLES = 200;
 
@@ -71,8 +71,8 @@ export function readAcl(
 }
 
 /**
- * Does the work of `readAcl` in small steps. If `spawn` is given, a large file is parsed in a
- * worker thread.
+ * Parses and validates an ACL file as a generator, so that the caller can yield to the event loop
+ * between steps. If `spawn` is given, a large file is parsed in a worker thread.
  */
 export function* readingAcl(
   bytes: Uint8Array,
@@ -306,8 +306,8 @@ class AclReader {
   }
 
   /**
-   * Reads a user's `limits:`. The block replaces both broker-wide limits, so a key that is left out
-   * means no limit.
+   * Reads a user's `limits:` block in the ACL file. The block replaces both broker-wide publish
+   * rate limits, so a rate that it leaves out is unlimited.
    */
   #readLimits(node: DocumentNode, path: string): PublishRates | undefined {
     const wanted = "publish_rate: and publish_bytes:";
@@ -334,7 +334,10 @@ class AclReader {
   }
 }
 
-/** Returns the entry without its `%u` rules, which do not apply to an anonymous client. */
+/**
+ * Returns an ACL entry for use by anonymous clients. Rules that contain the user name placeholder
+ * `%u` are removed, because these clients have no name.
+ */
 function withoutName(entry: UserEntry): UserEntry {
   const applies = (rule: Rule) => !("written" in rule && rule.written?.includes("%u"));
   const roles = entry.roles.map(({ name, rules }) => ({ name, rules: rules.filter(applies) }));

@@ -1,4 +1,7 @@
-/** Parses and validates one rule of a role: its subject, its verbs and its filter. */
+/**
+ * Parses and validates one rule of a role in the ACL file: what it applies to, which actions it
+ * allows or denies, and its topic filter.
+ */
 import type { ChannelConfiguration, Place } from "../../config/configuration.ts";
 import type { DocumentNode, MapEntry } from "../../config/document.ts";
 import { type Findings, quoted } from "../../config/finding.ts";
@@ -28,12 +31,18 @@ const SUBJECTS = ["channel", "topic", "broker", "amqp"] as const;
 const KEYS = [...SUBJECTS, "filter", "allow", "deny"];
 const BROKER_SUBJECTS = ["sessions", "features", "amqp"];
 
-/** The reserved first levels of topics. A topic rule grants nothing under them. */
+/**
+ * The first topic levels that the broker reserves. An ACL `topic:` rule may not name them, except
+ * for `$SYS` when the broker publishes system topics.
+ */
 const RESERVED = ["$saguin", "$SYS", "$share"];
 
 /** The parts of the configuration that rules are validated against. */
 export interface RuleContext {
-  /** The configured channels, including the derived dead-letter channels. */
+  /**
+   * The configured channels (sets of topics whose messages the broker stores). They include the
+   * dead-letter channels that the broker creates for job queues.
+   */
   readonly channels: readonly ChannelConfiguration[];
   readonly maxTopicLevels: number;
   /** True if the broker publishes under `$SYS`, so that a rule may grant those topics. */
@@ -257,8 +266,8 @@ export class RuleReader {
   }
 
   /**
-   * Expands the braces of a filter and validates the results. `%u` and `%c` are treated as ordinary
-   * characters.
+   * Expands alternatives in braces, such as `{a,b}`, in a topic filter and validates each resulting
+   * filter. The placeholders `%u` and `%c` are treated as ordinary characters.
    */
   #filters(written: string, entry: MapEntry, path: string): readonly string[] | undefined {
     const refuse = (says: string): undefined => {
@@ -313,8 +322,8 @@ export class RuleReader {
   }
 
   /**
-   * Reads the list under the key `name`, and returns the words that are in `valid`. `special` can
-   * supply its own error message for an invalid word.
+   * Reads the YAML list under the key `name`, and returns its valid words. Each word that is not
+   * allowed is reported as an error, and the caller can supply a custom message for it.
    */
   #words(
     fields: ReadonlyMap<string, MapEntry>,

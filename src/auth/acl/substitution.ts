@@ -1,19 +1,27 @@
 /** Replaces `%u` with the user name and `%c` with the client id in the filters of ACL rules. */
 
 /**
- * The values for `%u` and `%c`. `clientId` is undefined if only the user is known, as for AMQP and
- * `--acl`.
+ * The user name and client id that replace `%u` and `%c` in ACL rules. `clientId` is undefined if
+ * only the user is known, as for an AMQP connection.
  */
 export interface Subject {
   readonly user: string;
   readonly clientId: string | undefined;
 }
 
-/** The reason why a rule with `%u` or `%c` grants nothing to a client. */
+/**
+ * The reason why an ACL rule with the placeholder `%u` (user name) or `%c` (client id) is ignored
+ * for a client.
+ */
 export type WithheldValue =
-  /** The user name or client id contains `+`, `#` or `/`, which would widen the filter. */
+  /**
+   * The user name or client id contains `+`, `#` or `/`. Inserting it into the rule's topic filter
+   * could give access to other clients' topics.
+   */
   | "wildcard"
-  /** The rule uses `%c`, but there is no client id. */
+  /**
+   * The rule uses the client id placeholder `%c`, but the client has no client id, as with AMQP.
+   */
   | "no client id";
 
 const SUBSTITUTED = /%[uc]/g;
@@ -27,8 +35,8 @@ export function usesClientId(filter: string): boolean {
 }
 
 /**
- * Returns why a rule with these filters grants nothing to `subject`, or undefined if the rule
- * applies.
+ * Checks whether the user name and client id in `subject` can safely replace `%u` and `%c` in a
+ * rule's filters. Returns the reason if they cannot, and the rule is then ignored for that client.
  */
 export function withheld(filters: readonly string[], subject: Subject): WithheldValue | undefined {
   const { user, clientId } = subject;
@@ -44,22 +52,27 @@ function reachesBeyondLevel(value: string): boolean {
   return /[+#/]/.test(value);
 }
 
-/** Replaces `%u` and `%c` in a filter. Inserted text is not searched again. */
+/**
+ * Replaces `%u` with the user name and `%c` with the client id in a topic filter. A `%u` or `%c`
+ * inside the inserted text is not replaced.
+ */
 export function substitute(filter: string, { user, clientId }: Subject): string {
   return filter.replaceAll(SUBSTITUTED, (mark) => mark === "%u" ? user : clientId ?? "");
 }
 
 /**
- * Returns a filter that covers `filter` for every possible user name and client id, including those
- * with a `/`.
+ * Returns a topic filter that matches everything that `filter` could match for any user name and
+ * client id, even one with a `/`. The filter is cut at the first level with `%u` or `%c`, and ends
+ * with `#` there.
  */
 export function forEveryName(filter: string): string {
   return filter.replace(/[^/]*%[uc].*/s, "#");
 }
 
 /**
- * Returns the filter of a denial for `subject`. If the name cannot be inserted, the denial is
- * widened to all names, so that no name can escape it.
+ * Fills in `%u` and `%c` in the topic filter of a deny rule for one client. If the user name or
+ * client id cannot be inserted safely, the filter is widened to match every name. A client
+ * therefore cannot avoid a deny rule by choosing an unusual name.
  */
 export function denialFor(filter: string, subject: Subject): string {
   if (subject.clientId === undefined) filter = filter.replaceAll(/[^/]*%c[^/]*/g, "+");
