@@ -6,8 +6,8 @@ import {
 import type { Offset } from "../../storage/record.ts";
 
 /**
- * A reader's progress in its stored form: the lowest unacknowledged offset, and the ranges above it
- * that are already acknowledged.
+ * How far a subscriber has acknowledged a channel, in the form that is stored: the lowest
+ * unacknowledged offset, and the ranges of higher offsets that are already acknowledged.
  */
 export interface Standing {
   readonly offset: Offset;
@@ -19,7 +19,10 @@ export function sameStanding(a: Standing, b: Standing): boolean {
     String(a.acknowledgedRanges ?? "") === String(b.acknowledgedRanges ?? "");
 }
 
-/** Returns a copy of `standing` in which the records at `offsets` are acknowledged too. */
+/**
+ * Returns a copy of the read position `standing` in which the records at `offsets` are also marked
+ * as acknowledged.
+ */
 export function withDone(standing: Standing, offsets: readonly Offset[]): Standing {
   const done = [...doneStretches(standing), ...offsets.map((at): Stretch => [at, at + 1])]
     .sort(([a], [b]) => a - b);
@@ -56,11 +59,11 @@ function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[]
  */
 export class Acknowledged {
   /**
-   * The acknowledged ranges loaded from storage that the reader has not reached yet. The lowest
-   * range is last.
+   * The ranges of offsets that were acknowledged before the last restart and that the subscriber
+   * has not reached again yet. The lowest range is last.
    */
   readonly #ahead: Stretch[];
-  /** The offset after the highest acknowledged one. */
+  /** The highest acknowledged offset plus one. */
   #end: Offset;
   /** The offset after the last acknowledged range that was loaded from storage. */
   readonly #restoredEnd: Offset;
@@ -71,8 +74,8 @@ export class Acknowledged {
   }
 
   /**
-   * Returns the first offset from `offset` on that is not in an acknowledged range loaded from
-   * storage. Call it with ascending offsets.
+   * Skips the records that were acknowledged before the last restart: returns the first offset at
+   * or after `offset` that is not one of them. Successive calls must use ascending offsets.
    */
   skip(offset: Offset): Offset {
     const ahead = this.#ahead;
@@ -83,8 +86,8 @@ export class Acknowledged {
   }
 
   /**
-   * Returns true if `offset` is in an acknowledged range loaded from storage that `skip` has not
-   * passed yet.
+   * Returns true if the record at `offset` was acknowledged before the last restart. Ranges of
+   * offsets that the subscriber has already passed are no longer known.
    */
   covers(offset: Offset): boolean {
     return this.#ahead.some(([from, to]) => from <= offset && offset < to);
@@ -100,9 +103,9 @@ export class Acknowledged {
   }
 
   /**
-   * Computes the progress to store for a reader that has read up to `next`. `open` lists its
-   * unacknowledged offsets in ascending order. `limit` caps the number of acknowledged ranges, and
-   * is `MOST_STRETCHES` by default.
+   * Computes the read position to store for a subscriber that has read up to the offset `next`.
+   * `open` lists the unacknowledged offsets in ascending order. `limit` overrides the default
+   * maximum number of acknowledged ranges in the result.
    */
   standing(open: Iterable<Offset>, next: Offset, limit?: number): Standing {
     // The start offsets of the ranges, which alternate between unacknowledged and acknowledged.

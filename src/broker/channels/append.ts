@@ -20,8 +20,8 @@ import type { Standing } from "./acknowledged.ts";
 import { PositionRounds } from "./position_rounds.ts";
 
 /**
- * A callback for each new record. It gets undefined if there are new records that it must read with
- * its own cursor.
+ * A callback that receives each new record of a channel. The argument is undefined if the new
+ * records cannot be passed directly, and the receiver must read them from storage.
  */
 export type Watcher = (record: StoredRecord | undefined) => void;
 
@@ -32,8 +32,8 @@ export interface AppendPolicy {
 }
 
 /**
- * A running `append` channel. It holds the stored log, a cache of the newest records, and the
- * channel's readers.
+ * An `append` channel at run time: an ordered, stored log of messages. The object holds the log's
+ * storage, a cache of the newest records, and the subscribers that read the log.
  */
 export class AppendChannel {
   readonly kind = "append";
@@ -41,19 +41,27 @@ export class AppendChannel {
   published = 0;
   /** The number of records that retention has deleted. */
   retentionRemoved = 0;
-  /** The number of times that retention deleted records that a reader had not read. */
+  /** The number of times that retention deleted records before a subscriber had read them. */
   positionsLost = 0;
   readonly tail = new Tail();
-  /** The offset of the `GROUP_START` position, in a channel that has one. */
+  /**
+   * The lowest offset at which a new consumer group may start. It marks where the channel ended
+   * when its storage was upgraded from an older format, and is undefined for other channels.
+   */
   readonly #groupStart: Offset | undefined;
   readonly #consumers = new Map<Session, AppendConsumer>();
   readonly #rounds: PositionRounds | undefined;
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
   #watched: SubscriptionTree<Watcher, Watcher> | undefined;
-  /** The floor (the lowest retained offset) that was last reported to the consumers. */
+  /**
+   * The oldest offset that retention had kept when the consumers were last notified of a deletion.
+   */
   #floor: Offset = 0;
   #end: Offset;
-  /** The offset of the newest record that a subscriber or a watcher may need. */
+  /**
+   * The offset of the newest record that a session, a consumer group or a bridge may need. It shows
+   * whether the cache of recent records is still useful.
+   */
   #wanted: Offset = -Infinity;
   /**
    * The most recently built delivery. It is reused for the next subscriber that has the same
@@ -76,17 +84,18 @@ export class AppendChannel {
     this.#rounds = new PositionRounds(this.#consumers, context.timers, policy.retentionPeriodMs);
   }
 
-  /** The offset after the newest record that has been reported to the consumers. */
+  /** The offset after the newest record that the channel has announced to its consumers. */
   get end(): Offset {
     return this.#end;
   }
 
   /**
-   * Called when a record has been committed. Caught-up consumers whose filters match get it
-   * directly from memory, and other consumers cause no work.
+   * Called when a record has been committed to storage. Consumers that have caught up and whose
+   * filters match get the record directly from memory. Other consumers cause no work.
    *
-   * Records are always delivered in the order of storage. If one is reported before an earlier one,
-   * all consumers read both from the store, and the late report is ignored.
+   * Records are always delivered in offset order. If the call for a record comes before the call
+   * for an earlier record, all consumers read both records from storage. The late call is then
+   * ignored.
    */
   recorded(offset: Offset, message: Message): void {
     if (offset < this.#end) return;
@@ -113,10 +122,10 @@ export class AppendChannel {
   }
 
   /**
-   * Registers a reader that is not a session. `watcher` is called for a new record once for each of
-   * `filters` that matches it.
-   * @param trimmed is called with the new floor after retention has deleted records
-   * @return a function that unregisters the reader
+   * Registers a callback for new records, for a subscriber that is not a session, such as a bridge
+   * or a consumer group. `watcher` is called once for each of `filters` that matches a new record.
+   * @param trimmed is called with the oldest remaining offset after retention has deleted records
+   * @return a function that unregisters the callback
    */
   watch(
     filters: readonly string[],
@@ -133,7 +142,10 @@ export class AppendChannel {
     };
   }
 
-  /** Sends a QoS 0 publish that a full disk refused to the connected subscribers, without an offset. */
+  /**
+   * Forwards a QoS 0 message to the connected subscribers when it could not be stored because the
+   * disk is full. The delivery has no offset.
+   */
   passOn(message: Message): void {
     if (this.#consumers.size === 0) return;
     for (const session of this.subscribers(message.topic)) {
@@ -142,8 +154,9 @@ export class AppendChannel {
   }
 
   /**
-   * Returns the fan-out cost of delivering a record on `topic`, in the unit of
-   * `PublishEntry.reach`.
+   * Estimates how much work it takes to deliver a record on `topic` to all its subscribers. The
+   * result is proportional to the number of subscribers, or 0 if the channel has only a few
+   * consumers.
    */
   reach(topic: string): number {
     if (this.#consumers.size < FEW_READERS) return 0;
@@ -151,8 +164,8 @@ export class AppendChannel {
   }
 
   /**
-   * Called after retention has deleted records. Makes caught-up readers store their positions, so
-   * that none stays stored below the new floor.
+   * Called after retention has deleted records. Makes the subscribers that have caught up save
+   * their read positions, so that their stored positions do not point to deleted records.
    */
   trimmed(): void {
     const floor = this.store.floor();
@@ -163,8 +176,8 @@ export class AppendChannel {
   }
 
   /**
-   * Builds the delivery of `record`, or reuses the previous one if the subscriber's options are the
-   * same.
+   * Builds the outgoing message that delivers `record` to a subscriber. The previously built object
+   * is reused if the record and the subscription options are the same.
    */
   delivery(record: StoredRecord, grant: SubscriptionGrant, qos: 0 | 1 | 2, level: 4 | 5): Delivery {
     const { message } = record;
@@ -194,8 +207,9 @@ export class AppendChannel {
   }
 
   /**
-   * Records that retention deleted the unread records of a reader from `position` up to `floor`.
-   * `reader` is a session, or the name of another kind of reader.
+   * Counts and remembers that retention deleted records before a subscriber had read them. The lost
+   * offsets run from `position` up to `floor`, the oldest offset still stored. `reader` is a
+   * session, or the name of a consumer group or a bridge rule.
    */
   passed(
     reader: Session | string,
@@ -218,7 +232,7 @@ export class AppendChannel {
     }, limits.maxTopicLength);
   }
 
-  /** The offset at which a new reader without a stored position starts. */
+  /** The offset at which a new subscriber starts to read if it has no stored read position. */
   get start(): Offset {
     return this.policy.start === "tail" ? this.store.next() : this.store.floor();
   }
@@ -228,7 +242,7 @@ export class AppendChannel {
     return Math.max(this.start, this.#groupStart ?? 0);
   }
 
-  /** The number of readers that have a stored position. */
+  /** The number of subscribers that have a stored read position in this channel. */
   get readerCount(): number {
     return this.store.positionCount() - (this.#groupStart === undefined ? 0 : 1);
   }
@@ -242,8 +256,9 @@ export class AppendChannel {
   }
 
   /**
-   * Returns the session's consumer of this channel, and creates it if there is none.
-   * @param stored the session's stored position, if it has one
+   * Returns the object that delivers this channel to `session`, and creates the object if there is
+   * none.
+   * @param stored the session's stored read position, if it has one
    * @param fromNow true to start at the end of the channel (Retain Handling 2)
    */
   join(session: Session, stored: Offset | undefined, fromNow: boolean): AppendConsumer {
@@ -256,8 +271,8 @@ export class AppendChannel {
   }
 
   /**
-   * Creates the consumer of a session that was restored from storage. The consumer is paused until
-   * a subscription resumes it.
+   * Creates the consumer that delivers this channel to a session loaded from storage. Delivery is
+   * paused until a subscription of the session needs the channel.
    */
   restore(session: Session, stored: Standing): AppendConsumer {
     const consumer = this.#add(session, stored.offset, stored);
@@ -273,8 +288,8 @@ export class AppendChannel {
   }
 
   /**
-   * Removes the session's consumer, after the session has ended or its position in this channel was
-   * deleted.
+   * Stops delivering this channel to `session`. Called when the session has ended, or when its read
+   * position in this channel was deleted.
    */
   leave(session: Session): void {
     const consumer = this.#consumers.get(session);
@@ -293,7 +308,7 @@ export class AppendChannel {
 }
 
 /**
- * Selects the `saguin-*` User Properties that a delivery carries: none, the usual ones, or those
- * and the channel name.
+ * Selects which of the broker's own User Properties (`saguin-*`) a delivery carries: none, the
+ * standard set, or the standard set plus the channel name.
  */
 type Labels = "none" | "plain" | "with channel";

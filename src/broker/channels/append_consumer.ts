@@ -17,7 +17,9 @@ import { OpenDeliveries } from "./open_deliveries.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
 import { sendUnstored } from "./unstored.ts";
 
-/** The members of an append channel that an `AppendConsumer` uses. */
+/**
+ * The part of an append channel (a stored message log) that is needed to deliver it to one session.
+ */
 interface ConsumedChannel extends ReadChannel {
   readonly name: string;
   delivery(record: StoredRecord, grant: SubscriptionGrant, qos: 0 | 1 | 2, level: 4 | 5): Delivery;
@@ -25,13 +27,14 @@ interface ConsumedChannel extends ReadChannel {
 }
 
 /**
- * Delivers one append channel to one session. It has two cursors: `#next` is the lowest offset not
- * yet sent, and `position` is the lowest offset not yet acknowledged. Only `position` is stored.
+ * Delivers one append channel (a stored message log) to one session. The consumer tracks two
+ * offsets: the lowest one not yet sent, and the lowest one not yet acknowledged. Only the second,
+ * called the position, is stored.
  *
- * A consumer that is caught up is "following": it moves with the end of the channel and is not
- * notified of records that its filters do not match. That progress is stored with its next
- * acknowledgement, when its connection ends, or periodically by `PositionRounds`. After a crash
- * before that, it only skips the same records again.
+ * A consumer that has caught up is "following": it moves with the end of the channel and is not
+ * notified of records that its filters do not match. That progress is stored with the next
+ * acknowledgement, when the connection ends, and periodically. If the broker crashes earlier, the
+ * consumer only has to skip the same records again.
  */
 export class AppendConsumer implements DeliverySource {
   readonly neverSkips = true;
@@ -43,8 +46,8 @@ export class AppendConsumer implements DeliverySource {
   #paused = false;
   readonly #open = new OpenDeliveries(this);
   /**
-   * The cached filters that the cursor reads with. `#filterVersion` is the session's filter version
-   * that they came from.
+   * A cached list of the session's topic filters, used for storage reads. The list is rebuilt when
+   * the session's subscriptions change.
    */
   #filters: readonly string[] | undefined;
   #filterVersion = -1;
@@ -55,7 +58,10 @@ export class AppendConsumer implements DeliverySource {
    * kept so that the warning is logged only once.
    */
   #heldAt: Offset = 0;
-  /** The number of seeks whose replies wait for the in-flight rows to be rewritten. */
+  /**
+   * The number of seek requests (moves of the read position) that are not answered yet, because the
+   * session's in-flight deliveries are still being updated in storage.
+   */
   #seeking = 0;
 
   constructor(
@@ -89,8 +95,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Prepares a consumer that was restored from storage: loads its acknowledged ranges, and pauses
-   * it until a subscription resumes it.
+   * Prepares a consumer that was loaded from storage at startup. Loads the ranges of acknowledged
+   * offsets, and pauses delivery until a subscription of the session needs the channel.
    */
   restore(): void {
     this.#acknowledged = new Acknowledged(this.#position.stored);
@@ -98,16 +104,16 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Returns false if the stored position shows that `offset` is already acknowledged. It is used at
-   * startup.
+   * Returns true if the record at `offset` is still unacknowledged according to the stored read
+   * position. Used at startup.
    */
   isOpen(offset: Offset): boolean {
     return offset >= this.#position.stored.offset && !this.#acknowledged.covers(offset);
   }
 
   /**
-   * Registers a restored delivery that has an in-flight row and is back in the session's window.
-   * Call it at startup, in ascending order of offsets.
+   * Registers an unacknowledged delivery that was loaded from storage at startup. Deliveries must
+   * be registered in ascending order of their offsets.
    */
   restoreOpen(entry: WindowEntry): void {
     this.#open.restore(entry);
@@ -115,8 +121,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Marks a record that has an in-flight row as done, so that it is not sent again. Call it at
-   * startup, in one ascending order with `restoreOpen`.
+   * Marks the record at `offset` as delivered at startup, so that it is not sent again. Finished
+   * and unacknowledged deliveries must be restored together in ascending order of their offsets.
    */
   restoreDone(offset: Offset): void {
     this.#acknowledged.note(offset);
@@ -143,8 +149,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Switches to following the end of the channel, if the consumer is caught up, connected and not
-   * paused.
+   * Switches from reading storage to receiving new records directly from the channel. The switch
+   * happens only if the consumer has caught up, is connected and is not paused.
    */
   #follow(): void {
     if (this.#cursor.behind || this.#paused || this.session.link === undefined) return;
@@ -152,18 +158,23 @@ export class AppendConsumer implements DeliverySource {
     this.#cursor.drop();
   }
 
-  /** Stops following the end of the channel, and leaves the cursor at the current position. */
+  /**
+   * Stops the consumer from advancing automatically with the end of the channel, and sets its read
+   * cursor to the next offset to send.
+   */
   #standStill(): void {
     this.#cursor.moveTo(this.#next);
     this.#following = false;
   }
 
-  /** True when a changed position waits to be written. */
+  /**
+   * True if the consumer's read position may have changed and has not been written to storage yet.
+   */
   get dirty(): boolean {
     return this.#position.dirty;
   }
 
-  /** Schedules a write of the position, if the session is durable. */
+  /** Schedules a write of the consumer's read position to storage, if the session is persistent. */
   touch(): void {
     if (this.session.durable) this.#position.touch();
   }
@@ -171,8 +182,8 @@ export class AppendConsumer implements DeliverySource {
   // ----------------------------------------------------------------------------------- delivering
 
   /**
-   * Called when a record that matches the session's filters has been committed. Sends it at once if
-   * it is the consumer's next record. `bytes` is its `recordSize`.
+   * Called when a record that matches the session's topic filters has been stored. Sends the record
+   * at once if no earlier record is waiting. `bytes` is the size of the record.
    */
   recorded(record: StoredRecord, bytes: number): void {
     if (this.#paused || this.#reading) return;
@@ -187,7 +198,10 @@ export class AppendConsumer implements DeliverySource {
     this.#follow();
   }
 
-  /** Sends a QoS 0 publish that could not be stored, unless it would overtake a stored one. */
+  /**
+   * Forwards a QoS 0 message that could not be stored, for example on a full disk, directly to the
+   * session. The message is dropped if stored records still have to be sent first.
+   */
   passOn(message: Message): void {
     if (this.#paused) return;
     const caughtUp = this.#next >= this.channel.end && this.#seeking === 0 &&
@@ -196,8 +210,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Makes the consumer continue reading from its cursor, because committed records cannot be passed
-   * to it directly.
+   * Makes the consumer read its next records from storage instead of receiving them directly. This
+   * is needed when commit notifications arrive out of order.
    */
   sendBack(): void {
     if (this.#paused) return;
@@ -206,8 +220,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Called after retention has deleted the records below `floor`. Stores the position of a
-   * caught-up consumer if the stored one is now below the floor.
+   * Called after retention has deleted the records below the offset `floor`. If the consumer has
+   * caught up but its stored position is below `floor`, the position is saved again. A restart
+   * would otherwise conclude that the consumer had lost records.
    */
   trimmed(floor: Offset): void {
     if (this.#position.stored.offset < floor) this.storeFollowing();
@@ -218,8 +233,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Pauses delivery because none of the session's filters covers the channel any more. The position
-   * is kept, because it belongs to the session and not to a subscription.
+   * Pauses delivery because the session no longer subscribes to any topic of the channel. The read
+   * position is kept, because it belongs to the session and not to a subscription.
    */
   pause(): void {
     this.#standStill();
@@ -231,7 +246,7 @@ export class AppendConsumer implements DeliverySource {
     return this.#paused;
   }
 
-  /** Resumes delivery because one of the session's filters covers the channel again. */
+  /** Resumes delivery because the session subscribes to topics of the channel again. */
   unpause(): void {
     this.#paused = false;
     this.session.outbox.wait(this);
@@ -278,8 +293,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Frees the buffered records when the connection closes, because there may be any number of
-   * offline sessions.
+   * Called when the client's connection closes. Frees the buffered records, so that a large number
+   * of offline sessions uses little memory.
    */
   detached(): void {
     this.#cursor.drop();
@@ -344,7 +359,7 @@ export class AppendConsumer implements DeliverySource {
 
   /**
    * Closes the connection because `record` exceeds the client's Maximum Packet Size. The record is
-   * never skipped, so the position stays.
+   * not skipped, so the consumer's read position does not advance.
    */
   #tooLarge(record: StoredRecord): boolean {
     this.session.outbox.hangUp({
@@ -393,8 +408,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Counts and logs that retention deleted records that this connected consumer had not been sent.
-   * The consumer continues at the floor.
+   * Counts and logs the loss of records that retention deleted before they were sent to this
+   * connected consumer. `position` is the first lost offset, and `floor` is the oldest offset still
+   * stored, where delivery continues.
    */
   #overtaken(position: Offset, floor: Offset): void {
     this.channel.passed(this.session, "consumer", position, floor);
@@ -429,8 +445,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Moves the consumer to `offset`. Acknowledgements of earlier deliveries no longer change its
-   * position.
+   * Moves the consumer's read position to `offset`. Acknowledgements of deliveries that were sent
+   * before the move no longer change the position.
    */
   seek(offset: Offset): void {
     this.#acknowledged = new Acknowledged();
@@ -441,8 +457,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Stores the new position and then seeks to it. Calls `moved` before anything is delivered from
-   * there. If the write fails, it rejects and the consumer stays where it was.
+   * Stores `offset` as the new read position and then moves the consumer to it. Calls `moved`
+   * before any record is delivered from the new position. If the write fails, the promise rejects
+   * and the consumer does not move.
    */
   async seekStored(offset: Offset, moved: () => void): Promise<void> {
     let hasRows = false;

@@ -5,45 +5,49 @@ import type { Offset, StoredRecord } from "../../storage/record.ts";
 import type { Tail } from "../tail.ts";
 
 /**
- * The maximum number of records in one storage read for a reader that is behind. `READ_BYTES`
- * limits their total size.
+ * The maximum number of records that are loaded in one storage read when a subscriber is catching
+ * up with a channel.
  */
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
 
 const NONE: readonly StoredRecord[] = [];
 
-/** The members of an append channel that an `AppendCursor` uses. */
+/** The part of an append channel (a stored message log) that a read cursor needs. */
 export interface ReadChannel {
   readonly store: AppendStore;
   readonly tail: Tail;
-  /** The offset after the newest record that has been reported to the readers. */
+  /** The offset after the newest record that the channel has announced to its subscribers. */
   readonly end: Offset;
 }
 
 /**
- * Iterates in order over the records of an append channel that match a set of filters, for a
- * session, a bridge rule or a consumer group. Other records are skipped without being loaded. The
- * cursor does not track acknowledgements and stores no position.
+ * A read cursor over an append channel (a stored message log). It returns the records that match a
+ * set of topic filters in order, and skips other records without loading them. Sessions, bridge
+ * rules and consumer groups use it. The cursor does not track acknowledgements and stores no
+ * position.
  *
- * A reader gets the next record with `peek` and then moves past it. If `peek` returns nothing and
- * the cursor is `behind`, the reader awaits `fetch`. Otherwise it waits for the channel to report a
- * new record.
+ * The caller gets the next record with `peek()` and then moves past that record. If `peek()`
+ * returns nothing although the channel has more records, the caller awaits `fetch()` to load them.
+ * At the end of the channel, the caller waits for a new record.
  */
 export class AppendCursor {
   #at: Offset;
-  /** The records from the last read. They are the ones below `#batchEnd` that match the filters. */
+  /** The matching records that the last storage read returned. */
   #batch = NONE;
   #batchAt = 0;
   #batchEnd: Offset = 0;
-  /** Increases whenever the result of a read in progress must be discarded. */
+  /**
+   * A counter that increases when the buffered records are discarded. A storage read that began
+   * before the increase ignores its result.
+   */
   #epoch = 0;
 
   /**
-   * @param filters returns the filters, or undefined to read every record; the reader must call
-   *   `drop` when they change
-   * @param passed is called when retention has deleted the unread records from `position` up to
-   *   `floor`
+   * @param filters returns the topic filters, or undefined to read every record; call `drop()` when
+   *   the filters change
+   * @param passed is called when retention has deleted unread records; it gets the cursor's offset
+   *   and the oldest offset that is still stored
    */
   constructor(
     private readonly channel: ReadChannel,
@@ -95,8 +99,8 @@ export class AppendCursor {
   }
 
   /**
-   * If retention has deleted records that the cursor had not read, reports the loss and moves the
-   * cursor to `floor`.
+   * Moves the cursor forward to `floor`, the oldest offset that retention has kept, and reports the
+   * skipped records as lost. Does nothing if the cursor is already at or past that offset.
    */
   stepToFloor(floor: Offset): void {
     const position = this.#at;
@@ -106,8 +110,9 @@ export class AppendCursor {
   }
 
   /**
-   * Reads the next batch of records from the store. `peek` may still return nothing afterwards. If
-   * retention has deleted unread records, it reports the loss and moves to the floor.
+   * Loads the next batch of matching records from storage into memory. The batch can be empty. If
+   * retention has deleted unread records, the cursor reports the loss and moves to the oldest
+   * record that is still stored.
    *
    * @throws StorageFailure; the next call tries again
    */

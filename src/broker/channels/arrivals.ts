@@ -2,31 +2,32 @@ import type { Offset } from "../../storage/record.ts";
 import { EARLY_REPORTS, Watermark } from "../broadcast/watermark.ts";
 
 /**
- * Tracks which commits of a `latest` channel have been reported, so that no value is sent after a
- * newer value of its topic even if reports arrive out of order. Topics are remembered only while an
- * earlier report is missing. A normal report therefore costs one comparison, and no subscriber
- * needs a table of all topics.
+ * Tracks the commit notifications of a `latest` channel, which can arrive out of order. The purpose
+ * is that an old value of a topic is never sent after a newer one. Topics are remembered only while
+ * an earlier notification is missing. A notification that arrives in order therefore costs one
+ * comparison, and no subscriber needs a table of all topics.
  */
 export class Arrivals {
   readonly #reported: Watermark;
   #end: Offset;
   /**
-   * For each topic, the highest offset that was reported while an earlier report was still missing.
+   * For each topic, the highest offset whose commit notification arrived while an earlier
+   * notification was still missing.
    */
   readonly #newest = new Map<string, Offset>();
 
-  /** `next` is the store's next offset before anything has been reported. */
+  /** `next` is the offset that the channel's storage will give to the next value. */
   constructor(next: Offset) {
     this.#reported = new Watermark(next);
     this.#end = next;
   }
 
-  /** The offset after the highest one that has been reported. */
+  /** The offset after the highest offset whose commit notification has arrived. */
   get end(): Offset {
     return this.#end;
   }
 
-  /** True when `offset` was reported. */
+  /** Returns true if the commit notification for `offset` has arrived. */
   has(offset: Offset): boolean {
     return this.#reported.has(offset);
   }

@@ -23,20 +23,21 @@ import { saveTo } from "./stored_position.ts";
 const MOST_EMPTY_GROUPS = 1_000;
 
 /**
- * The minimum time in ms for which a group without members is kept after a broker start, however
- * long ago its last member was seen.
+ * The minimum time in ms for which a consumer group without members keeps its read positions after
+ * a broker start. This gives the members time to reconnect, however long they have been absent.
  */
 const RETURN_MS = 3_600_000;
 
 /**
- * Manages the read positions of consumer groups, which are shared groups that read append channels.
- * It decides where a new group starts and when its positions are deleted. They are kept for
- * `limits.max_session_expiry` after the last member has left.
+ * Manages the read positions of consumer groups. A consumer group is a shared subscription that
+ * reads append channels (stored message logs). This class decides where a new group starts reading.
+ * It deletes a group's positions when the group has had no member for the time set in
+ * `limits.max_session_expiry`.
  */
 export class ConsumerGroups {
   /**
-   * The readers of each group, one for each channel. The key is the group's name,
-   * `$share/<ShareName>/<filter>`.
+   * For each consumer group, the objects that deliver channels to the group, one per channel. The
+   * key is the group's name, `$share/<ShareName>/<filter>`.
    */
   readonly #readers = new Map<string, GroupReader[]>();
   /**
@@ -61,9 +62,9 @@ export class ConsumerGroups {
   }
 
   /**
-   * Gives a group a stored position in each append channel that its filter covers. The caller must
-   * hold the group's lock until its member has joined. If `fromNow` is true, a new position is at
-   * the end of the channel.
+   * Creates a stored read position for the consumer group `name` in each append channel that its
+   * topic filter can match. If `fromNow` is true, new positions start at the end of the channel.
+   * The caller must keep the group locked until the subscribing session has joined it.
    * @throws StorageFailure
    */
   async open(name: string, fromNow: boolean): Promise<void> {
@@ -77,8 +78,8 @@ export class ConsumerGroups {
   }
 
   /**
-   * Called when the SUBSCRIBE that opened these groups has finished. Starts the expiry timer of
-   * each group that no member joined.
+   * Called when a SUBSCRIBE to the consumer groups `names` has finished. Starts the expiry timer of
+   * each group that still has no member.
    */
   opened(names: readonly string[]): void {
     for (const name of names) this.#membersChanged(name);
@@ -94,8 +95,8 @@ export class ConsumerGroups {
   }
 
   /**
-   * Stores the positions of the groups that `session` belongs to. Resolves when the writes have
-   * succeeded or failed.
+   * Stores the read positions of the consumer groups that `session` belongs to. Resolves when the
+   * writes have succeeded or failed.
    */
   async flush(session: Session): Promise<void> {
     if (this.#readers.size === 0) return;
@@ -170,9 +171,10 @@ export class ConsumerGroups {
   // ------------------------------------------------------------------------------- start and stop
 
   /**
-   * Restores the groups' positions at startup, after the sessions and before the first publish. A
-   * stored group without a position was written by a version that copied channel records into the
-   * broadcast log. Its pending messages are in that log, so it starts at the end of the channel.
+   * Loads the read positions of all consumer groups at startup, after the sessions are loaded and
+   * before the first publish. A stored group that has no position starts at the end of the channel.
+   * Such a group comes from an older broker version, which kept separate copies of the group's
+   * undelivered messages.
    */
   async restore(
     channels: readonly AppendChannel[],

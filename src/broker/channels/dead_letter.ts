@@ -18,8 +18,8 @@ import { retryLater } from "../../platform/retry.ts";
 export type DeadLetterReason = "attempts_exhausted" | "expired";
 
 /**
- * The number of jobs that a sweep moves in one batch. Their payloads are all in memory at the same
- * time.
+ * The number of expired or failed jobs that are moved to the dead-letter channel in one batch.
+ * Their payloads are all in memory at the same time.
  */
 const SWEEP_JOBS = 32;
 
@@ -29,7 +29,10 @@ const SWEEP_JOBS = 32;
  */
 export interface JobFailure {
   readonly queue: string;
-  /** One of the queue's expanded topic filters. It is used to build the dead letter's topic. */
+  /**
+   * One of the topic filters that select the queue's messages. The filter is used to build the dead
+   * letter's topic.
+   */
   readonly filter: string;
   readonly reason: DeadLetterReason;
   readonly at: Nanoseconds;
@@ -67,7 +70,8 @@ function rfc3339(at: Nanoseconds): string {
 }
 
 /**
- * Returns `job` with the delivery number `attempt` counted, if the store has not counted it yet.
+ * Returns `job` with its attempt counter raised to `attempt` and its delivery times updated with
+ * `at`. If the counter is already that high, `job` is returned unchanged.
  */
 export function withAttempt(job: Job, attempt: number, at: Nanoseconds): Job {
   if (job.attempts >= attempt) return job;
@@ -87,14 +91,12 @@ export interface DeadLetterPolicy {
  * Moves the failed and expired jobs of one queue to its dead-letter channel. Each move is atomic.
  */
 export class DeadLetterMoves {
-  /**
-   * The number of jobs moved to the dead-letter channel. `expired` counts those that were moved
-   * because they had expired.
-   */
+  /** The number of jobs that were moved to the dead-letter channel, for any reason. */
   moved = 0;
   expired = 0;
   /**
-   * The number of jobs that expired while waiting in the queue, and not while a worker held them.
+   * The number of jobs that expired while waiting in the queue. Jobs that expired while a worker
+   * was processing them are not counted.
    */
   expiredWaiting = 0;
   #sweep: Promise<number> | undefined;
@@ -131,9 +133,9 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Moves the job that is held under `lease` to the dead-letter channel. `attempt` is the delivery
-   * to count if the store has not counted it yet. Returns false if the job was not moved, and a
-   * move that failed is retried later.
+   * Moves a job that is assigned to a worker under `lease` to the dead-letter channel. `attempt` is
+   * the number of the current delivery attempt, in case storage has not counted that attempt yet.
+   * Returns false if the job was not moved. A move that fails with an error is retried later.
    */
   async moveHeld(
     lease: Lease,
@@ -153,8 +155,8 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Moves a job that was found to be expired when it was about to be offered, so no worker got it
-   * under `lease`. Returns false if the job was not moved.
+   * Moves a job to the dead-letter channel when it is found to have expired just before it would be
+   * sent to a worker. Returns false if the job was not moved.
    */
   async moveOffered(lease: Lease): Promise<boolean> {
     const moved = await this.moveHeld(lease, "expired", undefined);
@@ -193,7 +195,10 @@ export class DeadLetterMoves {
     this.#retrySoon();
   }
 
-  /** Schedules a sweep after a short delay, to retry a move that failed. */
+  /**
+   * Schedules another search for expired and failed jobs after a short delay, to retry a failed
+   * move to the dead-letter channel.
+   */
   #retrySoon(): void {
     if (this.#retrying) return;
     this.#retrying = true;
@@ -205,9 +210,9 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Dead-letters the jobs that have expired at `now` or have no attempts left, except those that a
-   * worker holds. Resolves to the number of jobs moved. A call during a running sweep gets that
-   * sweep's result.
+   * Moves the jobs that have expired at the time `now`, or have no delivery attempts left, to the
+   * dead-letter channel. Jobs that a worker is processing are not moved. Resolves to the number of
+   * jobs moved. Overlapping calls share one run and its result.
    */
   sweep(now: Nanoseconds): Promise<number> {
     this.#sweep ??= this.#moveOverdue(now).finally(() => this.#sweep = undefined);

@@ -1,7 +1,8 @@
 /**
- * Handles records from an earlier run whose timestamps are in the future. The timestamps are not
- * rewritten, because the current clock may be the wrong one. Retention and seeks by time step over
- * such records.
+ * Handles stored records whose timestamps are in the future, because the system clock was different
+ * in an earlier run of the broker. The timestamps are not rewritten, because the current clock may
+ * be the wrong one. Instead, such records get special treatment in retention and in searches by
+ * time.
  */
 import {
   adjustForClockStep,
@@ -24,8 +25,9 @@ async function stampAt(store: AppendStore, offset: Offset): Promise<Nanoseconds>
 }
 
 /**
- * Returns the end (exclusive) of the run of records that starts at `from` and whose timestamps
- * satisfy `within`. It uses an exponential search.
+ * Returns the first offset, starting at `from`, whose record has a timestamp for which `within`
+ * returns false. It uses an exponential search, so it assumes that the accepted records are
+ * consecutive.
  */
 async function endOfStretch(
   store: AppendStore,
@@ -47,9 +49,10 @@ async function endOfStretch(
 }
 
 /**
- * Deletes the records with future timestamps at the start of a channel, once they are certainly
- * older than `periodMs`. That is the case if the broker's uptime `runMs` exceeds the period, or if
- * the record after them has expired.
+ * Applies retention to the oldest records of a channel if their timestamps are in the future, so
+ * that their real age is unknown. The records are deleted once they are certainly older than the
+ * retention period `periodMs`. That is certain if the broker's uptime `runMs` exceeds the period,
+ * or if the next record after them has expired.
  */
 export async function trimFuture(
   store: AppendStore,
@@ -75,9 +78,9 @@ export async function trimFuture(
 }
 
 /**
- * Finds the first record at or after `time`, like `firstAtOrAfter`. A record whose timestamp is
- * some interval in the future counts as that interval in the past. If `time` itself is in the
- * future, timestamps are compared unchanged.
+ * Finds the first record that was stored at or after `time`, allowing for timestamps from a wrong
+ * clock. For example, a record dated one hour in the future is treated as one hour old. If `time`
+ * itself is in the future, timestamps are compared unchanged.
  */
 export async function firstSince(
   store: AppendStore,
@@ -97,8 +100,9 @@ export async function firstSince(
 }
 
 /**
- * Deletes the values whose timestamps are in the future. Call it once the broker's uptime exceeds
- * their retention period. It reads every value in the store.
+ * Deletes the stored values whose timestamps are in the future. Call this function only when the
+ * broker has run for longer than the retention period, so that these values are certainly too old.
+ * It reads every value in the store.
  */
 export async function removeFutureValues(store: LatestStore, clock: Clock): Promise<Removed> {
   const total = { removed: 0, freed: 0 };

@@ -5,15 +5,16 @@ import type { Message } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 
 /**
- * Decides when a record is too old for a group: after its Message Expiry Interval (MQTT-3.3.2-5) or
- * `broker.share.expires_after`, whichever comes first. It removes nothing from the channel.
+ * Decides when a record is too old to be delivered to a consumer group. The limit is the record's
+ * Message Expiry Interval (MQTT-3.3.2-5) or the setting `broker.share.expires_after`, whichever is
+ * shorter. Expired records are not deleted from the channel.
  */
 export class GroupExpiry {
   #timer: Timer | undefined;
   /** The time in ms on the monotonic clock at which the timer fires. */
   #timerDue = Infinity;
 
-  /** `onExpiry` is called when a record that was passed to `watch` has expired. */
+  /** `onExpiry` is called when a record that was blocking the consumer group has expired. */
   constructor(
     private readonly configuration: ShareConfiguration,
     private readonly context: Pick<Context, "clock" | "timers">,

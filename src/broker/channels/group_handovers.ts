@@ -12,72 +12,100 @@ import type { WindowEntry, WindowSource } from "../session/window.ts";
 import type { GroupLane, OpenRecord } from "./group_lanes.ts";
 import type { StoredPosition } from "./stored_position.ts";
 
-/** The members of a `GroupReader` that `GroupHandovers` uses. */
+/**
+ * The data and callbacks of a consumer group that are needed to assign its QoS 2 records to
+ * members.
+ */
 export interface HandoverOwner {
   readonly channel: string;
   readonly group: string;
   readonly position: StoredPosition;
   /**
-   * Called when the next stored position must count this record as done, although it has not been
-   * sent yet.
+   * Called before a QoS 2 record is sent to a session that is not persistent. The group's next
+   * stored read position must count the record as delivered, so that no second member gets it after
+   * a crash.
    */
   reserved(open: OpenRecord): void;
   /**
-   * Called when the record has been handed over to a session, so that the group is done with it.
+   * Called when the assignment of a QoS 2 record to a member has been stored. From then on, the
+   * consumer group treats the record as delivered.
    */
   handedOver(open: OpenRecord): void;
-  /** Called when the record was never sent, so that the group must requeue it. */
+  /**
+   * Called when a QoS 2 record was assigned to a member but never sent. The consumer group must
+   * queue the record again.
+   */
   returned(open: OpenRecord): void;
-  /** Called when the member that serves `lane` has one unfinished delivery fewer. */
+  /**
+   * Called when a QoS 2 delivery from `lane`, the queue of one topic partition, has finished or its
+   * member has disconnected.
+   */
   leaves(lane: GroupLane): void;
 }
 
 /**
- * A record that a consumer group handed over to a session before the broker restarted. The group's
- * stored position may not reflect that yet.
+ * A QoS 2 record that a consumer group assigned to a session before the broker restarted. The
+ * group's stored read position may not include the record yet.
  */
 export interface HandedByGroup {
   readonly channel: string;
   readonly group: string;
   readonly offset: Offset;
   readonly session: Session;
-  /** The restored window entry, or undefined if the channel no longer has the record. */
+  /**
+   * The unfinished delivery as it was restored in the session, or undefined if the channel no
+   * longer has the record.
+   */
   readonly entry: WindowEntry | undefined;
 }
 
 interface Handover {
   readonly session: Session;
-  /** The session's in-flight rows, or undefined if the session is not stored. */
+  /**
+   * The stored records of the session's unacknowledged deliveries, or undefined if the session is
+   * not kept in storage.
+   */
   readonly rows: ChannelRows | undefined;
-  /** The record being handed over. It is undefined once the handover is stored. */
+  /**
+   * The QoS 2 record that is being assigned to the member. Undefined once the assignment is stored.
+   */
   open: OpenRecord | undefined;
   /**
-   * The record's lane, for as long as this exchange ties an ordered group's slice to the member.
+   * The queue of the topic partition that the record came from. To keep topics in order, the
+   * partition stays with this member while the field is set.
    */
   lane: GroupLane | undefined;
 }
 
 /**
- * Sends the records of one append channel to the members of one consumer group at QoS 2. Such a
- * record must never go to a second member (MQTT-4.8.2-5), so the handover is stored before the
- * PUBLISH is sent. The group is then done with the record, and the session finishes the exchange
- * whenever it is connected.
+ * Sends the records of one channel to the members of one consumer group at QoS 2. Such a record
+ * must never go to a second member (MQTT-4.8.2-5), so its assignment to a member (the "handover")
+ * is stored before the PUBLISH is sent. The group then treats the record as delivered, and the
+ * session finishes the QoS 2 exchange whenever it is connected.
  *
- * ```
- * stored session:  store its in-flight row  --> PUBLISH --> ... --> store the position --> remove the row
- * other session:   store the position       --> PUBLISH --> ...
- * ```
+ * For a session that is kept in storage, the assignment is stored as an in-flight delivery of the
+ * session. That entry is removed only after the group's read position is stored. For any other
+ * session, the group's read position is stored before the PUBLISH.
  */
 export class GroupHandovers implements WindowSource, RowOrigin {
   readonly neverSkips = true;
   readonly channel: string;
   readonly group: string;
   readonly #handovers = new TurnoverMap<WindowEntry, Handover>();
-  /** The number of handovers that are being stored, for each session. */
+  /**
+   * For each session, the number of QoS 2 records whose assignment to that session is still being
+   * written to storage.
+   */
   readonly #storing = new Map<Session, number>();
-  /** The offsets of the unsent records that the stored position counts as done. */
+  /**
+   * The offsets of the QoS 2 records that are not sent yet, but that the group's stored read
+   * position must already count as delivered. This prevents a second delivery after a crash.
+   */
   readonly #reserved = new Set<Offset>();
-  /** The deliveries that wait for the next write of the position. */
+  /**
+   * The QoS 2 deliveries that may be sent only after the consumer group's read position has been
+   * written to storage.
+   */
   #waiting: WindowEntry[] = [];
   #writing = false;
 
@@ -87,8 +115,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Returns true while a handover to `session` is being stored. A record sent at a lower QoS
-   * meanwhile would overtake it.
+   * Returns true while a QoS 2 record for `session` waits for a storage write. No QoS 0 or 1 record
+   * may be sent to the session during that time, because it would arrive out of order.
    */
   isStoring(session: Session): boolean {
     return this.#storing.has(session);
@@ -98,7 +126,10 @@ export class GroupHandovers implements WindowSource, RowOrigin {
     return this.#reserved.has(offset);
   }
 
-  /** Stores the handover and then sends. The delivery must fit the session's window and packet size. */
+  /**
+   * Stores that a QoS 2 record is assigned to `session`, and then sends the record. The caller must
+   * have checked the session's in-flight limit and Maximum Packet Size.
+   */
   send(session: Session, open: OpenRecord, delivery: Delivery): void {
     const { record: { offset }, bytes, lane } = open;
     const { outbox } = session;
@@ -147,8 +178,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Marks a handover as no longer being stored. Returns its record, or undefined if it was not
-   * being stored.
+   * Marks that the assignment of a QoS 2 record to a member is no longer waiting for a storage
+   * write. Returns the record, or undefined if the assignment was not waiting.
    */
   #endStoring(handover: Handover | undefined): OpenRecord | undefined {
     if (handover?.open === undefined) return undefined;
@@ -178,8 +209,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Keeps the entry when the session is resumed. If the client may no longer read the record, the
-   * exchange is ended with PUBREL and the PUBLISH is not resent.
+   * Keeps an unfinished QoS 2 delivery for resending when the session is resumed. If the client may
+   * no longer read the record, a PUBREL is sent instead of the PUBLISH.
    */
   resend(entry: WindowEntry): boolean {
     const { session } = this.#handovers.get(entry)!;
@@ -191,8 +222,9 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Called when the member's connection closes. Frees the record's slice for the connected members.
-   * The record stays with the session, unless it is unsent and the session is not stored.
+   * Called for each unfinished QoS 2 delivery when a member's connection closes. Lets other members
+   * take over the record's topic partition. The record goes back to the group only if it is unsent
+   * and the session is not kept in storage. Returns true in that case.
    */
   takesBack(entry: WindowEntry): boolean {
     const handover = this.#handovers.get(entry);
@@ -236,7 +268,10 @@ export class GroupHandovers implements WindowSource, RowOrigin {
 
   // -------------------------------------------------------------------------------- start and seek
 
-  /** Takes over a QoS 2 exchange that was restored into the session's window at startup. */
+  /**
+   * Takes responsibility for an unfinished QoS 2 delivery of the consumer group that was loaded
+   * from storage at startup.
+   */
   restore(session: Session, entry: WindowEntry): void {
     const rows = logReaders.of(session)!.window.channelRows;
     entry.source = this;
@@ -245,11 +280,11 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Called when the group seeks to `offset`. Cancels the handovers that have not been sent.
-   * Exchanges in progress continue, but their rows are detached so that a restart does not count
-   * records from `offset` on as done.
+   * Called when the consumer group's read position is moved to `offset`. Cancels the QoS 2
+   * deliveries that have not been sent. Deliveries in progress continue. Those at or after `offset`
+   * are unlinked from the group in storage, so that a restart does not skip their records.
    *
-   * @return the sessions whose in-flight rows have changed
+   * @return the sessions whose stored in-flight deliveries have changed
    */
   seek(offset: Offset): Set<Session> {
     const changed = new Set<Session>();

@@ -5,26 +5,27 @@ import type { Session } from "../session/session.ts";
 /** A record that a consumer group has read and no member has acknowledged yet. */
 export interface OpenRecord {
   readonly record: StoredRecord;
-  /** The size of the record in bytes, as `recordSize` computes it. */
+  /** The size of the record in bytes. */
   readonly bytes: number;
   readonly lane: GroupLane;
 }
 
 /**
- * The queue of a consumer group's waiting records in one slice of topics. They are sent in order. A
- * group that is not ordered has a single slice.
+ * A queue of a consumer group's unsent records for one partition ("slice") of the topics. The
+ * records of a partition are sent in order. A group that does not preserve the order of topics has
+ * a single partition.
  */
 export class GroupLane {
   /**
-   * The session that was sent this lane's last record. `out` is the number of the lane's records in
-   * flight.
+   * The member that was last sent a record from this queue. Undefined when all sent records of the
+   * queue are finished.
    */
   holder: Session | undefined;
   out = 0;
   readonly #fresh = new Fifo<OpenRecord>();
   /**
-   * The requeued records, which are older than all records in `#fresh`. When sorted, the oldest is
-   * last.
+   * The records that came back from a member unacknowledged. They are sent before the records that
+   * have never been sent. When the array is sorted, the oldest record is last.
    */
   readonly #returned: OpenRecord[] = [];
   #sorted = true;
@@ -47,24 +48,24 @@ export class GroupLane {
     this.#sorted = false;
   }
 
-  /** Removes the record that `first` returned. */
+  /** Removes the oldest record from the queue. */
   shift(): void {
     if (this.#returned.pop() === undefined) this.#fresh.shift();
   }
 }
 
 /**
- * Holds a consumer group's waiting records in one lane for each slice of topics, so that a slow
- * member blocks only its own slices.
+ * Keeps a consumer group's unsent records in one queue ("lane") for each partition of the topics,
+ * so that a slow member blocks only its own partitions.
  */
 export class Lanes {
-  /** The number of waiting records. `bytes` is their total size. */
+  /** The total number of unsent records in the queues of all topic partitions. */
   length = 0;
   bytes = 0;
   readonly #lanes: (GroupLane | undefined)[] = [];
   /**
-   * The lanes that are ready to be tried. Every lane with waiting records is either here or in
-   * `#blocked`.
+   * The per-partition queues that have unsent records and are not blocked, in the order in which
+   * they will be tried.
    */
   readonly #due = new Fifo<GroupLane>();
   readonly #blocked: GroupLane[] = [];
@@ -80,15 +81,19 @@ export class Lanes {
     this.bytes += open.bytes;
   }
 
-  /** Makes the blocked lanes ready again, because members may have free capacity. */
+  /**
+   * Lets delivery try again all per-partition queues whose first record no member could take,
+   * because members may have capacity now.
+   */
   unblock(): void {
     for (const lane of this.#blocked) this.#due.push(lane);
     this.#blocked.length = 0;
   }
 
   /**
-   * Offers the first record of each ready lane to `hand`, round-robin, until it accepts one.
-   * Returns false if it accepted none.
+   * Tries to send one record. Passes the first record of each unblocked per-partition queue to the
+   * callback `hand`, round-robin, until the callback accepts a record. Returns false if no record
+   * was accepted.
    */
   offer(hand: (open: OpenRecord) => boolean): boolean {
     for (let lane = this.#due.peek(); lane !== undefined; lane = this.#due.peek()) {

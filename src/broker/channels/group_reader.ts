@@ -21,49 +21,52 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { logAndWait } from "../../platform/retry.ts";
 
 /**
- * The maximum number of records that a group reads ahead of its members. Reading ahead overlaps
- * storage reads with delivery, and lets an ordered group find records for the members that have
- * capacity.
+ * The maximum number of records that a consumer group loads before its members can take them.
+ * Reading ahead lets storage reads run during delivery. In a group that assigns each topic to one
+ * member, it also finds records for the members that have capacity.
  */
 const AHEAD_RECORDS = 2_048;
 const AHEAD_BYTES = 1024 * 1024;
 
 /**
- * After this many acknowledgements, the position is written without waiting for the commit
- * interval. That limits the duplicates after a crash.
+ * The number of acknowledgements after which a consumer group's read position is stored at once,
+ * without waiting for the commit interval. This limits the number of duplicates after a crash.
  */
 const UNWRITTEN_RECORDS = 2_048;
 
 export interface GroupReaderOptions extends ShareConfiguration {
-  /** True if the group's filter covers more than one channel. */
+  /** True if the consumer group's topic filter matches topics of more than one channel. */
   readonly several: boolean;
 }
 
-/** How far a group is behind in one channel. */
+/** How far a consumer group (a shared subscription) is behind the newest record of one channel. */
 export interface Lag {
   /** The lowest offset that is not acknowledged. */
   readonly position: Offset;
   /**
-   * The number of unacknowledged records. Records that are not read yet are counted whether or not
-   * they match the filter.
+   * The number of records that the group has not acknowledged. Records that have not been loaded
+   * yet are all counted, even if they do not match the group's topic filter.
    */
   readonly records: number;
   /** The age in seconds of the oldest unacknowledged record. */
   readonly seconds: number;
-  /** The number of records that are in flight to members. */
+  /**
+   * The number of records that have been sent to members of the group and are not yet acknowledged.
+   */
   readonly inFlight: number;
 }
 
 /**
- * Delivers one append channel to one consumer group. It keeps the group's position, and tracks
- * which member holds which record. Only the position is stored, so records in flight at QoS 1 are
- * redelivered after a restart. A QoS 2 record is done once `GroupHandovers` has stored that it
- * belongs to its member.
+ * Delivers one append channel (a stored message log) to one consumer group (a shared subscription).
+ * The class keeps the group's read position, and tracks which member has which record. Only the
+ * position is stored, so unacknowledged QoS 1 records are redelivered after a restart. A QoS 2
+ * record counts as delivered once its assignment to a member is stored.
  *
+ * The states of a QoS 1 record:
  * ```
- * unread --cursor--> waiting in its lane --hand--> with a member --PUBACK--> done
- *                            ^                           |
- *                            '-- its link is lost, or its session ends
+ * unread --load--> queued in memory --send--> with a member --PUBACK--> done
+ *                         ^                         |
+ *                         '-- the member's connection or session ends
  * ```
  */
 export class GroupReader implements Feed, WindowSource {
@@ -74,23 +77,35 @@ export class GroupReader implements Feed, WindowSource {
   #lanes = new Lanes();
   #acknowledged: Acknowledged;
   /**
-   * Increases with every seek. Acknowledgements of deliveries from an earlier epoch are ignored.
+   * A counter that increases whenever the group's read position is reset, as by a seek request.
+   * Each delivery carries the current value, so that acknowledgements of deliveries from before the
+   * reset can be ignored.
    */
   #epoch = 0;
   /**
-   * The reader's state. In `following` it has read everything and moves with the end of the
-   * channel. In `resting` the group has no connected member, and the reader buffers no records.
+   * The state of reading the channel for the consumer group. `following` means that all records
+   * have been read and the group waits for new ones. `resting` means that no member is connected
+   * and no records are buffered.
    */
   #state: "reading" | "following" | "resting" | "closed" = "reading";
   #fetching = false;
-  /** The timestamp of the record that the cursor returned last. It is used for the lag metric. */
+  /**
+   * The timestamp of the most recently read record. It is used to report how many seconds the
+   * consumer group is behind.
+   */
   #stamp: Nanoseconds = 0n;
   #heldAt: Offset = 0;
   readonly #unwatch: () => void;
   readonly #expiry: GroupExpiry;
-  /** Handles the QoS 2 deliveries. It is created when the first record is sent at QoS 2. */
+  /**
+   * Sends the group's QoS 2 records and stores which member gets each one. Undefined until the
+   * first record is sent at QoS 2.
+   */
   #handovers: GroupHandovers | undefined;
-  /** The number of seeks that have not been answered yet. No record is delivered meanwhile. */
+  /**
+   * The number of seek requests (moves of the group's read position) that have not been answered
+   * yet. No record is delivered while this number is above 0.
+   */
   #seeks = 0;
 
   constructor(
@@ -212,8 +227,8 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Frees the buffered records while no member is connected. Only the timestamp of the oldest is
-   * kept, for the lag metric.
+   * Frees the buffered records while no member of the consumer group is connected. Only the
+   * timestamp of the oldest record is kept, to report how far the group is behind.
    */
   #rest(): void {
     if (this.#open.size > 0 && this.#inFlight === 0) {
@@ -264,9 +279,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Sends a record to a member, or drops it if it has expired. Returns false if the record must
-   * wait. In an ordered group, a slice moves to another member only when none of its records is in
-   * flight.
+   * Sends a record to a member of the consumer group, or drops the record if it has expired.
+   * Returns false if the record must wait. In a group that preserves the order of each topic,
+   * topics move to another member only when their earlier records are acknowledged.
    */
   readonly #hand = (open: OpenRecord): boolean => {
     const { record, bytes, lane } = open;
@@ -323,8 +338,8 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Marks the records that were handed over to sessions before the restart as done, even if the
-   * stored position does not show that.
+   * Marks the QoS 2 records that were assigned to members before the broker restarted as delivered.
+   * This is needed because the group's stored read position may not include them yet.
    */
   restoreHandovers(handed: readonly HandedByGroup[]): void {
     this.#begin(withDone(this.position.stored, handed.map(({ offset }) => offset)));
@@ -343,9 +358,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Handles a record that no connected member can receive, because of its permissions or its
-   * Maximum Packet Size. Returns true if the group skips the record, and false if the group waits
-   * at it.
+   * Handles a record that no connected member can receive, because the members lack the read
+   * permission or their Maximum Packet Size is too small. Returns true if the group skips the
+   * record, and false if the group must wait at that record.
    */
   #skipOrHold(record: StoredRecord): boolean {
     const { offset, message } = record;
@@ -392,8 +407,8 @@ export class GroupReader implements Feed, WindowSource {
   // ---------------------------------------------------------------------- what members are done with
 
   /**
-   * Marks a delivery as no longer in flight, and returns its record. Returns undefined for a
-   * delivery from before a seek.
+   * Marks a delivery as no longer in flight, and returns its record. Returns undefined if the
+   * group's read position was reset after the delivery was sent.
    */
   #leaves({ offset, epoch }: WindowEntry): OpenRecord | undefined {
     const open = epoch === this.#epoch ? this.#open.get(offset) : undefined;
@@ -448,9 +463,9 @@ export class GroupReader implements Feed, WindowSource {
   // ------------------------------------------------------------------------------------ the position
 
   /**
-   * Stores the new position and then moves the group to it. Calls `moved` before anything is
-   * delivered from there.
-   * @throws StorageFailure; the group then stays where it was
+   * Stores `offset` as the consumer group's new read position and then moves the group to it. Calls
+   * `moved` before any record is delivered from the new position.
+   * @throws StorageFailure; the group then does not move
    */
   async seek(offset: Offset, moved: () => void): Promise<void> {
     let sessions: Set<Session> | undefined;
@@ -468,8 +483,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Writes the in-flight rows of `sessions` and of all members after a seek. A row from before the
-   * seek would make a restart count its record as done.
+   * Stores the in-flight deliveries of `sessions` and of all group members after the group's read
+   * position was moved. If a delivery from before the move stayed in storage, a restart would treat
+   * its record as already delivered.
    */
   async #storeRows(sessions: Set<Session>): Promise<void> {
     for (const { session } of this.group.members.all) sessions.add(session);
@@ -478,7 +494,8 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Deletes the group's stored position and closes the reader.
+   * Deletes the consumer group's stored read position in this channel, and stops reading the
+   * channel.
    * @throws StorageFailure; the group then continues to read
    */
   forget(): Promise<void> {

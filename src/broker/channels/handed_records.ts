@@ -4,9 +4,9 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
 /**
- * The window source for restored QoS 2 exchanges that a durable session must finish although no
- * channel reader owns them. If an exchange belongs to a consumer group that still exists, its
- * `GroupHandovers` takes it over.
+ * Completes the QoS 2 deliveries that a persistent session had in flight before a restart, when no
+ * subscription to the channel is responsible for them. If a delivery came from a consumer group
+ * that still exists, the group takes the delivery over.
  */
 export class HandedRecords implements WindowSource {
   readonly neverSkips = true;
@@ -28,8 +28,8 @@ export class HandedRecords implements WindowSource {
   }
 
   /**
-   * Keeps the entry when the session is resumed. If the client may no longer read the record, the
-   * exchange is ended with PUBREL and the PUBLISH is not resent.
+   * Keeps an unfinished QoS 2 delivery for resending when the session is resumed. If the client may
+   * no longer read the record, a PUBREL is sent instead of the PUBLISH.
    */
   resend(entry: WindowEntry): boolean {
     const { topic } = entry.delivery.message;

@@ -14,14 +14,14 @@ import { Arrivals } from "./arrivals.ts";
 import { LatestView, type ViewRequest } from "./latest_view.ts";
 
 /**
- * The maximum number of topics whose matching views are cached. The cache is cleared when a session
- * joins or leaves.
+ * The maximum number of topics for which the list of matching subscribers is cached. The cache is
+ * cleared when a session subscribes to or leaves the channel.
  */
 const CACHED_TOPICS = 8_192;
 
 /**
- * A deletion that used no offset is ordered this far after the newest offset, so that it falls
- * between two real offsets.
+ * Changes are ordered by their storage offsets, but the deletion of a topic that had no value is
+ * not stored and has no offset. Such a deletion is ordered at the newest offset plus this fraction.
  */
 const BETWEEN_OFFSETS = 0.5;
 
@@ -36,8 +36,8 @@ export interface LatestPolicy {
 }
 
 /**
- * A running `latest` channel. It holds the store with the newest value of each topic, and one view
- * for each subscribed session.
+ * A `latest` channel at run time. The channel stores the newest value of each topic, and delivers
+ * the values and their changes to the subscribed sessions.
  */
 export class LatestChannel {
   readonly kind = "latest";
@@ -48,8 +48,9 @@ export class LatestChannel {
   /** The number of values and deletion markers that retention has removed. */
   retentionRemoved = 0;
   /**
-   * The callbacks of readers that are not sessions. They are called for every change, with offset 0
-   * for the deletion of a topic that had no value.
+   * The callbacks of subscribers that are not sessions, such as bridges. They are called for every
+   * change. The offset is 0 if the change deletes a topic that had no value, because nothing was
+   * stored.
    */
   readonly watchers: ((offset: Offset, message: Message) => void)[] = [];
   readonly arrivals: Arrivals;
@@ -72,9 +73,9 @@ export class LatestChannel {
   // -------------------------------------------------------------------------------------- changes
 
   /**
-   * Called when a change has been committed. An empty payload is a stored deletion. Every offset is
-   * reported once, roughly in commit order, and a change that is reported after a newer change of
-   * its topic is ignored.
+   * Called when a new value of a topic has been committed to storage. An empty payload means that
+   * the topic's value was deleted. Calls come once per offset, but not always in order, so a change
+   * is ignored if a newer change of its topic came first.
    */
   recorded(offset: Offset, message: Message): void {
     const { log } = this.context;
@@ -84,7 +85,10 @@ export class LatestChannel {
     if (this.arrivals.report(offset, message.topic)) this.#changed(offset, message, offset);
   }
 
-  /** Delivers an empty publish to a topic that had no value. Nothing was stored for it. */
+  /**
+   * Delivers a deletion (a publish with an empty payload) to the subscribers when the topic had no
+   * value to delete. Such a deletion is not stored.
+   */
   deletedNothing(message: Message): void {
     this.#changed(0, message, this.arrivals.end - 1 + BETWEEN_OFFSETS);
   }
@@ -98,14 +102,18 @@ export class LatestChannel {
     for (const view of viewers) view.changed(record, order);
   }
 
-  /** Sends a QoS 0 publish that a full disk refused to the connected subscribers, without an offset. */
+  /**
+   * Forwards a QoS 0 message to the connected subscribers when it could not be stored because the
+   * disk is full. The delivery has no offset.
+   */
   passOn(message: Message): void {
     for (const view of this.#viewersOf(message.topic)) view.passOn(message);
   }
 
   /**
-   * Returns the fan-out cost of delivering a change of `topic`, in the unit of
-   * `PublishEntry.reach`.
+   * Estimates how much work it takes to deliver a change of `topic` to all its subscribers. The
+   * result is proportional to the number of subscribers, or 0 if the channel has only a few
+   * sessions.
    */
   reach(topic: string): number {
     return this.#views.size < FEW_READERS ? 0 : SENT_AT_ONCE * this.#viewersOf(topic).length;
@@ -134,9 +142,9 @@ export class LatestChannel {
   }
 
   /**
-   * Adds filters to the session's view of the channel, and creates the view if needed. The session
-   * must already hold these subscriptions, and their SUBACK must be written. An offline session is
-   * served when it reconnects.
+   * Starts delivering the channel to `session` for the topic filters in `requests`, in addition to
+   * any earlier filters. The session must already have these subscriptions, and their SUBACK must
+   * be written. An offline session is served when it reconnects.
    */
   join(session: Session, requests: readonly ViewRequest[]): LatestView {
     let view = this.#views.get(session);
@@ -157,16 +165,18 @@ export class LatestChannel {
   }
 
   /**
-   * Records at startup that the session has unfinished QoS 2 exchanges for the values at `offsets`,
-   * so that they are not sent again as current state.
+   * Records at startup that `session` has unfinished QoS 2 deliveries of the values at `offsets`.
+   * These values are then left out when the session is sent the current values, to avoid
+   * duplicates.
    */
   sentBeforeStart(session: Session, offsets: readonly Offset[]): void {
     this.#sentBeforeStart.set(session, new Set(offsets));
   }
 
   /**
-   * Removes unsubscribed filters from a view once there are many of them. They cause no deliveries
-   * and only use memory.
+   * Removes from `view` the topic filters that `session` has unsubscribed from, once there are many
+   * such filters. The cleanup can wait, because stale filters cause no deliveries and only use
+   * memory.
    */
   #forgetUnsubscribed(view: LatestView, session: Session): void {
     if (view.filters.size < 2 * session.subscriptions.size) return;
@@ -178,8 +188,8 @@ export class LatestChannel {
   }
 
   /**
-   * Removes the session's view and its pending changes, after the session has ended or has removed
-   * its last filter on this channel.
+   * Stops delivering the channel to `session` and discards its unsent changes. Called when the
+   * session has ended or no longer subscribes to any topic of the channel.
    */
   leave(session: Session): void {
     const view = this.#views.get(session);

@@ -33,12 +33,15 @@ import { ValueSender } from "./value_sender.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 
 /**
- * The fraction of `limits.session_queue_bytes` that a session may use to queue the changes of one
- * channel. Further changes are read back from the store.
+ * The fraction of the setting `limits.session_queue_bytes` that a session may use to queue the
+ * changes of one channel in memory. Changes that do not fit are read from storage later.
  */
 const WAITING_SHARE = 1 / 4;
 
-/** The members of a latest channel that a `LatestView` uses. */
+/**
+ * The part of a `latest` channel (the newest value of each topic) that is needed to deliver it to
+ * one session.
+ */
 interface ViewedChannel {
   readonly name: string;
   readonly store: LatestStore;
@@ -48,33 +51,45 @@ interface ViewedChannel {
   view(session: Session): LatestView | undefined;
 }
 
-/** One filter of a SUBSCRIBE, with its options for a latest channel. */
+/** One topic filter of a SUBSCRIBE, with the options that apply to a `latest` channel. */
 export interface ViewRequest {
   readonly filter: string;
-  /** True if the subscriber wants the current values first. */
+  /**
+   * True if the subscriber wants the current value of each matching topic before it gets new
+   * changes.
+   */
   readonly stateScan: boolean;
-  /** True if stored deletions are sent together with the current values. */
+  /**
+   * True if the subscriber also wants the stored deletion markers (empty messages) when it is sent
+   * the current values.
+   */
   readonly deletions: boolean;
 }
 
 /**
- * Delivers a `latest` channel to one session: first the current values, and then the changes.
+ * Delivers a `latest` channel (the newest value of each topic) to one session: first the current
+ * values, and then the changes.
  *
- * Pending values are in one of four places, which are served in this order: the running scan of the
- * store, the next scan, the changes queued in memory (one for each topic), and the changes from the
- * offset `#spilled` on, which did not fit in memory and are read back from the store.
+ * Values that still have to be sent come from four sources, in this order:
+ * 1. The running scan of the channel's storage.
+ * 2. The next scan.
+ * 3. The changes queued in memory, one for each topic.
+ * 4. The changes that did not fit in memory, which are read from storage again.
  *
  * Changes wait while a scan runs. A scanned value is newer than everything sent before the scan
  * began, and is not newer than a queued change. A topic therefore never goes back to an older
- * value, and the view need not remember every topic. It remembers only the values that a scan found
- * before their commit was reported (`#ahead`), and the topics in flight (`#onWire`).
+ * value, and this class need not remember every topic. It remembers only the topics with
+ * unacknowledged deliveries, and the values that a scan found before their commit notification
+ * arrived.
  *
- * While the session is offline, only `#mark` changes. It is the lowest offset that the session
- * still has to receive.
+ * While the session is offline, only the lowest offset that it still has to receive is updated.
  */
 export class LatestView implements DeliverySource {
   readonly neverSkips = true;
-  /** The session's filters that cover this channel. `LatestChannel` maintains the set. */
+  /**
+   * The session's topic filters that can match topics of this channel. The channel adds and removes
+   * them.
+   */
   readonly filters = new Set<string>();
   readonly #waiting: WaitingValues;
   #scan: LatestScan | undefined;
@@ -82,35 +97,37 @@ export class LatestView implements DeliverySource {
   #spilled: Offset = NOTHING;
   #mark: Offset = NOTHING;
   /**
-   * The lowest offset of a value that was too large for the client. Only a new SUBSCRIBE that asks
-   * for the current values clears it.
+   * The lowest offset of a value that could not be sent because it exceeded the client's Maximum
+   * Packet Size. The offset is reset only when a new SUBSCRIBE asks for all current values.
    */
   #held: Offset = NOTHING;
   /**
-   * The lowest offset that was not sent because the client lacked the read permission.
-   * `#refusedKept` is the same for QoS 1 and 2 values only. These values stay pending until the
-   * permission is granted.
+   * The lowest offset of a value that was not sent because the client lacked the read permission.
+   * Such values are sent once the permission is granted.
    */
   #refused: Offset = NOTHING;
   #refusedKept: Offset = NOTHING;
   /**
-   * The offset range of the deletions that were pending when the connection closed. Deletions made
-   * while the session is offline are not delivered.
+   * The offset range of the topic deletions that had not been sent yet when the connection closed.
+   * They are sent after the client reconnects. Deletions made while the session is offline are not
+   * delivered.
    */
   #owedDeletions: OwedDeletions | undefined;
   /**
-   * True from a disconnect or a broker restart until the view starts to serve the next connection.
+   * True from a disconnect or a broker restart until delivery starts on the session's next
+   * connection.
    */
   #resuming: boolean;
   /**
-   * The connection that this view closed because a value was too large. Nothing more is sent on it.
+   * The client connection that was closed because a value exceeded its Maximum Packet Size. Nothing
+   * more is sent on that connection.
    */
   #givenUp: ClientLink | undefined;
   readonly #ahead = new ValuesAhead();
   readonly #onWire = new TopicsOnWire();
   /** The topics that the scan after an ACL reload must skip. It is created on first use. */
   #unstored: UnstoredTopics | undefined;
-  /** True while the view waits to retry a failed read. */
+  /** True while delivery is paused until a failed storage read is retried. */
   #readFailed = false;
   #closed = false;
   readonly #sender: ValueSender;
@@ -136,16 +153,16 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * The lowest offset that is pending for the session and not in flight, or Infinity if there is
-   * none.
+   * The lowest offset of a value that still has to be sent to the session, or Infinity if there is
+   * none. Values that are in flight do not count.
    */
   get mark(): Offset {
     return Math.min(this.#owedFrom(), this.#held);
   }
 
   /**
-   * Returns the lowest pending offset like `mark`, but ignores values that were too large for the
-   * client.
+   * Returns the lowest offset of a value that still has to be sent to the session. Values that
+   * exceeded the client's Maximum Packet Size do not count.
    */
   #owedFrom(): Offset {
     // QoS 0 filters do not count, because all their values are sent again at every resume.
@@ -172,8 +189,8 @@ export class LatestView implements DeliverySource {
   // -------------------------------------------------------------------------------------- joining
 
   /**
-   * Schedules one scan of the current values for the filters that ask for them. Call it after the
-   * SUBACK is written.
+   * Schedules one storage scan that sends the current values to the new subscriptions that asked
+   * for them. Call this method after the SUBACK is written.
    */
   join(requests: readonly ViewRequest[]): void {
     const wanting = requests.filter(({ stateScan }) => stateScan);
@@ -194,8 +211,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Returns a scan of the current values that has not begun, and creates one if needed. Many
-   * SUBSCRIBEs thus share one scan.
+   * Returns a storage scan of the current values that has not begun yet, and creates one if needed.
+   * New topic filters are added to that scan, so many SUBSCRIBE packets share one scan.
    */
   #scanToJoin(): LatestScan {
     if (this.#nextScan !== undefined) return this.#nextScan;
@@ -217,9 +234,9 @@ export class LatestView implements DeliverySource {
   // -------------------------------------------------------------------------------------- changes
 
   /**
-   * Sends or queues a committed change of a topic that matches the view's filters. `order` is its
-   * position among the topic's changes: its offset, or a fraction after the newest offset for a
-   * deletion that used none.
+   * Sends a newly stored value of a subscribed topic to the session, or queues the value. `order`
+   * is the sequence number of the change, normally its offset. The deletion of a topic that had no
+   * value has no offset, so it gets a fractional number.
    */
   changed(record: StoredRecord, order: number): void {
     const { topic } = record.message;
@@ -243,7 +260,10 @@ export class LatestView implements DeliverySource {
     this.session.outbox.wait(this);
   }
 
-  /** Sends a QoS 0 publish that could not be stored, unless it would overtake a stored one. */
+  /**
+   * Forwards a QoS 0 message that could not be stored, for example on a full disk, directly to the
+   * session. The message is dropped if stored values still have to be sent first.
+   */
   passOn(message: Message): void {
     if (this.#offline) return;
     const { session, channel, context } = this;
@@ -329,8 +349,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Sends a value that a scan returned, or skips it. Returns false if the session has no capacity
-   * for it now.
+   * Sends the session a value that a storage scan returned, or skips the value if it is outdated or
+   * already in flight. Returns false if the session has no capacity now.
    */
   #serve(scan: LatestScan, record: StoredRecord): boolean {
     const { offset, message: { topic } } = record;
@@ -370,7 +390,10 @@ export class LatestView implements DeliverySource {
     });
   }
 
-  /** Starts a scan that reads from the store the changes that did not fit in memory. */
+  /**
+   * Starts a storage scan that reloads the changes which did not fit in the session's in-memory
+   * queue.
+   */
   #readBack(): void {
     const from = this.#spilled;
     this.#spilled = NOTHING;
@@ -379,8 +402,9 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Sends one value to the session. Skips it if no subscription matches any more, its retention
-   * period is over, or the client may not read it. Returns "blocked" if there is no capacity now.
+   * Sends one value to the session. The value is skipped if no subscription matches it any more, if
+   * it is older than the retention period, or if the client may not read it. Returns "blocked" if
+   * the session has no capacity now.
    */
   #hand(
     record: StoredRecord,
@@ -425,8 +449,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Schedules the values that the client was not allowed to read to be read from the store again,
-   * like spilled changes.
+   * Called when the client's permissions have changed. Schedules a new storage read of the values
+   * that were skipped because the client was not allowed to read them.
    */
   permissionsChanged(): void {
     this.#spilled = Math.min(this.#spilled, this.#refused);
@@ -452,7 +476,7 @@ export class LatestView implements DeliverySource {
 
   /**
    * Closes the connection because a value exceeds the client's Maximum Packet Size. The value is
-   * never skipped and stays pending.
+   * not skipped: the broker tries to send it again on the next connection.
    */
   #tooLarge(record: StoredRecord): void {
     const { session, channel } = this;
@@ -483,10 +507,10 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides whether an in-flight value is resent when the session is resumed. A value that was
-   * superseded or is past retention is not. At QoS 2 its exchange is ended with PUBREL, because the
-   * client may still hold the packet identifier and would treat the next message with it as a
-   * duplicate.
+   * Decides whether an unacknowledged delivery is kept for resending when the session is resumed.
+   * The PUBLISH is not resent if the topic has a newer value, or if the value has expired or may no
+   * longer be read. At QoS 2, a PUBREL is sent instead. Without the PUBREL, the client could treat
+   * the next message with the same packet identifier as a duplicate.
    */
   resend(entry: WindowEntry): boolean {
     if (entry.state !== "sent") return true;
@@ -503,8 +527,9 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides whether to resend an entry of a view that has been closed. If the session has a newer
-   * view of the channel, the old value is not resent.
+   * Decides whether to keep an unacknowledged delivery for resending after the session has
+   * unsubscribed from the channel. If the session has subscribed again since, the old value is not
+   * resent.
    */
   #resendLeft(entry: WindowEntry): boolean {
     return this.channel.view(this.session) === undefined || endedByRelease(entry);
@@ -513,8 +538,8 @@ export class LatestView implements DeliverySource {
   // ------------------------------------------------------------------------------------- resuming
 
   /**
-   * Called when the connection closes. Frees the queued changes and scans, and keeps only the
-   * lowest pending offset.
+   * Called when the client's connection closes. Frees the queued changes and the storage scans, and
+   * remembers only the offset from which delivery must continue.
    */
   detached(): void {
     this.#owedDeletions = this.#deletionsOwed();
@@ -542,8 +567,9 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Starts the scan for a session that reconnected without a new SUBSCRIBE. QoS 0 filters get all
-   * current values, and other filters get the values from the lowest pending offset on.
+   * Restarts delivery for a session that reconnected without a new SUBSCRIBE. QoS 0 subscriptions
+   * get all current values again. Other subscriptions get the values from the lowest undelivered
+   * offset onward.
    */
   #resume(): void {
     this.#resuming = false;
@@ -564,7 +590,7 @@ export class LatestView implements DeliverySource {
     if (filters.length > 0) this.#scan = this.#newScan("resume", filters, owedDeletions);
   }
 
-  /** Closes the view, so that it sends nothing more, and frees its memory. */
+  /** Stops delivering the channel to this session, and frees the queued values. */
   close(): void {
     this.#closed = true;
     this.#scan = undefined;

@@ -6,7 +6,7 @@ import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
-/** The members of an append consumer that `OpenDeliveries` uses. */
+/** The part of a channel's consumer that is needed to track its unacknowledged deliveries. */
 interface ChannelReader extends WindowSource {
   readonly session: Session;
   readonly channel: { readonly name: string };
@@ -14,17 +14,22 @@ interface ChannelReader extends WindowSource {
 }
 
 /**
- * The unacknowledged deliveries of one append consumer, in offset order. Deliveries from before a
- * seek stay in the session's window but are not in this list.
+ * The list of unacknowledged deliveries from one append channel (a stored message log) to one
+ * session, in offset order. When the session's read position is moved by a seek request, earlier
+ * deliveries stay in flight but leave this list.
  *
- * For a durable session, a QoS 2 delivery gets an in-flight row before it is sent, and so does
- * every older unacknowledged delivery. After a restart, any record below the highest row that has
- * no row is therefore known to be done. A consumer that gets nothing at QoS 2 has no rows.
+ * For a persistent session, each QoS 2 delivery is recorded in storage before it is sent, together
+ * with every older unacknowledged delivery. After a restart, a message is therefore known to be
+ * delivered if it is not recorded but a later one is. Nothing is recorded for a session that gets
+ * no QoS 2 messages.
  */
 export class OpenDeliveries implements RowOrigin {
   #oldest: WindowEntry | undefined;
   #newest: WindowEntry | undefined;
-  /** The session's in-flight rows. Undefined until the first delivery needs a row. */
+  /**
+   * The stored records of the session's unacknowledged deliveries. Undefined until the first
+   * delivery has to be stored.
+   */
   #rows: ChannelRows | undefined;
   #withholding = false;
 
@@ -50,22 +55,25 @@ export class OpenDeliveries implements RowOrigin {
     for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry.offset;
   }
 
-  /** True once any delivery of this consumer has had an in-flight row. */
+  /**
+   * True once the in-flight state of any delivery of this consumer has been recorded in storage,
+   * which QoS 2 requires.
+   */
   get usesRows(): boolean {
     return this.#rows !== undefined;
   }
 
   /**
-   * True while a delivery waits for its in-flight row to be stored. No other delivery may overtake
-   * it.
+   * True while a delivery waits until its in-flight state has been written to storage. No later
+   * message may be sent before that delivery.
    */
   get storing(): boolean {
     return this.#newest?.state === "storing";
   }
 
   /**
-   * True while deliveries from an earlier connection are held back because the client may not read
-   * them.
+   * True while unacknowledged deliveries from an earlier connection cannot be resent, because the
+   * client has lost the permission to read them.
    */
   get withholding(): boolean {
     return this.#withholding;
@@ -94,8 +102,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Registers a restored delivery that has an in-flight row and is back in the session's window.
-   * Call it at startup, in ascending order of offsets.
+   * Adds an unacknowledged delivery that was loaded from storage at startup. Deliveries must be
+   * added in ascending order of their offsets.
    */
   restore(entry: WindowEntry): void {
     this.#useRows().restore(entry, this);
@@ -124,8 +132,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Removes an acknowledged delivery. Returns false if it no longer affects the consumer's
-   * position, as after a seek.
+   * Removes an acknowledged delivery from the list. Returns false if the delivery was not in the
+   * list, for example because the consumer's read position was moved after it was sent.
    */
   finish(entry: WindowEntry): boolean {
     this.#rows?.remove(entry);
@@ -141,8 +149,9 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Decides what happens to an in-flight entry when the session is resumed. "reread" drops it and
-   * all later entries, and the consumer reads again from its offset.
+   * Decides what happens to an unacknowledged delivery when the session is resumed: it is kept for
+   * resending, or dropped. The result "reread" drops this delivery and all later ones, and the
+   * consumer must read the channel again from this delivery's offset.
    */
   resend(entry: WindowEntry): "keep" | "drop" | "reread" {
     if (!this.#has(entry)) {
@@ -163,8 +172,9 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Resends the withheld deliveries in order. Stops at the first one that the client still may not
-   * read, and returns it.
+   * Resends, in order, the unacknowledged deliveries that were held back because the client lacked
+   * the read permission. Stops at the first delivery that the client still may not read, and
+   * returns that delivery.
    */
   sendWithheld(): WindowEntry | undefined {
     if (!this.#withholding) return undefined;
@@ -182,16 +192,16 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Called when the connection closes. The next connection decides again which deliveries are
-   * withheld.
+   * Called when the client's connection closes. Clears the flag that blocks resending for lack of
+   * the read permission, because permissions are checked again on the next connection.
    */
   detached(): void {
     this.#withholding = false;
   }
 
   /**
-   * Detaches all unacknowledged deliveries after a seek, so that they no longer affect the
-   * consumer's position.
+   * Called when a seek request moves the consumer's read position. Removes all unacknowledged
+   * deliveries from the list, so that their acknowledgements do not change the new position.
    */
   disown(): void {
     this.consumer.session.outbox.dropUnsent(this.consumer);
@@ -202,7 +212,7 @@ export class OpenDeliveries implements RowOrigin {
     this.forget(0);
   }
 
-  /** Removes the deliveries from `offset` on from the list. */
+  /** Removes all deliveries at or after `offset` from the list of unacknowledged deliveries. */
   forget(offset: Offset): void {
     while (this.#newest !== undefined && this.#newest.offset >= offset) {
       const entry: WindowEntry = this.#newest;

@@ -1,30 +1,33 @@
 import type { Timers } from "../../platform/timers.ts";
 
 /**
- * The maximum number of readers that are checked in one step. This limits the rate of writes,
- * however many clients there are.
+ * The maximum number of subscribers whose read positions are checked and saved in one run of the
+ * timer. This limits the rate of storage writes, however many clients there are.
  */
 const READERS_A_STEP = 256;
 const LONGEST_STEP_MS = 10_000;
 
 interface Follower {
   /**
-   * Schedules a write of the reader's position if the reader is caught up and its stored position
-   * is behind.
+   * Schedules a write of the subscriber's read position if the subscriber has caught up with the
+   * channel but its stored position is older.
    */
   storeFollowing(): void;
 }
 
 /**
- * Periodically stores the positions of the caught-up readers of a channel with retention, while
- * records arrive. Those readers skip non-matching records without storing that. After a power cut,
- * retention would otherwise overtake the old stored position and end the session of a reader that
- * had missed nothing.
+ * Periodically saves the read positions of the subscribers that have caught up with a channel,
+ * while new records arrive. Such subscribers skip records that do not match their filters without
+ * saving their positions, so retention can delete past a stored position. After a power cut, the
+ * broker would then assume that records were lost, and end a session that had missed nothing.
  */
 export class PositionRounds {
   readonly #stepMs: number;
   #round: Iterator<Follower> | undefined;
-  /** True if records have arrived since the last round began. */
+  /**
+   * True if new records have arrived since the last pass over all subscribers began, so that
+   * another pass is needed.
+   */
   #due = false;
   #armed = false;
 

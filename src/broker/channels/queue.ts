@@ -27,8 +27,8 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { RETRY_MS } from "../../platform/retry.ts";
 
 /**
- * The delay in ms before new jobs and new workers are matched, so that workers that arrive together
- * share the jobs. It is not configurable.
+ * The delay in ms before waiting jobs are handed to idle workers. The delay lets workers that
+ * connect at about the same time share the jobs. It is not configurable.
  */
 const TICK_MS = 200;
 
@@ -41,9 +41,9 @@ export interface JobPolicy {
 }
 
 /**
- * A running `queue` channel. It offers jobs to its pool of workers, and tracks which worker holds
- * which job under which Delivery ID. The store decides which job is offered next and which delivery
- * of a job is the current one.
+ * A `queue` channel at run time: a work queue in which each message (a job) goes to one consumer (a
+ * worker). The class sends jobs to workers and tracks which worker is processing which job. The
+ * storage layer decides which job is next and which delivery of a job is the current one.
  */
 export class QueueChannel implements WorkerEvents {
   readonly kind = "queue";
@@ -60,8 +60,8 @@ export class QueueChannel implements WorkerEvents {
   #serving = false;
   #tick: Timer | undefined;
   /**
-   * True while idle workers are being served. The tick timer sets it, and it is cleared when jobs
-   * or workers run out.
+   * True while jobs are being handed to idle workers. The dispatch timer sets the flag, and it is
+   * cleared when no job or no worker is left.
    */
   #ticking = false;
   #tickAt = 0;
@@ -73,8 +73,9 @@ export class QueueChannel implements WorkerEvents {
   #stopped = false;
 
   /**
-   * `filter` is one of the queue's expanded topic filters, and `deadLetters` is its dead-letter
-   * channel.
+   * @param filter one of the topic filters that select the queue's messages, used to build the
+   *   topics of dead letters
+   * @param deadLetters the channel that receives the failed and expired jobs
    */
   constructor(
     readonly name: string,
@@ -93,17 +94,17 @@ export class QueueChannel implements WorkerEvents {
     this.statistics = this.#outcomes.statistics;
   }
 
-  /** The number of jobs that workers currently hold. */
+  /** The number of jobs that have been sent to workers and are not finished yet. */
   get inFlight(): number {
     return this.#held.size;
   }
 
-  /** The jobs that workers currently hold. */
+  /** The jobs that have been sent to workers and are not finished yet. */
   get held(): Iterable<LeasedJob> {
     return this.#held.values();
   }
 
-  /** True if any MQTT or AMQP worker holds a job or is waiting for one. */
+  /** True if any MQTT or AMQP worker is processing a job of this queue or is waiting for one. */
   get served(): boolean {
     return this.#held.size > 0 || this.#workers.someIdle || this.#workers.someDue;
   }
@@ -115,14 +116,17 @@ export class QueueChannel implements WorkerEvents {
 
   // -------------------------------------------------------------------------------------- workers
 
-  /** Called when a job has been stored. Schedules the tick that offers it to a worker. */
+  /**
+   * Called when a new job has been stored. Starts the timer that hands waiting jobs to idle
+   * workers.
+   */
   recorded(_offset: Offset, _message: Message): void {
     this.#armTick();
   }
 
   /**
-   * Adds a session to the worker pool. It is offered jobs from the next tick on, or once it
-   * connects if it is offline.
+   * Adds a session to the queue's workers. The session gets jobs from the next run of the dispatch
+   * timer, or, if it is offline, after it connects.
    */
   join(session: Session): void {
     let worker = this.#workers.get(session);
@@ -142,8 +146,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Stops offering jobs to a session that has unsubscribed or ended. A job that it holds stays with
-   * it.
+   * Stops sending jobs to a session that has unsubscribed or ended. A job that the session is
+   * already processing is not taken back.
    */
   leave(session: Session): void {
     const worker = this.#workers.get(session);
@@ -153,7 +157,10 @@ export class QueueChannel implements WorkerEvents {
     if (worker.held === undefined) this.#workers.forget(worker);
   }
 
-  /** Requeues the job that a session holds, after its connection has closed or been taken over. */
+  /**
+   * Puts the job that a session was processing back in the queue, after the session's connection
+   * has closed or been taken over.
+   */
   connectionEnded(session: Session): void {
     const worker = this.#workers.get(session);
     if (worker === undefined) return;
@@ -168,16 +175,16 @@ export class QueueChannel implements WorkerEvents {
   // ------------------------------------------------------------------ workers of another protocol
 
   /**
-   * Adds a worker of another protocol to the pool. From the next tick on, it shares the jobs with
-   * the MQTT sessions.
+   * Adds a worker that is not an MQTT session, such as an AMQP consumer. The worker shares the
+   * queue's jobs with the MQTT sessions.
    */
   enter(worker: Worker): void {
     this.#arrive(worker);
   }
 
   /**
-   * Stops offering jobs to a worker of another protocol. A job that it holds stays with it until it
-   * is settled.
+   * Stops sending jobs to a worker that is not an MQTT session, such as an AMQP consumer. The
+   * worker keeps its current job until it acknowledges or returns the job.
    */
   exit(worker: Worker): void {
     worker.subscribed = false;
@@ -185,8 +192,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Leases one job at once to a worker that is not in the pool. Resolves to undefined if no job is
-   * available now.
+   * Gives one job at once to a worker that polls instead of subscribing, as with AMQP basic.get.
+   * Resolves to undefined if no job is available now.
    * @throws StorageFailure
    */
   async lend(worker: Worker): Promise<LeasedJob | undefined> {
@@ -206,8 +213,9 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Records the outcome of a leased job: done, failed, or `untouched`, which does not count as an
-   * attempt. Does nothing if the lease has already ended. Resolves when the outcome is stored.
+   * Stores the outcome of a job that a worker was processing: done, failed, or `untouched` (given
+   * back unprocessed). Does nothing if the job has already been taken from the worker. Resolves
+   * when the outcome is stored.
    */
   settle(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
     if (this.#held.get(held.deliveryId) !== held) return Promise.resolve();
@@ -226,8 +234,8 @@ export class QueueChannel implements WorkerEvents {
   // --------------------------------------------------------------------------------------- offers
 
   /**
-   * Starts the tick timer, but only if a worker is idle and the queue has a job that no worker
-   * holds.
+   * Starts the timer that hands waiting jobs to idle workers, but only if the queue has both an
+   * idle worker and a waiting job.
    */
   #armTick(): void {
     if (this.#tick !== undefined || this.#serving || this.#stopped) return;
@@ -242,8 +250,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Offers jobs until there is no job left or no worker to serve. Only one such loop runs at a
-   * time.
+   * Sends waiting jobs to workers until no job is left or no worker is ready. Only one such loop
+   * runs at a time.
    */
   async #serve(): Promise<void> {
     if (this.#serving || this.#stopped) return;
@@ -265,9 +273,9 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Returns the time by which a job's backoff must have ended for it to be offered now. A job that
-   * came back since the last tick must wait for the next one, or a failed job would return at once
-   * to the worker that just answered.
+   * Returns a cutoff time: a job may be sent now only if its retry delay ended before that time.
+   * The cutoff lies slightly in the past, so that a failed job does not go straight back to the
+   * worker that just returned it.
    */
   #readyBefore(): number {
     return this.#workers.someDue ? this.context.clock.monotonic() - TICK_MS : this.#tickAt;
@@ -278,7 +286,7 @@ export class QueueChannel implements WorkerEvents {
     else this.#ticking = false;
   }
 
-  /** Pauses offering jobs for a short time after a storage failure. */
+  /** Stops sending jobs to workers for a short time after a storage failure. */
   #rest(): void {
     this.#restUntil = this.context.clock.monotonic() + RETRY_MS;
     this.#workers.allIdle();
@@ -293,7 +301,10 @@ export class QueueChannel implements WorkerEvents {
     } else if (!this.#handOver(offer)) await this.#putBack(offer, -Infinity);
   }
 
-  /** Returns a job that was not sent to any worker to the queue, without counting an attempt. */
+  /**
+   * Puts a job back in the queue when it was fetched but not sent to any worker. No delivery
+   * attempt is counted.
+   */
   async #putBack(offer: Offer, gapFrom: number): Promise<void> {
     await this.store.release(offer, { spend: false, at: 0n, gapFrom });
   }
@@ -353,7 +364,10 @@ export class QueueChannel implements WorkerEvents {
     return held;
   }
 
-  /** Starts the visibility timeout of a leased job. */
+  /**
+   * Starts the visibility timeout of a job: the time that the worker has to respond before the job
+   * goes back to the queue.
+   */
   #startClock(held: LeasedJob): void {
     const { clock, timers } = this.context;
     const { visibilityTimeoutMs } = this.policy;
@@ -368,7 +382,8 @@ export class QueueChannel implements WorkerEvents {
   // ------------------------------------------------------------------------- acknowledgement, answer
 
   /**
-   * Handles the PUBACK for a job. The attempt is then counted and the visibility timeout starts.
+   * Handles a worker's PUBACK for a job. The PUBACK makes the delivery count as an attempt, and
+   * starts the visibility timeout (the time that the worker has to respond).
    */
   acknowledged(worker: QueueWorker, entry: WindowEntry): void {
     const { held } = worker;
@@ -401,8 +416,9 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Handles a worker's `ack` or `return` response to a job. Resolves when the outcome is stored, to
-   * false if the job's lease had already ended.
+   * Handles a worker's response to a job: `ack` (done) or `return` (failed). Resolves when the
+   * outcome is stored. The result is false if the response came too late and the job was no longer
+   * assigned to the worker.
    */
   async answer(
     session: Session,
@@ -421,7 +437,9 @@ export class QueueChannel implements WorkerEvents {
     return held !== undefined || deliveryId === "";
   }
 
-  /** Ends a worker's lease on a job, stores the outcome, and offers the worker the next job. */
+  /**
+   * Takes a job from its worker, stores the outcome `verdict`, and sends the worker the next job.
+   */
   #end(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
     const { worker } = held;
     if (verdict === "ack" && held.uncounted) {
@@ -449,7 +467,9 @@ export class QueueChannel implements WorkerEvents {
     });
   }
 
-  /** Ends a delivery, which invalidates its Delivery ID and frees the worker. */
+  /**
+   * Ends the delivery of a job and frees its worker. Later responses to this delivery are ignored.
+   */
   #endDelivery(held: LeasedJob): void {
     const { worker } = held;
     this.#countAttempt(held);
@@ -460,14 +480,19 @@ export class QueueChannel implements WorkerEvents {
     else this.#workers.forget(worker);
   }
 
-  /** Dead-letters the jobs that have expired at `now` or have no attempts left. */
+  /**
+   * Moves the jobs that have expired at the time `now`, or have no delivery attempts left, to the
+   * dead-letter channel.
+   */
   async sweep(now: Nanoseconds): Promise<void> {
     await this.moves.sweep(now);
   }
 
   // ------------------------------------------------------------------------------------------ stop
 
-  /** Hands out no further job. Workers can still answer for those that they hold. */
+  /**
+   * Stops sending jobs to workers. Workers can still respond to the jobs that they already have.
+   */
   stopOffering(): void {
     this.#stopped = true;
     this.#tick?.cancel();
@@ -475,8 +500,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Stops offering jobs, and resolves when all pending outcomes are stored. Jobs that workers hold
-   * stay in the store.
+   * Stops sending jobs to workers, and resolves when the outcomes of all finished jobs are stored.
+   * Jobs that workers are still processing remain in storage.
    */
   async stop(): Promise<void> {
     this.stopOffering();
@@ -484,8 +509,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Returns a promise that resolves when every job outcome so far is stored, or undefined if they
-   * already are.
+   * Returns a promise that resolves when the outcomes of all jobs finished so far are stored.
+   * Returns undefined if no such write is pending.
    */
   settled(): Promise<void> | undefined {
     return this.#outcomes.settled();

@@ -5,8 +5,8 @@ import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Session } from "../session/session.ts";
 
 /**
- * The number of random bytes in a Delivery ID. Its text form is twice as long, which is the maximum
- * length allowed.
+ * The number of random bytes in the id that identifies one delivery of a job. As text, the id has
+ * twice as many characters, which is the maximum length allowed.
  */
 export const DELIVERY_ID_BYTES = 16;
 
@@ -42,8 +42,8 @@ export function jobDelivery(
 }
 
 /**
- * Returns the Delivery ID in a response's Correlation Data, or an empty string if the data has the
- * wrong length.
+ * Returns the id of the job delivery that a worker's response refers to, taken from the response's
+ * Correlation Data. Returns an empty string if the data has the wrong length.
  */
 export function deliveryIdOf(correlationData: Uint8Array | undefined): string {
   if (correlationData?.byteLength !== 2 * DELIVERY_ID_BYTES) return "";

@@ -7,9 +7,7 @@ import type { Context } from "../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
 import type { LeasedJob } from "./queue_worker.ts";
 
-/**
- * A queue's job counters since the broker started. They are formatted only when they are requested.
- */
+/** The counters of a queue's jobs since the broker started. */
 export interface QueueStatistics {
   delivered: number;
   acknowledged: number;
@@ -18,14 +16,14 @@ export interface QueueStatistics {
 }
 
 /**
- * The reason why a worker's lease ended without an `ack`: the worker returned the job, the
+ * The reason why a job was taken from its worker unfinished: the worker returned the job, the
  * visibility timeout ran out, or the connection closed.
  */
 type LeaseEnd = "return" | "timeout" | "connection";
 
 /**
- * Stores the outcome of each job whose lease has ended: the job is done, is available again, or
- * becomes a dead letter.
+ * Stores the outcome of each job that a worker has stopped processing. The job is either deleted as
+ * done, put back in the queue, or moved to the dead-letter channel.
  */
 export class JobOutcomes {
   readonly statistics: QueueStatistics = {
@@ -36,7 +34,7 @@ export class JobOutcomes {
   };
   readonly #unsettled = new PendingWork();
 
-  /** `available` is called when a job can be offered again. */
+  /** `available` is called when a job is back in the queue and can be sent to a worker again. */
   constructor(
     private readonly name: string,
     private readonly store: QueueStore,

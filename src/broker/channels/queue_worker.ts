@@ -7,8 +7,8 @@ import type { WindowEntry } from "../session/window.ts";
 import type { DeliverySource } from "../session/outbox.ts";
 
 /**
- * A job that a worker holds. The lease lasts from the offer until the worker's response, the
- * visibility timeout, or the end of the connection.
+ * A job that is assigned to a worker. The assignment (lease) begins when the job is sent. It ends
+ * when the worker responds, the visibility timeout runs out, or the connection closes.
  */
 export interface LeasedJob {
   readonly offer: Offer;
@@ -17,31 +17,37 @@ export interface LeasedJob {
    */
   readonly deliveryId: string;
   readonly worker: Worker;
-  /** The time of the offer, in ms on the monotonic clock. */
+  /** The time at which the job was sent to the worker, in ms on the monotonic clock. */
   readonly offeredAt: number;
   /**
-   * True once the PUBACK has arrived, so that the attempt counts and the visibility timeout is
-   * running.
+   * True once the worker's PUBACK for the job has arrived. From then on, the delivery counts as an
+   * attempt and the visibility timeout is running.
    */
   acknowledged: boolean;
-  /** True if the PUBACK has just arrived and the attempt has not been recorded in the store yet. */
+  /**
+   * True if the worker's PUBACK has just arrived and the job's attempt counter has not been
+   * increased in storage yet.
+   */
   uncounted: boolean;
   timeout: Timer | undefined;
   /**
-   * The time in ms on the monotonic clock at which the visibility timeout ends. It is set together
-   * with `timeout`.
+   * The time at which the job goes back to the queue unless the worker responds, in ms on the
+   * monotonic clock. It is set when the visibility timeout starts.
    */
   until: number;
 }
 
 export type WorkerState = "away" | "idle" | "due" | "blocked" | "busy";
 
-/** A consumer in a queue's worker pool, of any protocol. It holds at most one job at a time. */
+/** An MQTT or AMQP consumer of a work queue. A worker processes at most one job at a time. */
 export interface Worker {
-  /** The worker's state in the pool. Only `Workers` changes it. */
+  /**
+   * The worker's scheduling state, such as idle or busy. Only the worker pool may change the state.
+   */
   state: WorkerState;
   /**
-   * False once the worker accepts no more jobs. It stays in the pool for as long as it holds one.
+   * False once the worker accepts no more jobs. An unsubscribed worker stays in the pool until its
+   * current job has ended.
    */
   subscribed: boolean;
   held: LeasedJob | undefined;
@@ -50,15 +56,15 @@ export interface Worker {
   /** The name under which the worker is shown to operators. */
   readonly holder: string;
   /**
-   * True if the worker confirms the receipt of a job. The attempt then counts only from that
-   * confirmation.
+   * True if the worker confirms the receipt of each job, as MQTT does with PUBACK. For such a
+   * worker, a delivery counts as an attempt only after the confirmation.
    */
   readonly acknowledges: boolean;
   /** True if the worker can currently be offered jobs. */
   readonly live: boolean;
   /**
-   * True if the worker has capacity for a job. If an earlier job did not fit, the capacity must be
-   * at least `needed` bytes.
+   * True if the worker's connection has capacity for a job. If an earlier job did not fit, there
+   * must be enough capacity for that job's size.
    */
   readonly hasRoom: boolean;
   fits(bytes: number): boolean;
@@ -68,12 +74,12 @@ export interface Worker {
    */
   send(offer: Offer, deliveryId: string, bytes: number): boolean;
   /**
-   * Makes a worker without capacity call its queue's `roomMade` when capacity may have become free.
+   * Asks a worker that cannot take a job now to notify its queue when it may have capacity again.
    */
   waitForRoom(): void;
 }
 
-/** The members of a queue channel that a `QueueWorker` uses. */
+/** The part of a queue channel that an MQTT worker needs: the queue's name and its callbacks. */
 export interface WorkerEvents {
   /** The name of the queue. */
   readonly name: string;
@@ -85,44 +91,45 @@ export interface WorkerEvents {
   ): Delivery;
   /** Called when the worker's session has been resumed or has free capacity again. */
   roomMade(worker: Worker): void;
-  /** Called on the PUBACK of a job's delivery, even if that delivery has already ended. */
+  /**
+   * Called when a worker sends the PUBACK for a job, even if the job has already been taken from
+   * that worker.
+   */
   acknowledged(worker: QueueWorker, entry: WindowEntry): void;
 }
 
 /**
- * An MQTT session in the worker pool of one queue. It has these states:
- *
- * ```
- *          join, resume           tick             offer sent
- *    away -------------> idle ------------.  .----------------> busy
- *     ^                   ^               v  |                   |
- *     |                   '--- nothing -- due <---- answer ------'
- *     | connection ended      to offer    ^ |
- *     '---- (any state)       room made --' '--> blocked (no room)
- * ```
- * A `due` worker is served at once, and an `idle` worker at the next tick.
+ * An MQTT session that consumes jobs from one work queue. The worker is in one of these states:
+ * - `away`: offline, unsubscribed or not allowed to consume. Any state changes to `away` when the
+ *   connection ends.
+ * - `idle`: waiting for a job, and served at the next run of the dispatch timer. A worker starts as
+ *   `idle` when it subscribes or reconnects.
+ * - `due`: served at once, because it has just responded to a job or has capacity again. It becomes
+ *   `idle` if no job is available.
+ * - `busy`: processing a job.
+ * - `blocked`: its connection has no capacity for the next job.
  */
 export class QueueWorker implements DeliverySource, Worker {
   readonly acknowledges = true;
   state: WorkerState = "away";
   /**
-   * False once the session has unsubscribed. The worker stays in the pool while it holds a job,
-   * which it may still answer.
+   * False once the session has unsubscribed. The worker stays in the pool until its current job has
+   * ended, so that it can still respond to that job.
    */
   subscribed = true;
   held: LeasedJob | undefined;
   needed = 0;
   /**
-   * The connection that is being closed because a job was too large for it. It is offered no more
-   * jobs.
+   * The client connection that is being closed because a job exceeded its Maximum Packet Size. No
+   * more jobs are sent on that connection.
    */
   dismissed: ClientLink | undefined;
 
   constructor(readonly session: Session, private readonly events: WorkerEvents) {}
 
   /**
-   * True if the session can be offered jobs: it is subscribed, connected with MQTT 5 (3.1.1 cannot
-   * respond to jobs), and permitted to consume. A worker without that permission is checked again
+   * True if jobs can be sent to the session: it is subscribed, connected with MQTT 5 and permitted
+   * to consume. MQTT 3.1.1 clients cannot respond to jobs. A missing permission is checked again
    * after a reload of the ACL file.
    */
   get live(): boolean {
@@ -177,8 +184,9 @@ export class QueueWorker implements DeliverySource, Worker {
   }
 
   /**
-   * Never resends a job. It was requeued when the connection closed, and another worker may have it
-   * (MQTT 5 section 4.8.2).
+   * Always returns false, because a job is never resent when a session is resumed. The job went
+   * back to the queue when the connection closed, and another worker may have it now (MQTT 5
+   * section 4.8.2).
    */
   resend(_entry: WindowEntry): boolean {
     return false;
@@ -189,8 +197,8 @@ export class QueueWorker implements DeliverySource, Worker {
 export class Workers {
   readonly #bySession = new Map<Session, QueueWorker>();
   /**
-   * The idle workers in FIFO order, so that the one that has waited longest is served first. `#due`
-   * is ordered the same way.
+   * The workers that are waiting for a job, in FIFO order, so that the worker that has waited
+   * longest is served first.
    */
   readonly #idle = new Set<Worker>();
   readonly #due = new Set<Worker>();
@@ -235,17 +243,18 @@ export class Workers {
   }
 
   /**
-   * Makes all `due` workers wait for the next tick, behind the idle ones. It is called when no job
-   * can be offered.
+   * Called when no job is available. The workers that were to be served at once become idle, and
+   * wait behind the other idle workers.
    */
   allIdle(): void {
     for (const worker of this.#due) this.put(worker, "idle");
   }
 
   /**
-   * Returns the worker to serve next: a `due` one first, and an idle one only during a tick.
-   * Workers that are found offline or without capacity are moved to `away` or `blocked`. The
-   * returned worker keeps its state until `put` changes it.
+   * Returns the worker that gets the next job. Workers that have just become free come first. Idle
+   * workers are considered only if `ticking` is true, which means that the dispatch timer has
+   * fired. Workers that are offline or have no capacity are set aside. The state of the returned
+   * worker is not changed.
    */
   next(ticking: boolean): Worker | undefined {
     for (const worker of this.#due) {
@@ -266,8 +275,8 @@ export class Workers {
   }
 
   /**
-   * Blocks a worker whose window or socket buffer is full. It becomes `due` again when it has
-   * capacity for `needed` bytes.
+   * Sets aside a worker that has too many messages in flight or a full socket buffer. The worker is
+   * served again when it has capacity for `needed` bytes.
    */
   block(worker: Worker, needed: number): void {
     this.put(worker, "blocked");

@@ -6,14 +6,14 @@ import type { AckDrain, Flushable } from "../drain.ts";
 import { sameStanding, type Standing } from "./acknowledged.ts";
 
 /**
- * A function that writes a reader's position to storage.
+ * A function that stores how far a subscriber has read and acknowledged a channel.
  * @throws StorageFailure
  */
 export type SavePosition = (standing: Standing, priority: Priority) => Promise<void>;
 
 /**
- * Returns a function that saves the position of `reader` in an append channel, with the current
- * time as its "last seen".
+ * Returns a function that stores the read position of the subscriber named `reader` in `store`.
+ * Each write also sets the subscriber's "last seen" time to the current time.
  */
 export function saveTo(
   store: AppendStore,
@@ -26,23 +26,32 @@ export function saveTo(
 }
 
 export interface PositionOptions {
-  /** Names the reader and its channel in log lines. */
+  /** The text that identifies the subscriber and its channel in log lines. */
   readonly label: string;
-  /** The position that the store holds initially. */
+  /** The read position that is in storage when this object is created. */
   readonly stored: Standing;
-  /** Returns the reader's current position. It must never be past an unacknowledged record. */
+  /**
+   * Returns the subscriber's current read position. The position must never be past an
+   * unacknowledged record.
+   */
   current(): Standing;
   readonly save: SavePosition;
-  /** While this returns false, `flush` writes nothing and the position stays dirty. */
+  /**
+   * Returns false while the read position must not be written to storage. A changed position then
+   * stays marked as unsaved.
+   */
   writable?(): boolean;
-  /** Called at the end of every write by `flush`, whether it succeeded or not. */
+  /**
+   * Called after each attempt to flush the read position `offset` to storage, whether or not the
+   * write succeeded.
+   */
   tried?(offset: Offset): void;
 }
 
 /**
- * The stored position of a session, a consumer group or a bridge rule in one channel. This class
- * decides when the position is written, and runs one write at a time. The reader itself computes
- * the position.
+ * Saves the read position of a session, a consumer group or a bridge rule in one channel. This
+ * class decides when the position is written, and runs one write at a time. The owner of the object
+ * computes the position.
  */
 export class StoredPosition implements Flushable {
   readonly #writes = new Serial();
@@ -70,27 +79,34 @@ export class StoredPosition implements Flushable {
     return this.#unwritten > 0;
   }
 
-  /** The number of calls of `touch` since the last write began. */
+  /**
+   * The number of times that the read position was marked as changed since the last write to
+   * storage began.
+   */
   get unwritten(): number {
     return this.#unwritten;
   }
 
   /**
-   * Notes that the position may have moved, so that it is written with the next batch of
-   * acknowledgements.
+   * Marks the read position as possibly changed, so that it is written to storage with the next
+   * batch of acknowledgements.
    */
   touch(): void {
     if (this.#unwritten++ === 0 && !this.#closed) this.drain.add(this);
   }
 
-  /** Schedules a write that updates the "last seen" time, even if the position has not moved. */
+  /**
+   * Schedules a write that updates the subscriber's stored "last seen" time, even if its read
+   * position has not moved.
+   */
   seen(): void {
     this.#forced = true;
     this.touch();
   }
 
   /**
-   * Starts a write now, unless one is in progress. `AckDrain` logs and retries a write that fails.
+   * Starts writing the read position to storage now, unless a write is already in progress. A
+   * failed write is logged and retried.
    */
   hurry(): void {
     if (this.#writing) return;
@@ -98,8 +114,8 @@ export class StoredPosition implements Flushable {
   }
 
   /**
-   * Writes the position if it has moved.
-   * @throws StorageFailure; the position is then dirty again
+   * Writes the read position to storage if it has moved.
+   * @throws StorageFailure; the position is then marked as unsaved again
    */
   flush(priority: Priority): Promise<void> {
     return this.#writes.run(() => this.#write(priority));
@@ -128,8 +144,8 @@ export class StoredPosition implements Flushable {
   }
 
   /**
-   * Stores `offset` as the position and then calls `move`, which must move the reader there. No
-   * other write runs between the two.
+   * Stores `offset` as the new read position and then calls `move`, which must move the subscriber
+   * to that offset. No other write of the position runs between these two steps.
    * @throws StorageFailure; `move` is then not called
    */
   seek(offset: Offset, move: () => void): Promise<void> {
@@ -142,8 +158,8 @@ export class StoredPosition implements Flushable {
   }
 
   /**
-   * Calls `remove` to delete the stored position after the writes in progress, and then closes this
-   * object.
+   * Waits for the writes in progress, calls `remove` to delete the stored read position, and then
+   * stops all further writes.
    * @throws StorageFailure; the position then stays in use
    */
   forget(remove: () => Promise<unknown>): Promise<void> {

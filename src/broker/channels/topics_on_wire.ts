@@ -2,23 +2,30 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 interface Topic {
   entries: number;
-  /** The order (normally the offset) of the newest value of the topic that was sent. */
+  /**
+   * The sequence number (normally the storage offset) of the newest value of the topic that was
+   * sent to the session.
+   */
   sent: number;
   /**
-   * The order (normally the offset) of the newest known change of the topic, whether or not it was
-   * sent.
+   * The sequence number (normally the storage offset) of the newest known change of the topic,
+   * whether or not that change was sent.
    */
   newest: number;
 }
 
 /**
- * Tracks the topics of a latest channel that have values in flight to one session, and the newest
- * change of each. The session's window limits its size.
+ * Tracks the topics of a `latest` channel that have unacknowledged deliveries to one session, and
+ * the newest change of each such topic. The limit on the session's in-flight messages also limits
+ * the number of topics.
  */
 export class TopicsOnWire {
   readonly #topics = new TurnoverMap<string, Topic>();
 
-  /** Records that the topic's value at `order` has been sent and is in flight. */
+  /**
+   * Records that a value of `topic` has been sent and is not yet acknowledged. `order` is the
+   * value's sequence number, normally its storage offset.
+   */
   enter(topic: string, order: number): void {
     const held = this.#topics.get(topic);
     if (held === undefined) {
@@ -43,15 +50,18 @@ export class TopicsOnWire {
   }
 
   /**
-   * Returns true if the topic has a value in flight, and the value at `order` or a newer one was
-   * sent.
+   * Returns true if `topic` has an unacknowledged delivery, and the value with the sequence number
+   * `order`, or a newer value, has been sent.
    */
   carries(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);
     return held !== undefined && held.sent >= order;
   }
 
-  /** Returns true if the topic has a value in flight, and has changed since `order`. */
+  /**
+   * Returns true if `topic` has an unacknowledged delivery, and has a change that is newer than the
+   * sequence number `order`.
+   */
   supersedes(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);
     return held !== undefined && held.newest > order;

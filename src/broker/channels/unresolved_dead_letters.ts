@@ -14,16 +14,13 @@ import { jobTopic } from "../../topics/dead_letter.ts";
 import type { AppendChannel } from "./append.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 
-/**
- * The maximum number of dead letters that are read or moved in one batch. `BATCH_BYTES` limits
- * their total size.
- */
+/** The maximum number of dead letters that are read or moved in one batch. */
 const BATCH = 256;
 const BATCH_BYTES = 256 * 1024;
 
 /**
- * The maximum number of resolved offset ranges. The limit is needed because the whole list is
- * rewritten at each change.
+ * The maximum number of offset ranges in the stored list of dead letters that an operator has
+ * retried or purged. The limit is needed because the whole list is rewritten at each change.
  */
 const MOST_RANGES = 4_096;
 
@@ -35,12 +32,16 @@ interface DeadLetterSource {
 }
 
 /**
- * Tracks the dead letters of a queue that no operator has retried or purged yet. An append channel
- * cannot have gaps, so the offsets of resolved dead letters are kept in a separate stored note.
- * They are deleted once they are at the start of the channel and no reader still needs them.
+ * Tracks the dead letters of a queue that no operator has retried or purged yet. Dead letters are
+ * stored in a log that cannot have gaps, so handled ones cannot be deleted at once. Their offsets
+ * are kept in a separate stored list instead. A handled dead letter is deleted when it is the
+ * oldest record of the log and no subscriber still needs it.
  */
 export class UnresolvedDeadLetters {
-  /** The offset ranges of the resolved dead letters, in ascending order. No two ranges touch. */
+  /**
+   * The offset ranges of the dead letters that an operator has retried or purged, in ascending
+   * order. The ranges neither overlap nor are adjacent.
+   */
   #closed: readonly OffsetRange[] = [];
   readonly #changes = new Serial();
 
@@ -60,8 +61,8 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Loads the stored list of resolved dead letters. A list that does not match the channel is
-   * deleted and ignored.
+   * Loads the stored list of the dead letters that an operator has retried or purged. A list with
+   * offsets that do not fit the dead-letter channel is deleted and ignored.
    * @throws StorageFailure
    */
   async load(): Promise<void> {
@@ -90,8 +91,8 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Yields the unresolved dead letters in batches, oldest first. The offsets in each batch are
-   * consecutive.
+   * Yields the dead letters that have not been retried or purged, in batches and oldest first. The
+   * offsets in each batch are consecutive.
    * @throws StorageFailure
    */
   async *batches(first = 0, last = Infinity): AsyncIterable<readonly StoredRecord[]> {
@@ -120,9 +121,10 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Requeues the dead letter at offset `only` as a new job, or all unresolved ones if it is
-   * undefined. Each job is stored in the same transaction that marks its dead letter resolved, so a
-   * crash neither loses nor duplicates it.
+   * Puts the dead letter at the offset `only` back in the queue as a new job. If `only` is
+   * undefined, all dead letters that have not been retried or purged are put back. One transaction
+   * stores the job and marks its dead letter as handled, so a crash neither loses nor duplicates
+   * the job.
    * @throws StorageFailure
    */
   retry(only: Offset | undefined, done: (count: number) => void): Promise<void> {
@@ -161,8 +163,8 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Marks the dead letter at offset `only` as resolved, or all of them if it is undefined. Resolves
-   * to the number marked.
+   * Discards the dead letter at the offset `only` by marking it as handled, or all dead letters if
+   * `only` is undefined. Returns the number of dead letters that were marked.
    * @throws StorageFailure
    */
   purge(only: Offset | undefined): Promise<number> {

@@ -5,13 +5,20 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
 /**
- * Sends the values of one latest channel to one session at QoS 1 and 2, in order. For a durable session,
- * a QoS 2 delivery gets an in-flight row first.
+ * Sends the values of one `latest` channel to one session at QoS 1 and 2, in order. If the session
+ * is persistent, each QoS 2 delivery is recorded in storage before it is sent, so that it can be
+ * completed after a restart.
  */
 export class ValueSender {
-  /** The session's in-flight rows. Undefined until the first delivery needs a row. */
+  /**
+   * The stored records of the session's unacknowledged deliveries. Undefined until the first
+   * delivery has to be stored.
+   */
   #rows: ChannelRows | undefined;
-  /** The newest delivery that had to wait for a row to be stored. */
+  /**
+   * The newest delivery that could not be sent at once, because its own state or that of an earlier
+   * delivery had to be stored first.
+   */
   #delayed: WindowEntry | undefined;
 
   constructor(
@@ -21,7 +28,8 @@ export class ValueSender {
   ) {}
 
   /**
-   * True while a delivery waits for its in-flight row to be stored. No newer value may overtake it.
+   * True while a delivery waits until its in-flight state has been written to storage. No newer
+   * value may be sent before that delivery.
    */
   get storing(): boolean {
     return this.#delayed?.state === "storing";

@@ -1,14 +1,15 @@
 import type { Offset } from "../../storage/record.ts";
 
 /**
- * The maximum number of values that are remembered. A commit is reported within a few event-loop
- * turns, so few are ever needed.
+ * The maximum number of values that are remembered as sent before their commit notification
+ * arrived. The notification follows within a few event-loop turns, so few entries are ever needed.
  */
 const AHEAD_VALUES = 1_024;
 
 /**
- * Remembers the values that a session was sent from the store before their commit was reported, so
- * that the report does not send them again.
+ * Prevents duplicate deliveries from a `latest` channel. A storage read can find and send a new
+ * value before the notification of its commit arrives. This class remembers such values, so that
+ * the notification does not send them again.
  */
 export class ValuesAhead {
   readonly #offsets = new Map<string, Offset>();
@@ -21,8 +22,8 @@ export class ValuesAhead {
   }
 
   /**
-   * Called when a change is reported. Returns true if the session has already been sent that change
-   * or a newer one.
+   * Handles the commit notification for the change of `topic` with the sequence number `order`.
+   * Returns true if the session has already been sent that change or a newer one.
    */
   reported(topic: string, order: number): boolean {
     const ahead = this.#offsets.size === 0 ? undefined : this.#offsets.get(topic);

@@ -9,16 +9,17 @@ const WAITING_BYTES = 80;
 interface WaitingValue {
   readonly record: StoredRecord;
   /**
-   * The value's position among the changes of its topic: its offset, or a fraction after the newest
-   * offset for a deletion that used none.
+   * The sequence number that orders the changes of a topic. It is normally the storage offset. The
+   * deletion of a topic that had no value is not stored, so it gets a fractional number just above
+   * the newest offset.
    */
   readonly order: number;
   readonly bytes: number;
 }
 
 /**
- * Queues the changes of a latest channel that a session cannot be sent yet. It keeps only the
- * newest value of each topic, and its total size is limited.
+ * Queues the changes of a `latest` channel that cannot be sent to a session yet. The queue keeps
+ * only the newest value of each topic, and its total size is limited.
  */
 export class WaitingValues {
   readonly #values = new Map<string, WaitingValue>();
@@ -45,9 +46,9 @@ export class WaitingValues {
   }
 
   /**
-   * Queues a value, in the place of an older value of its topic if there is one. Returns false if
-   * it does not fit, and the older value is then removed too. A single value always fits, whatever
-   * its size.
+   * Queues a value, replacing any older queued value of the same topic. Returns false if the new
+   * value exceeds the queue's size limit. In that case the older value is removed too. An otherwise
+   * empty queue accepts a value of any size.
    */
   put(record: StoredRecord, order: number): boolean {
     const { topic } = record.message;
