@@ -23,12 +23,13 @@ import { Retry } from "./retry.ts";
 
 const TICK_MS = 1_000;
 /**
- * If a connection lasted this long, or carried a message, the reconnect delay is reset to its
- * minimum.
+ * The time in ms after which a connection counts as stable. When a connection that was stable or
+ * carried a message ends, the reconnect delay is reset to its minimum.
  */
 const STEADY_MS = 10_000;
 /**
- * How often a halted bridge reconnects to check whether the oversized record was removed from the
+ * The reconnect interval in ms for a bridge that has stopped because the peer keeps sending a
+ * message that is too large. Each reconnect checks whether the message has been removed from the
  * peer.
  */
 const HALTED_MS = 5 * 60_000;
@@ -37,17 +38,15 @@ const HALTED_MS = 5 * 60_000;
  * after the next start.
  */
 const GOODBYE_MS = 1_000;
-/** The most distinct failure reasons that are logged during one outage. */
+/**
+ * The maximum number of different failure reasons that are logged while a bridge is disconnected.
+ */
 const MOST_REASONS = 8;
 
 /**
- * One configured bridge to a peer broker. It reconnects as needed and keeps its state across
- * connections.
- *
- * ```
- * connecting --CONNACK--> connected --end--> down --wait--> (an attempt)
- *      +------------------- refused, unreachable -^   halted: a record at the peer is too large
- * ```
+ * One configured bridge: an MQTT client connection to another broker (the peer). The bridge
+ * reconnects with a growing delay after each failure, and keeps its state across connections. If
+ * the peer sends a message that is too large, the bridge is "halted" and retries only rarely.
  */
 export class Bridge implements ConnectionEvents {
   readonly deps: BridgeContext;
@@ -59,7 +58,10 @@ export class Bridge implements ConnectionEvents {
   /** The number of connections that the peer has accepted. */
   connections = 0;
   halted = false;
-  /** When the link last went up or down, in monotonic milliseconds. */
+  /**
+   * The time at which the bridge last connected to or disconnected from its peer, in ms on the
+   * monotonic clock.
+   */
   changedAt: number;
   #connection: PeerConnection | undefined;
   readonly #status: BridgeLane;
@@ -113,8 +115,8 @@ export class Bridge implements ConnectionEvents {
   }
 
   /**
-   * Stops the bridge. Messages published afterwards are sent after the next start, if they are
-   * stored.
+   * Stops the bridge. Messages that are published later are forwarded after the broker's next
+   * start, but only if they are kept in storage.
    */
   async stop(): Promise<void> {
     const { deps } = this;

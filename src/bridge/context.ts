@@ -8,13 +8,14 @@ export class BridgeContext {
   stopped = false;
   connected = false;
   /**
-   * True if the peer is a saguin broker that stores a record only after the previous one of its
-   * topic. Records can then be sent without waiting for each acknowledgement.
+   * True if the bridge may send several messages of a topic without waiting for each
+   * acknowledgement ("chained" mode). This requires the peer to be a saguin broker, which stores a
+   * message only after the previous one of its topic.
    */
   chained = false;
   /**
-   * Why the link is down. It is undefined while the link is up and during the first connection
-   * attempt.
+   * The reason why the bridge is not connected to its peer. Undefined while it is connected and
+   * during the first connection attempt.
    */
   whyDown: string | undefined;
   sent = 0;
@@ -63,7 +64,10 @@ export class BridgeContext {
   }
 }
 
-/** Dropped messages are logged at most once per cause in this interval, with their total count. */
+/**
+ * The minimum interval in ms between two log lines about messages that a bridge dropped for the
+ * same cause.
+ */
 const SAID_EVERY_MS = 60_000;
 
 export const NO_TOPIC = "its rule makes an empty topic of it, or one that begins with $";

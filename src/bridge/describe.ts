@@ -55,7 +55,10 @@ export class BridgeRoutes {
     );
   }
 
-  /** Returns a text with one line for each rule, followed by an example and any notes. */
+  /**
+   * Returns a readable description of all bridge rules. Each rule has one line, followed by an
+   * example topic and any warnings.
+   */
   summary(): string {
     const lines = this.configuration.bridges.flatMap(({ name, peer, rules }) =>
       rules.flatMap((rule, at) => {

@@ -1,5 +1,5 @@
 /**
- * Stores small JSON values of a bridge, such as its list of subscriptions, in a reserved latest
+ * Keeps small JSON values of a bridge, such as its list of subscriptions, in an internal key-value
  * store.
  */
 import { BRIDGE_NOTES } from "../config/bridges.ts";

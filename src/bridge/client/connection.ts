@@ -35,8 +35,9 @@ export interface Terms {
 export interface ConnectionLoss {
   readonly reason: string;
   /**
-   * `version`: the peer does not support this MQTT version. `oversize`: the peer sent a record that
-   * is too large to accept.
+   * The cause of the disconnect, if it needs special handling. `version` means that the peer does
+   * not support this MQTT version. `oversize` means that the peer sent a message that is too large
+   * to accept.
    */
   readonly kind?: "version" | "oversize";
 }
@@ -65,11 +66,14 @@ export interface ConnectionEvents {
 
 /** Extra bytes allowed for the properties that a peer adds to a message of maximum size. */
 const LABEL_BYTES = 1024;
-/** When more bytes than this are buffered for output, no more messages are added. */
+/**
+ * The number of bytes in the output buffer above which the bridge stops adding messages to the
+ * connection.
+ */
 const CONGESTED_BYTES = 256 * 1024;
 /**
- * The slowest supported link (4 kbit/s). Timeouts are extended by the time that a message takes at
- * this speed.
+ * The speed of the slowest supported network link (4 kbit/s). Timeouts are extended by the time
+ * that sending a message takes at this speed.
  */
 const SLOWEST_BYTES_PER_MS = 0.5;
 
@@ -81,9 +85,12 @@ const RETURN_CODES = new Map<number, number>([
   [ReturnCode.NotAuthorized, Reason.NotAuthorized],
 ]);
 
-/** One MQTT client connection to a bridge's peer. It does not store messages or reconnect. */
+/**
+ * One MQTT client connection from a bridge to another broker (its peer). This class does not store
+ * messages and does not reconnect.
+ */
 export class PeerConnection {
-  /** The output buffer. Call `flush` after writing to it. */
+  /** The buffer for outgoing packets. Call `flush()` after adding a packet, so that it is sent. */
   readonly packets = new PacketWriter();
   readonly #abort = new AbortController();
   #socket: SocketWriter | undefined;
@@ -94,7 +101,10 @@ export class PeerConnection {
   #timer: Timer | undefined;
   #heardAt = 0;
   #wroteAt = 0;
-  /** When the oldest unanswered PINGREQ was sent. Any data from the peer clears it. */
+  /**
+   * The time at which the oldest unanswered PINGREQ was sent. The field is cleared when any data
+   * arrives from the peer.
+   */
   #askedAt: number | undefined;
   #owed: { readonly message: Message; readonly since: number } | undefined;
 
@@ -252,7 +262,7 @@ export class PeerConnection {
     return this.packets.length > CONGESTED_BYTES;
   }
 
-  /** Sends an encoded packet after everything that is already buffered in `packets`. */
+  /** Sends an encoded packet after all packets that are already in the output buffer. */
   send(packet: Uint8Array): void {
     this.packets.output.share(packet);
     this.flush();

@@ -9,7 +9,7 @@ import { unreadable } from "../../config/walk.ts";
 
 export interface Secrets {
   readonly password: Uint8Array | undefined;
-  /** `ca`, `cert` and `key` are in PEM format. */
+  /** The trusted CA certificates for verifying the peer, in PEM format. */
   readonly ca: string | undefined;
   readonly cert: string | undefined;
   readonly key: string | undefined;

@@ -24,8 +24,8 @@ export interface PeerAcknowledgement {
 
 export interface Incoming extends PublishPacket {
   /**
-   * Why the message is invalid, if it is. The bridge stays connected, because the server would
-   * resend the message after a reconnect.
+   * The reason why the received message is invalid, or undefined if it is valid. An invalid message
+   * does not close the connection, because the server would resend the message after a reconnect.
    */
   readonly fault: string | undefined;
 }
@@ -48,8 +48,9 @@ const SECTIONS = new Map<number, number>([
 ]);
 
 /**
- * A streaming packet decoder. Read bytes into `room()`, call `filled`, then call `next` for each
- * packet. The packets do not share memory with the buffer.
+ * A streaming decoder for the MQTT packets that a server sends. Read bytes into the buffer from
+ * `room()`, report their number with `filled()`, and then call `next()` for each packet. The
+ * decoded packets do not share memory with the buffer.
  */
 export class ServerPackets {
   readonly #reader: PacketReader = new PacketReader();
@@ -63,7 +64,8 @@ export class ServerPackets {
   constructor(private readonly level: 4 | 5, private readonly largest: number) {}
 
   /**
-   * Returns the buffer for the next socket read. Call it only after `next` has returned undefined.
+   * Returns the buffer for the next socket read. Call this method only after all complete packets
+   * have been decoded with `next()`.
    */
   room(): Uint8Array {
     const size = Math.max(READ_BYTES, this.#wanted);

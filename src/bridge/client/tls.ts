@@ -1,4 +1,4 @@
-/** Wraps a bridge's TLS connection as a `ByteLink`. */
+/** Opens a bridge's TLS connection and wraps it as a byte stream. */
 import type { TLSSocket } from "node:tls";
 import type { PeerAddress } from "../../config/peer.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";

@@ -14,13 +14,16 @@ import { Retry } from "../retry.ts";
 import { Echoes, Redeliveries } from "./repeats.ts";
 
 /**
- * Reading from the peer pauses when more payload bytes than this are waiting. This limit is needed
- * because Receive Maximum does not apply to QoS 0 or MQTT 3.1.1.
+ * The number of received but unacknowledged payload bytes at which the bridge stops reading from
+ * its peer. This limit is needed because Receive Maximum does not apply to QoS 0 or MQTT 3.1.1.
  */
 const WAITING_BYTES = 32 * 1024 * 1024;
 const BEYOND_WINDOW = 1_024;
 
-/** Retry delays for local storage, which are shorter than those for a peer. */
+/**
+ * The minimum and maximum delay before the bridge tries again to store a received message. The
+ * delays are shorter than those for reconnecting to the peer.
+ */
 const STORE_RETRY = { retryMinMs: 100, retryMaxMs: 5_000 };
 
 /**
@@ -41,9 +44,9 @@ interface InboxEntry {
 }
 
 /**
- * Publishes the messages received from the peer in order, and acknowledges each one after it is
- * stored. A message waits for the previous one on its topic, because a full store could refuse that
- * one and still accept a smaller, later one.
+ * Publishes the messages that a bridge receives from its peer, in order, and acknowledges each one
+ * after it is stored. A message waits until the previous message on its topic is stored. Otherwise,
+ * nearly full storage could refuse the earlier message and still accept a smaller, later one.
  */
 export class Inbox {
   readonly retry: Retry;
@@ -55,9 +58,7 @@ export class Inbox {
   readonly #redeliveries = new Redeliveries();
   readonly #echoes: Echoes;
   #connection: PeerConnection | undefined;
-  /**
-   * `#entries` holds all unacknowledged messages. `#fresh` holds those not yet passed to storage.
-   */
+  /** All messages received from the peer that have not been acknowledged yet, oldest first. */
   readonly #entries = new Fifo<InboxEntry>();
   readonly #fresh = new Fifo<InboxEntry>();
   readonly #refused = new Set<InboxEntry>();
@@ -65,9 +66,15 @@ export class Inbox {
   readonly #busy = new Map<string, number>();
   #due: InboxEntry[] = [];
   #bytes = 0;
-  /** True if the last refusal was caused by a full disk or a failed provider. */
+  /**
+   * True if the most recent failure to store a received message was caused by a full disk or a
+   * storage error.
+   */
   #storageAway = false;
-  /** The number of QoS 0 messages that bypassed the queue and have no result yet. */
+  /**
+   * The number of QoS 0 messages that were published ahead of the messages waiting for storage, and
+   * that the broker has not yet accepted or refused.
+   */
   #overtaking = 0;
   #pumping = false;
   #unflushed = 0;
@@ -87,8 +94,8 @@ export class Inbox {
   }
 
   /**
-   * Reads the newest stored records, so that duplicates are detected if a crash lost their
-   * acknowledgements.
+   * Reads the newest stored messages at startup, to recognize them if the peer sends them again.
+   * The peer does that when a crash prevented their acknowledgement.
    * @throws StorageFailure
    */
   async load(): Promise<void> {
@@ -114,8 +121,8 @@ export class Inbox {
   }
 
   /**
-   * Handles a lost connection. Messages not yet stored are kept, because the peer may discard the
-   * session and never resend them.
+   * Handles the loss of the connection to the peer. Received messages that are not stored yet are
+   * kept, because the peer may discard the session and never resend them.
    */
   lost(): void {
     this.#connection = undefined;
@@ -127,7 +134,10 @@ export class Inbox {
     }
   }
 
-  /** Records that the bridge sent `message` to the peer, so that an echo of it is dropped. */
+  /**
+   * Records that the bridge sent `message` to the peer, so that the message is dropped if the peer
+   * sends it back.
+   */
   sent(message: Message): void {
     if (this.#connection?.level === 4 && this.#rule(message.topic)) this.#echoes.expect(message);
   }
@@ -153,8 +163,9 @@ export class Inbox {
   }
 
   /**
-   * Publishes a QoS 0 broadcast ahead of the records that wait for storage, so that connected
-   * subscribers still get live messages from the peer. Returns false if the packet must be queued.
+   * Publishes a received QoS 0 message on an ordinary topic ahead of the messages that wait for
+   * storage. Connected subscribers thus still get live messages from the peer while storage fails.
+   * Returns false if the packet must be queued instead.
    */
   #overtakes(packet: Incoming): boolean {
     const { publisher, routes } = this.broker;
@@ -205,8 +216,8 @@ export class Inbox {
   }
 
   /**
-   * Converts a packet to a local publish. Returns undefined for a duplicate, and for a message that
-   * is dropped and counted.
+   * Converts a PUBLISH packet from the peer into a local publish. Returns undefined if the message
+   * is a duplicate, is looping, or is dropped as invalid or unmatched.
    */
   #request(packet: Incoming): PublishRequest | undefined {
     const { deps, broker: { publisher, routes } } = this;

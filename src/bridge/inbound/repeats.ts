@@ -7,12 +7,12 @@ import type { Incoming } from "../client/server_packets.ts";
  * Detects messages that the peer resends because their acknowledgement was lost with a connection.
  */
 export class Redeliveries {
-  /** Digests of recent messages by packet identifier, oldest first. */
+  /** Hashes of the most recently received messages, by packet identifier and oldest first. */
   readonly #seen = new Map<number, string>();
 
   /**
-   * Remembers a delivery, keeping at most `most` of them. Returns true if the packet has the DUP
-   * flag and was seen before.
+   * Returns true if `packet` is a redelivery: it has the DUP flag, and the same message was
+   * received before. Also remembers the packet, keeping at most `most` packets.
    */
   repeats(packet: Incoming, id: string | undefined, most: number): boolean {
     if (packet.qos === 0) return false;
@@ -28,8 +28,8 @@ export class Redeliveries {
   }
 
   /**
-   * Forgets a packet identifier after its PUBREL. The next message with this identifier is a new
-   * one.
+   * Forgets the message with this packet identifier after its PUBREL, because the peer may now
+   * reuse the identifier for a new message.
    */
   released(packetId: number): void {
     this.#seen.delete(packetId);
@@ -40,13 +40,16 @@ export class Redeliveries {
   }
 }
 
-/** How long an echo is expected, and the most echoes that are tracked at once. */
+/**
+ * The time in ms for which the bridge expects that an MQTT 3.1.1 peer may send a forwarded message
+ * back.
+ */
 const ECHO_MS = 30_000;
 const MOST_ECHOES = 16_384;
 
 /**
  * Detects the bridge's own messages when the peer sends them back. MQTT 3.1.1 has no No Local
- * option, so a message that matches one of the bridge's subscriptions returns once.
+ * option, so a forwarded message comes back once if it matches one of the bridge's subscriptions.
  */
 export class Echoes {
   readonly #awaited = new Map<string, { count: number; until: number }>();

@@ -11,9 +11,10 @@ import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 
 /**
- * Keeps the bridge's subscriptions at the peer equal to the filters of its inbound rules. The list
- * of subscriptions is stored, so that a removed rule is unsubscribed. It also avoids subscribing
- * again to an MQTT 3.1.1 peer, which would resend its retained messages.
+ * Keeps the bridge's subscriptions at the peer equal to the topic filters of its inbound rules. The
+ * list of subscriptions is stored, so that the filter of a removed rule can be unsubscribed. The
+ * stored list also avoids a repeated SUBSCRIBE to an MQTT 3.1.1 peer, which would resend its
+ * retained messages.
  */
 export class PeerSubscriptions {
   readonly retry: Retry;
@@ -93,8 +94,9 @@ export class PeerSubscriptions {
   }
 
   /**
-   * Subscribes to the missing filters. Old filters are unsubscribed only after those are
-   * acknowledged, so that no message is missed in between.
+   * Subscribes at the peer to the topic filters that are still missing, and unsubscribes from those
+   * no longer needed. Unsubscribing waits until the new subscriptions are acknowledged, so that no
+   * message is missed.
    */
   #ask(): void {
     if (this.#link === undefined || this.asking) return;

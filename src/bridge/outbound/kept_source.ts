@@ -7,13 +7,13 @@ import type { BridgeLane } from "./lane.ts";
 import { LogSource } from "./log_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
-/** The most records that one storage call deletes. */
+/** The maximum number of records that one storage call deletes. */
 const REMOVED_AT_ONCE = 10_000;
 
 /**
- * Buffers broadcasts in storage for a bridge rule with `keep`. Each message is appended to the
- * rule's own log before the publisher is acknowledged, and deleted once the peer has acknowledged
- * it.
+ * Buffers messages on ordinary topics in storage for a bridge rule with the `keep` setting, so that
+ * they survive an outage. Each message is appended to the rule's own log before the publisher is
+ * acknowledged. It is deleted after the other broker has acknowledged it.
  */
 export class KeptSource implements BridgeSource {
   #removing = false;
@@ -28,7 +28,8 @@ export class KeptSource implements BridgeSource {
   ) {}
 
   /**
-   * Opens the rule's log and loads its read position.
+   * Opens the stored log in which a bridge rule buffers its messages, and loads the rule's read
+   * position.
    * @throws StorageFailure
    */
   static async open(rule: OutboundRule, provider: Provider, lane: BridgeLane): Promise<KeptSource> {
@@ -58,7 +59,10 @@ export class KeptSource implements BridgeSource {
     return this.reader.since;
   }
 
-  /** Returns the row that appends a matching publish to the rule's log. */
+  /**
+   * Returns the storage write that adds a copy of `message` to the bridge rule's buffer, with the
+   * callback that starts forwarding the copy once it is stored.
+   */
   copies(message: Message): Copies {
     const row = { kind: "append" as const, store: this.store, message, offset: 0 };
     return {

@@ -4,28 +4,34 @@ import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
-/** A message that is queued for the peer. */
+/** A message that a bridge has queued for sending to the other broker (the peer). */
 export interface Parcel {
   /** The message, with its topic already mapped to the peer's topic. */
   readonly message: Message;
   /**
-   * True if the message is dropped when its Message Expiry Interval ends. This applies to
-   * broadcasts, but not to the records of a channel.
+   * True if the message is dropped when its Message Expiry Interval ends before it is sent. That
+   * applies to messages on ordinary topics, but not to messages stored in a channel.
    */
   readonly perishable: boolean;
   /** Called once, when the peer has accepted the message or it was dropped and counted. */
   done(): void;
   /**
-   * The previous message of the same topic. It is set only in chained mode, where a message is sent
-   * before the previous one is acknowledged.
+   * The previous message of the same topic. The field is set only if the bridge sends a topic's
+   * messages without waiting for each acknowledgement.
    */
   ahead?: Parcel;
-  /** In chained mode, the sequence number with which the message was last sent. */
+  /**
+   * The sequence number with which the message was last sent. Only another saguin broker gets
+   * sequence numbers, which it uses to keep each topic in order.
+   */
   turn?: number;
   finished?: true;
 }
 
-/** Returns the nearest earlier message of the same topic that is still unfinished. */
+/**
+ * Returns the closest earlier message of the same topic that has been neither acknowledged nor
+ * dropped.
+ */
 export function aheadOf(parcel: Parcel): Parcel | undefined {
   while (parcel.ahead?.finished) parcel.ahead = parcel.ahead.ahead;
   return parcel.ahead;
@@ -33,37 +39,47 @@ export function aheadOf(parcel: Parcel): Parcel | undefined {
 
 /** The queued and in-flight messages of one topic. */
 interface TopicWindow {
-  /** The number of messages that are ready, in flight or refused. They all have the QoS `qos`. */
+  /**
+   * The number of this topic's messages that are ready to send, in flight, or refused and waiting
+   * for a retry. All these messages have the same QoS.
+   */
   out: number;
   qos: number;
-  /** The newest message that was released for sending. */
+  /** The message of this topic that most recently became ready to send. */
   last: Parcel | undefined;
   /**
-   * Messages that the peer refused while an earlier one was unfinished. They are resent when the
-   * earlier one finishes.
+   * The messages that the peer refused while an earlier message of the same topic was still
+   * unacknowledged. They are resent once the earlier message is acknowledged or dropped.
    */
   bounced: Parcel[] | undefined;
   waiting: Fifo<Parcel> | undefined;
 }
 
 /**
- * Orders the outgoing messages of one source. Messages of one topic are sent in order, and
- * different topics in parallel. A refused message blocks its topic until the peer accepts it. The
- * source limits how many messages are queued.
+ * A queue of a bridge's outgoing messages, for one rule and one channel or the ordinary topics.
+ * Messages of one topic are sent in order, and different topics in parallel. A stored message that
+ * the peer refuses blocks its topic until the peer accepts it. The code that fills the queue limits
+ * its size.
  */
 export class BridgeLane {
-  /** The messages that the outbox may send now. */
+  /**
+   * The messages that may be sent to the peer now, because they do not have to wait for an earlier
+   * message of their topic.
+   */
   readonly ready = new Fifo<Parcel>();
   readonly retry: Retry;
-  /** Why the peer refuses a message of this lane, or undefined if it refuses none. */
+  /**
+   * The reason why the peer refuses a message of this queue, or undefined if no refused message is
+   * waiting for a retry.
+   */
   reason: string | undefined;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
   readonly #refused = new Set<Parcel>();
   #due: Parcel[] = [];
 
   /**
-   * @param stored false if the messages exist only in memory; a refused one is then dropped instead
-   *   of retried
+   * @param stored false if the queue's messages exist only in memory; a message that the peer
+   *   refuses is then dropped instead of retried
    */
   constructor(
     private readonly deps: BridgeContext,
@@ -113,8 +129,9 @@ export class BridgeLane {
   }
 
   /**
-   * Requeues a chained message that the peer refused, perhaps only because it refused an earlier
-   * one. The message is resent once it is the oldest of its topic.
+   * Requeues a message that the peer refused while an earlier message of its topic was
+   * unacknowledged. The earlier message may be the only reason for the refusal. The message is
+   * resent once it is the oldest unfinished one of its topic.
    */
   bounce(parcel: Parcel): void {
     if (aheadOf(parcel) === undefined) this.#offer(parcel);

@@ -8,8 +8,8 @@ import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 
 const SCAN_PAGE = 256;
 /**
- * Waiting values are kept in memory for at most this many topics, and only up to `SMALL_BYTES`
- * each. Other values are read from the store when they are sent.
+ * The maximum number of topics whose unsent values are kept in memory. Further values, and large
+ * values, are read from storage when they are sent.
  */
 const VALUES_IN_HAND = 1_024;
 const SMALL_BYTES = 4_096;
@@ -21,15 +21,16 @@ interface ValueChange {
 }
 
 /**
- * Sends the newest value of each changed topic of a latest channel to the peer. The lowest
- * unacknowledged offset is stored, so that unsent changes are found again after a restart.
+ * Forwards a `latest` channel over a bridge by sending the newest value of each changed topic to
+ * the other broker. The lowest unacknowledged offset is stored, so that unsent changes are found
+ * again after a restart.
  */
 export class LatestSource implements BridgeSource {
   /** The changes that wait to be sent, by topic, in offset order. */
   readonly #waiting = new Map<string, ValueChange>();
   /**
-   * An iterator over `#waiting`. It is reused, because a new one would have to skip all deleted
-   * entries again.
+   * An iterator over the map of unsent changes. The iterator is reused, because a new one would
+   * have to skip all deleted map entries again.
    */
   #turn = this.#waiting.entries();
   readonly #sending = new Map<string, ValueChange>();
@@ -55,7 +56,9 @@ export class LatestSource implements BridgeSource {
   }
 
   /**
-   * Loads the stored position and finds the unsent changes. Call it before anything is published.
+   * Creates the object that forwards `channel` for a bridge rule. It loads the rule's stored read
+   * position and finds the changes that were not sent yet. Call this method before anything is
+   * published.
    * @throws StorageFailure
    */
   static async open(
@@ -102,8 +105,9 @@ export class LatestSource implements BridgeSource {
   }
 
   /**
-   * Queues a change of a topic. `offset` is 0 for the deletion of a topic that had no local value.
-   * It is still sent, because the peer may have a value.
+   * Queues a changed value for sending to the other broker. `offset` is 0 if the change deletes a
+   * topic that had no local value. Such a deletion is still sent, because the other broker may have
+   * a value.
    */
   changed(offset: Offset, message: Message): void {
     const { topic, timestamp, payload } = message;
@@ -141,8 +145,8 @@ export class LatestSource implements BridgeSource {
   }
 
   /**
-   * True if another value may be sent. While the link is down, values stay in `#waiting`, where
-   * newer ones replace them.
+   * True if another value may be sent to the other broker now. It is false while the bridge is
+   * disconnected, so that unsent values keep waiting and can be replaced by newer ones.
    */
   get #hasRoom(): boolean {
     const { settings, connected, stopped } = this.rule.deps;

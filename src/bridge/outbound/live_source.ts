@@ -7,8 +7,8 @@ import type { BridgeLane } from "./lane.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
 /**
- * The size limit of the queue for a link that is slower than the publishers. Each message counts as
- * its size plus `OVERHEAD_BYTES`.
+ * The size limit in bytes of the in-memory queue that fills when a bridge's connection is slower
+ * than the publishers. Each message counts as its size plus a fixed overhead.
  */
 const QUEUE_BYTES = 32 * 1024 * 1024;
 const OVERHEAD_BYTES = 400;
@@ -20,11 +20,15 @@ interface QueuedBroadcast {
   accepted: boolean | undefined;
 }
 
-/** Forwards broadcasts to the peer from a memory queue. They are dropped while the link is down. */
+/**
+ * Forwards messages on ordinary topics (those without a channel) to the other broker through an
+ * in-memory queue. New messages are dropped while the bridge is disconnected.
+ */
 export class LiveSource implements BridgeSource {
   /**
-   * Publishes that wait for their result. The queue preserves their order, because a publish that
-   * must be stored can be accepted after a later one that need not be.
+   * The publishes that the local broker has not yet accepted or refused, in order of arrival. The
+   * queue keeps that order for forwarding, because a publish that needs a storage write can be
+   * accepted after a later publish that needs none.
    */
   readonly #undecided = new Fifo<QueuedBroadcast>();
   readonly #waiting = new Set<QueuedBroadcast>();
@@ -44,7 +48,10 @@ export class LiveSource implements BridgeSource {
     return this.#waiting.values().next().value?.message.timestamp;
   }
 
-  /** Queues a matching publish for the peer, unless the link is down or the queue is full. */
+  /**
+   * Queues a published message for the other broker. The message is dropped and counted if the
+   * bridge is disconnected or the queue is full.
+   */
   copies(published: Message): Copies | undefined {
     const { deps } = this.rule;
     if (deps.whyDown !== undefined) {

@@ -8,7 +8,8 @@ import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { ReadSize } from "./read_size.ts";
 
 /**
- * How many records are read ahead of the send window, so that the next read overlaps with sending.
+ * The number of records that a bridge loads before it can send them, so that storage reads overlap
+ * with sending.
  */
 const READ_AHEAD = 256;
 /**
@@ -18,15 +19,18 @@ const READ_AHEAD = 256;
 const SHARED_BYTES = 64 * 1024;
 
 /**
- * A log that an outbound rule reads: an append channel, or the broadcasts stored for a rule with
- * `keep`.
+ * A stored message log that an outbound bridge rule forwards. It is either an append channel, or
+ * the log that buffers messages on ordinary topics for a rule with the `keep` setting.
  */
 export interface Readable {
   readonly channel: ReadChannel;
-  /** The offset at which a rule starts if it has no stored position. */
+  /** The offset at which a bridge rule starts to read if it has no stored read position. */
   readonly start: Offset;
   readonly perishable: boolean;
-  /** Called when the records from `position` up to `floor` were deleted before they were read. */
+  /**
+   * Called when records were deleted before the bridge had read them. The lost offsets run from
+   * `position` up to `floor`, the oldest offset still stored.
+   */
   readonly passed: (position: Offset, floor: Offset) => void;
 }
 
@@ -37,18 +41,19 @@ interface TakenRecord {
 }
 
 /**
- * Sends the records of a log to the peer, starting at a stored position. At most one window of
- * records is sent past the stored position, so a crash causes at most one window of duplicates.
- *
- * ```
- * stored | #unstored | position, #open | #read | #cursor ... end of the log
- * ```
+ * Forwards the records of a stored message log to the other broker, starting at the stored read
+ * position. The number of records that are sent past the stored position is limited to the bridge's
+ * Receive Maximum setting. A crash therefore causes at most that many duplicates.
  */
 export class LogSource implements BridgeSource {
-  /** The offsets that are acknowledged without a gap but not yet covered by the stored position. */
+  /**
+   * The offsets of the acknowledged records that the read position has passed in memory, but not
+   * yet in storage.
+   */
   readonly #unstored = new Fifo<Offset>();
   /**
-   * The records that are being sent, and acknowledged records that follow an unacknowledged one.
+   * The records that were queued for the other broker, in offset order, starting with the oldest
+   * unacknowledged one. Later records stay in the list even if they are acknowledged.
    */
   readonly #open = new Fifo<TakenRecord>();
   readonly #read = new Fifo<StoredRecord>();
@@ -87,7 +92,8 @@ export class LogSource implements BridgeSource {
   }
 
   /**
-   * Creates a source that starts at the rule's stored position.
+   * Creates the object that forwards `log` for a bridge rule, starting at the rule's stored read
+   * position.
    * @throws StorageFailure
    */
   static async open(rule: OutboundRule, log: Readable, lane: BridgeLane): Promise<LogSource> {
@@ -106,7 +112,7 @@ export class LogSource implements BridgeSource {
     return (this.#open.peek() ?? this.#read.peek())?.offset ?? this.#cursor.at;
   }
 
-  /** The stored position, from which sending resumes after a restart. */
+  /** The read position that is in storage. Forwarding resumes from this offset after a restart. */
   get stored(): Offset {
     return this.#position.stored.offset;
   }
@@ -139,7 +145,10 @@ export class LogSource implements BridgeSource {
     this.#bytes += message.payload.length;
   }
 
-  /** Sends records while the window has space, and reads ahead. */
+  /**
+   * Sends records to the other broker until the in-flight limit is reached, and loads further
+   * records from storage in advance.
+   */
   fill(): void {
     const { settings: { receiveMaximum: window }, stopped } = this.rule.deps;
     if (stopped) return;
@@ -170,8 +179,8 @@ export class LogSource implements BridgeSource {
   }
 
   /**
-   * Runs once for all acknowledgements of one socket read, so that they share one write of the
-   * position.
+   * Schedules a write of the read position and sends more records. The function runs once for all
+   * acknowledgements that arrived in one socket read, so that they share one write.
    */
   readonly #answered = () => {
     this.#planned = false;

@@ -12,23 +12,26 @@ import { aheadOf, BridgeLane, type Parcel } from "./lane.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /**
- * Packet identifiers up to this one are for QoS 2. Those above `LAST_PUBLISH_ID` are for
- * subscriptions.
+ * The number of packet identifiers, starting from 1, that the bridge reserves for QoS 2 messages.
  */
 const QOS_2_IDS = 16;
+/** The highest packet identifier for a PUBLISH. Higher ones are for SUBSCRIBE and UNSUBSCRIBE. */
 export const LAST_PUBLISH_ID = 65_000;
 
-/** The most messages that one lane sends before the next lane is served. */
+/**
+ * The maximum number of messages that a bridge sends from one of its outgoing queues before it
+ * serves the next queue.
+ */
 const TURN = 16;
 /**
- * After this many QoS 1 or 2 messages the bridge yields to local clients, even if its window has
- * space.
+ * The number of QoS 1 or 2 messages after which the bridge yields to the event loop, so that local
+ * clients are served. The bridge yields even if it could send more.
  */
 const BURST = 20;
 
 /**
- * If this many connections end on the same unacknowledged message, the message is treated as
- * refused.
+ * The number of lost connections after which the oldest unacknowledged message is treated as
+ * refused. The limit is needed because some brokers refuse a message by disconnecting.
  */
 const STRIKES = 3;
 
@@ -51,19 +54,23 @@ interface Flight {
 }
 
 /**
- * The send window of one bridge, which its lanes share round-robin. Messages in flight are kept
- * when a connection is lost, and are sent first on the next one.
+ * Sends the outgoing messages of one bridge and tracks those that are not yet acknowledged. The
+ * bridge's outgoing queues share one in-flight limit and are served round-robin. Unacknowledged
+ * messages are kept when a connection is lost, and are sent first on the next connection.
  */
 export class BridgeOutbox {
   #link: { readonly connection: PeerConnection; readonly terms: Terms } | undefined;
   readonly #turns = new Set<BridgeLane>();
   /** The messages in flight by packet identifier, oldest first. */
   readonly #flights = new TurnoverMap<number, Flight>();
-  /** The messages in flight that must still be resent on this connection. */
+  /**
+   * The unacknowledged messages from an earlier connection that have not been resent on the current
+   * connection yet.
+   */
   readonly #again = new Fifo<Flight>();
   /**
-   * QoS 2 packet identifiers that the peer may still hold for a message that this bridge no longer
-   * tracks.
+   * The QoS 2 packet identifiers that the peer may still consider in use, although the bridge no
+   * longer tracks their messages. A PUBREL is sent for each one before it is used again.
    */
   readonly #doubtful = new Set(Array.from({ length: QOS_2_IDS }, (_, at) => at + 1));
   #releasing = false;
@@ -74,7 +81,7 @@ export class BridgeOutbox {
   #burst = 0;
   #saidNoRetain = false;
 
-  /** @param left called for every message that is written to the peer */
+  /** @param left a callback that is called for every message that is sent to the peer */
   constructor(
     private readonly deps: BridgeContext,
     private readonly relays: Relays,
@@ -119,8 +126,9 @@ export class BridgeOutbox {
   }
 
   /**
-   * Handles a lost connection. Many brokers refuse a message by disconnecting, and MQTT 3.1.1 has
-   * no other way. Returns true if the oldest message was set aside as refused for that reason.
+   * Handles the loss of the connection to the peer. If several connections have ended on the same
+   * unacknowledged message, that message is treated as refused and the result is true. This is
+   * needed because many brokers refuse a message by disconnecting, and MQTT 3.1.1 has no other way.
    */
   lost(reason: string): boolean {
     this.#link = undefined;
@@ -168,7 +176,10 @@ export class BridgeOutbox {
     else lane.refuse(parcel, reason);
   }
 
-  /** Sends queued messages while the window has space. Resends go first. */
+  /**
+   * Sends queued messages to the peer until the in-flight limit is reached. Unacknowledged messages
+   * from an earlier connection are resent first.
+   */
   pump(): void {
     while (this.#hasRoom && this.#again.length > 0) {
       const flight = this.#again.shift()!;
@@ -199,7 +210,10 @@ export class BridgeOutbox {
     return this.#flights.size - this.#again.length < window;
   }
 
-  /** Sends the lane's next message. Returns false if no packet identifier is free. */
+  /**
+   * Sends the next message of the outgoing queue `lane` to the peer. Returns false if no packet
+   * identifier is free.
+   */
   #sendNext(lane: BridgeLane): boolean {
     const parcel = lane.ready.peek()!;
     const { maxQos, relays } = this.#link!.terms;
@@ -229,8 +243,9 @@ export class BridgeOutbox {
   }
 
   /**
-   * Returns a free QoS 2 packet identifier, if any. Identifiers that the peer may still hold are
-   * released first, or it would treat a new message as a duplicate.
+   * Returns a free QoS 2 packet identifier, or undefined if there is none. Identifiers that the
+   * peer may still consider in use are first freed with PUBREL. Otherwise the peer would treat a
+   * new message as a duplicate.
    */
   #nextQos2Id(): number | undefined {
     if (this.#doubtful.size > 0) {

@@ -1,13 +1,16 @@
 import type { Context } from "../../broker/context.ts";
 
 const SMALL_READ = 64;
-/** For this long after a publish, local clients count as active. */
+/**
+ * The time in ms after a publish during which local clients count as active. The bridge reads its
+ * backlog in small batches during that time.
+ */
 const EXPECTED_MS = 500;
 
 /**
- * Chooses how many records a bridge reads from its backlog at once. Reads are small while local
- * clients publish, because a backlog keeps all cores of a gateway busy and a PUBACK may have to
- * wait for a whole read.
+ * Chooses how many stored records a bridge reads at once when it has a backlog. Reads are small
+ * while local clients publish. On a small gateway a backlog keeps all CPU cores busy, so a client's
+ * PUBACK may have to wait for a whole read.
  */
 export class ReadSize {
   #publishes = 0;

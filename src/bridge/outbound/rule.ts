@@ -9,10 +9,16 @@ import { TopicMapping } from "../../topics/template.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import type { BridgeLane } from "./lane.ts";
 
-/** The most payload bytes that one source keeps in memory, unless a single message is larger. */
+/**
+ * The maximum number of payload bytes that a bridge rule loads into memory from one channel or log.
+ * A single larger message is still allowed.
+ */
 export const BYTES_IN_HAND = 8 * 1024 * 1024;
 
-/** A source of messages for an outbound rule: a channel, or broadcasts. */
+/**
+ * Supplies the messages that an outbound bridge rule forwards, either from one channel or from the
+ * ordinary topics that belong to no channel.
+ */
 export interface BridgeSource {
   readonly lane: BridgeLane;
   /** An upper estimate of the number of messages that wait to be sent. */
@@ -29,10 +35,15 @@ export interface BridgeSource {
  */
 export class OutboundRule {
   readonly sources: BridgeSource[] = [];
-  /** The current storage error of each channel that is failing. */
+  /**
+   * The current storage error message, by channel name, for each channel that this rule cannot read
+   * or write.
+   */
   readonly failures = new Map<string, string>();
   readonly filter: string;
-  /** The reader name under which the rule's positions are stored. */
+  /**
+   * The subscriber name under which this bridge rule's read positions are stored in the channels.
+   */
   readonly reader: string;
   readonly #mapping: TopicMapping;
   readonly #ahead: readonly TopicMapping[];
@@ -52,8 +63,8 @@ export class OutboundRule {
   }
 
   /**
-   * Returns true if this is the first rule that matches the message, and loop detection allows
-   * forwarding it.
+   * Returns true if this rule must forward `message`: it is the bridge's first outbound rule that
+   * matches the topic, and forwarding would not cause a loop.
    */
   takes(message: Message): boolean {
     if (!this.carries(message.topic)) return false;
@@ -68,8 +79,8 @@ export class OutboundRule {
   }
 
   /**
-   * Returns the message with its topic mapped for the peer. If the mapped topic is invalid, counts
-   * a drop and returns undefined.
+   * Returns `message` with its topic rewritten to the topic that it will have at the other broker.
+   * If the new topic is invalid, counts the message as dropped and returns undefined.
    */
   addressed(message: Message): Message | undefined {
     const topic = this.#mapping.map(message.topic);
@@ -82,8 +93,8 @@ export class OutboundRule {
   }
 
   /**
-   * Runs a storage operation and returns true if it succeeded. A failure is logged once and kept in
-   * `failures`, and the next tick retries.
+   * Runs the storage operation `work` on `channel`, and returns true if it succeeded. A failure is
+   * logged once and remembered for the bridge's status report. The caller retries later.
    */
   async guarded(channel: string, work: () => Promise<void>): Promise<boolean> {
     const { log } = this.deps.context;

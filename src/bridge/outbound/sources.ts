@@ -1,4 +1,4 @@
-/** Connects an outbound rule to the channels and broadcasts that match its filter. */
+/** Connects an outbound bridge rule to the channels and ordinary topics that match its filter. */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -11,8 +11,8 @@ import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
 /**
- * Opens a source for each matching append or latest channel, and one for broadcasts. Queues are
- * never forwarded.
+ * Sets up forwarding for an outbound bridge rule, from each matching append or latest channel and
+ * from the ordinary topics. Queue channels are never forwarded.
  * @param home the storage provider that holds the broker's sessions
  * @throws StorageFailure
  */

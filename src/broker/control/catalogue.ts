@@ -10,9 +10,9 @@ import {
 } from "./request.ts";
 
 /**
- * Answers a catalogue request with a channel's type and filter, and the operations that the client
- * may perform on it. If the client has no permission on the channel, the reply is the same as for a
- * channel that does not exist.
+ * Answers a client's request for the description of the channel `name`. The reply has the channel's
+ * type, its topic filter, and the operations that the client may perform on it. If the client has
+ * no permission on the channel, the reply is empty, as for a channel that does not exist.
  */
 export function catalogue(
   deps: ControlDependencies,

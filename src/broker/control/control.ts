@@ -14,8 +14,8 @@ import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";
 
 /**
- * Dispatches the requests on the five control topics under `$saguin/`. `Routes` maps a topic to its
- * request type, and each type has its own file in this folder.
+ * Handles the requests that clients send to the broker by publishing to a control topic under
+ * `$saguin/`. The class passes each of the five request types to its handler.
  */
 export class ControlTopics {
   readonly #deps: ControlDependencies;
@@ -46,10 +46,10 @@ export class ControlTopics {
   }
 
   /**
-   * Handles one control request. The reply has been written to `link` when this resolves, so it is
-   * sent before the PUBACK.
-   * @return undefined on success, or the refusal to report at QoS 1 and 2; at QoS 0 the caller
-   *   ignores it
+   * Handles one request that a client published to a control topic. The reply is written to the
+   * connection `link` before the promise resolves, so the client gets the reply before the PUBACK.
+   * @return undefined on success, or the error for the acknowledgement; at QoS 0 the caller ignores
+   *   the error
    */
   async handle(
     session: Session,

@@ -11,8 +11,8 @@ import {
 } from "./request.ts";
 
 /**
- * Handles a request to close another client's connection. That client's session is kept. The
- * request also works at QoS 0.
+ * Handles a client's request to close the connection of another client. The session of the
+ * disconnected client is kept. The request may be published at any QoS.
  */
 export function disconnect(
   deps: ControlDependencies,

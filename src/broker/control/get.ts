@@ -16,8 +16,8 @@ import {
 } from "./request.ts";
 
 /**
- * Handles a request for the current value of one topic in a latest channel. The client is not
- * subscribed to the topic.
+ * Handles a client's request for the current value of one topic in a `latest` channel. The value is
+ * sent once as a reply, and no subscription is created.
  */
 export async function get(
   deps: ControlDependencies,

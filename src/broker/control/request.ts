@@ -9,7 +9,10 @@ import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/consumer_groups.ts";
 
-/** A request on a control topic, with the session and the connection that it came from. */
+/**
+ * A request that a client sent to the broker by publishing to a `$saguin/` control topic, with the
+ * session and the connection that it came from.
+ */
 export interface ControlRequest {
   readonly session: Session;
   /**
@@ -23,8 +26,8 @@ export interface ControlRequest {
 export type ControlVerb = "write" | "read" | "seek" | "delete" | "consume";
 
 /**
- * The operations that each type of channel supports, in the order in which the catalogue lists
- * them.
+ * The operations that each type of channel supports, in the order in which they are listed when a
+ * client asks for a channel's description.
  */
 export const VERBS: Readonly<Record<Channel["kind"], readonly ControlVerb[]>> = {
   append: ["write", "read", "seek"],

@@ -4,8 +4,8 @@ import { type ControlDependencies, type ControlRequest, notAllowed, refusal } fr
 const LAPSED = refusal("the lease of this job is no longer current: the answer changes nothing");
 
 /**
- * Handles a worker's response to a queue job. Returns a refusal if the worker's lease on the job is
- * no longer current.
+ * Handles a worker's response (`ack` or `return`) to a job of the queue `name`. Returns a refusal
+ * if the job is no longer assigned to that worker, for example after a timeout.
  */
 export async function response(
   deps: ControlDependencies,

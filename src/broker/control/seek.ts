@@ -26,7 +26,10 @@ import { parseSeekTarget } from "./seek_target.ts";
 import type { GroupReader } from "../channels/group_reader.ts";
 import { soughtGroups } from "./seek_group.ts";
 
-/** The reason why a seek was refused. `word` is sent as the payload of the reply. */
+/**
+ * The reason why a request to move a read position (a seek) was refused. The field `word` is sent
+ * to the client as the payload of the reply.
+ */
 interface SeekRefusal {
   readonly word:
     | "below-floor"
@@ -41,9 +44,10 @@ interface SeekRefusal {
 }
 
 /**
- * Moves the read position of the requesting session, or of a consumer group, in an append channel.
- * The outcome is sent as a reply. An MQTT 5 client also gets a refusal in the acknowledgement, but
- * an MQTT 3.1.1 client does not, because that would close its connection.
+ * Handles a request to move the read position of the client's session, or of a consumer group, in
+ * the append channel `name`. The outcome is sent as a reply message. For an MQTT 5 client, an error
+ * is also reported in the acknowledgement. An MQTT 3.1.1 client gets only the reply, because
+ * refusing its publish would close its connection.
  */
 export async function seek(
   deps: ControlDependencies,
@@ -74,8 +78,8 @@ export async function seek(
 }
 
 /**
- * Validates and performs a seek. Calls `say` with the new offset once it is stored, before any
- * record from that offset is sent.
+ * Validates and carries out a request to move a read position. Calls `say` with the new offset
+ * after the position is stored and before any record is sent from there.
  */
 async function move(
   deps: ControlDependencies,
@@ -134,8 +138,9 @@ async function move(
 }
 
 /**
- * Converts a seek target into an offset. A target outside the channel's range is refused, and never
- * clamped to the range.
+ * Converts the position that a client asked for (an offset, a time, the start or the end) into an
+ * offset in the channel. A position outside the stored records is refused instead of being
+ * adjusted.
  */
 async function resolve(
   store: AppendStore,
@@ -158,8 +163,8 @@ async function resolve(
 }
 
 /**
- * Returns the lowest offset whose receipt time is at or after `time`. Returns a refusal if
- * retention may have deleted such records.
+ * Returns the offset of the first record that the broker received at or after `time`. Returns a
+ * refusal if retention may already have deleted some records from that period.
  */
 async function atOrAfter(
   store: AppendStore,

@@ -1,15 +1,19 @@
-/** Finds the consumer groups that a seek request applies to. */
+/** Finds the consumer groups whose read position a client's seek request should move. */
 import type { AppendChannel } from "../channels/append.ts";
 import type { GroupReader } from "../channels/group_reader.ts";
 import type { ControlDependencies, ControlRequest } from "./request.ts";
 
-/** The User Property that names a group: its ShareName, or the whole `$share/<ShareName>/<filter>`. */
+/**
+ * The User Property with which a seek request selects a consumer group. Its value is the group's
+ * ShareName, or the whole `$share/<ShareName>/<filter>`.
+ */
 const GROUP_PROPERTY = "saguin-group";
 
 /**
- * Returns the consumer groups that the request names and that the client is allowed to join. If the
- * request names none and the session reads the channel only through groups, returns those groups.
- * Returns undefined if the seek is for the session's own position.
+ * Returns the consumer groups whose read position a seek request should move, or undefined if the
+ * session's own position should move. If the request names groups, the result is those of them that
+ * the client may join. If it names none and the session reads the channel only through groups, the
+ * result is the session's groups.
  */
 export function soughtGroups(
   { groups, routes }: ControlDependencies,

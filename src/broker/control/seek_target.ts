@@ -3,7 +3,10 @@ import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
 import { readMoment } from "../../platform/moment.ts";
 import type { Offset } from "../../storage/record.ts";
 
-/** The parsed target of a seek request, before it is resolved to an offset in the channel. */
+/**
+ * The position that a client asks to read a channel from: the oldest stored record (`floor`), the
+ * end, an offset or a time.
+ */
 export type SeekTarget =
   | { readonly kind: "floor" }
   | { readonly kind: "end" }
@@ -18,15 +21,16 @@ export type SeekTarget =
 const LONGEST_BYTES = 64;
 
 /**
- * `EARLIEST` and `LATEST` limit seek times to the range that a store can compare: signed 64-bit
- * nanoseconds since 1970.
+ * The earliest time that a seek request can ask for. Requested times are clamped to the range that
+ * storage can compare, which is 64-bit nanoseconds since 1970.
  */
 const EARLIEST: Nanoseconds = 0n;
 const LATEST: Nanoseconds = 2n ** 63n - 1n;
 
 /**
- * Parses the payload of a seek request. Returns undefined if it is malformed. A duration counts
- * back from `now`, and a plain number is always an offset.
+ * Parses the payload of a request to move a read position. Returns undefined if the payload is
+ * malformed. A duration such as `12h` means that long before `now`. A plain number is an offset and
+ * never a time.
  */
 export function parseSeekTarget(payload: Uint8Array, now: Nanoseconds): SeekTarget | undefined {
   if (payload.byteLength === 0 || payload.byteLength > LONGEST_BYTES) return undefined;

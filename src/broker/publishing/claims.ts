@@ -1,7 +1,7 @@
 /**
- * Handles channel filters that have changed since the last run. At startup it moves or drops
- * retained values whose topics now belong to a channel, and warns of `latest` values that no longer
- * match their channel's filter.
+ * Handles changes to the topic filters of channels since the broker's last run. At startup,
+ * retained messages whose topics now belong to a channel are moved or dropped. A warning is logged
+ * if a `latest` channel has values that no longer match its filter.
  */
 import {
   isAtBound,
@@ -15,10 +15,13 @@ import { isExpired, publishedHeaders } from "../session/delivery.ts";
 import type { Routes } from "../routes.ts";
 import type { Destination, LatestDestination } from "../destination.ts";
 
-/** The number of topics in one page of a scan. Usually no channel claims any of them. */
+/**
+ * The number of topics that are read at once when the stored topics are checked against the
+ * channels' filters at startup.
+ */
 const PAGE = 4_096;
 
-/** The number of retained values that one transaction moves. */
+/** The number of retained messages that are moved into a channel in one transaction. */
 const MOVED_AT_ONCE = 256;
 
 /** Counts the retained values that were moved into one channel, and those that were dropped. */
@@ -28,10 +31,10 @@ interface ClaimCounts {
 }
 
 /**
- * Removes the retained values of topics that a channel now claims. New publishes go to the channel,
- * so such a value would be served forever and could never be replaced. A `latest` channel takes the
- * value over, and other channel types drop it. This runs before any session is restored, so
- * sessions receive the moved values.
+ * Removes, at startup, the retained messages whose topics now belong to a channel. New publishes on
+ * these topics go to the channel, so the retained messages could never be replaced. They are moved
+ * into a `latest` channel, and dropped for other channel types. This runs before sessions are
+ * restored, so that sessions receive the moved values.
  * @throws StorageFailure if a channel has no space. Values that were already moved stay, and the
  *   next start continues.
  */
@@ -89,8 +92,9 @@ async function takeOver(
 }
 
 /**
- * Moves or drops the retained values of `topics`. It writes to the channel before it deletes, so a
- * crash in between leaves a value in both places and loses nothing.
+ * Moves the retained messages of `topics` into `channel`, or drops them if the channel cannot use
+ * them. Each message is written to the channel before it is deleted, so a crash between the two
+ * steps loses nothing.
  */
 async function take(
   context: Context,
@@ -116,8 +120,8 @@ async function take(
 }
 
 /**
- * Returns whether a retained value is worth moving: it has not expired, and the channel has no
- * newer value for its topic.
+ * Returns true if a retained message should be moved into `channel`: the message has not expired,
+ * and the channel has no newer value for its topic.
  */
 async function isNews(
   { clock }: Context,
@@ -130,8 +134,8 @@ async function isNews(
 }
 
 /**
- * Converts a retained broadcast into a channel record, with a message id and without reserved User
- * Properties.
+ * Converts a retained message into the form that a channel stores: with a message id, and without
+ * the broker's reserved User Properties.
  */
 function asRecord({ ids }: Context, message: Message): Message {
   const { headers, messageId } = publishedHeaders(message.headers);
@@ -155,8 +159,8 @@ async function store(channel: LatestDestination, messages: readonly Message[]): 
 }
 
 /**
- * Replaces a `max_bytes` failure with an error that tells the operator what to change. Returns
- * other errors unchanged.
+ * Replaces the error for storage that has reached its `max_bytes` limit with an error that tells
+ * the operator what to change. Returns other errors unchanged.
  */
 async function explained(
   error: unknown,

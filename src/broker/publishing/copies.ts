@@ -4,15 +4,18 @@ import type { Message } from "../../storage/record.ts";
 import type { Refusal } from "../refusals/reason.ts";
 
 /**
- * The extra rows that a publish writes for one consumer of copies, such as AMQP queues, ingest
- * tables or a bridge. The publish is refused if they cannot be stored.
+ * The extra copies of a published message for one other component, such as AMQP queues, ingest
+ * tables or a bridge. The publish is refused if the copies cannot be stored.
  */
 export interface Copies {
   readonly provider: Provider;
   /** The rows to store. The list is empty if the copies are kept only in memory. */
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
-  /** True if `refused` leaves written rows in place. A retried QoS 2 release does not write them again. */
+  /**
+   * True if stored copies stay in storage even when the publish is refused afterwards. When a QoS 2
+   * publish is retried by a repeated PUBREL, such copies are not written again.
+   */
   readonly permanent?: true;
   /**
    * Called when the copies may be delivered, which is before the publisher gets its
@@ -20,23 +23,29 @@ export interface Copies {
    */
   accepted(): void;
   /**
-   * Called when the publish is refused.
-   * @param written true if a separate provider stored these rows anyway
+   * Called when the publish that these copies belong to is refused.
+   * @param written true if the copies were stored anyway, because they use a different storage
+   *   provider than the write that failed
    */
   refused(written: boolean): void;
 }
 
 /**
- * The storage write that completes a QoS 2 publish after PUBREL. Other providers store their rows
- * first. After a crash in between, the publish is still held and the client repeats its PUBREL.
+ * The storage write that completes an incoming QoS 2 publish after its PUBREL. Any rows of the
+ * message in other storage providers are written first. If the broker crashes between the writes,
+ * the publish still waits for its PUBREL, and the client sends the PUBREL again.
  */
 export interface Release {
   readonly provider: Provider;
   readonly row: ReleaseRow;
-  /** The providers that have stored their permanent copies. A failed attempt adds to this list. */
+  /**
+   * The storage providers that already stored their copies of the message in an earlier, failed
+   * attempt to complete this QoS 2 publish. A retry does not write those copies again.
+   */
   readonly copiedTo: Provider[];
   /**
-   * Called once the row is submitted to its provider, so that a later release cannot overtake it.
+   * Called when the write that completes this QoS 2 publish has been submitted to storage. The
+   * session's next PUBREL waits for this call, so that messages stay in order.
    */
   submitted(): void;
 }
@@ -57,21 +66,24 @@ export interface Rights {
   readonly rules: ClientRules;
 }
 
-/** A component that takes copies of publishes: AMQP routing, ingest or an outbound bridge. */
+/**
+ * A component that gets its own copies of published messages: AMQP routing, the ingest of messages
+ * into SQL tables, or an outbound bridge.
+ */
 export interface Copying {
   /**
-   * Returns a refusal if a required copy of an MQTT publish has no space, so the publish must not
-   * be acknowledged.
+   * Checks that this component has space for its copy of an MQTT publish. Returns a refusal if it
+   * has none, in which case the publish must not be acknowledged.
    */
   noRoom?(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined;
   /**
-   * Returns whether this component takes copies of publishes to `topic` that arrive over the
-   * protocol `origin`.
+   * Returns true if this component wants a copy of the messages that are published to `topic` over
+   * the protocol `origin`.
    */
   takes?(topic: string, origin: Protocol): boolean;
   /**
-   * Returns this component's copies of an admitted publish, or undefined if it takes none. It is
-   * not called for jobs of a queue channel.
+   * Returns this component's copies of a published message that has passed all checks, or undefined
+   * if the component wants no copy. Messages for a work queue are never passed to this method.
    */
   copies(message: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined;
 }

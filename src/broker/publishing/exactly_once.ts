@@ -16,60 +16,66 @@ import { SessionSlot } from "../session/slot.ts";
 import type { Destination } from "../destination.ts";
 
 /**
- * The store and channel of a held QoS 2 publish. They are chosen at PUBLISH and used again at
- * PUBREL.
+ * Where an incoming QoS 2 publish is stored while it waits for its PUBREL, and the channel that it
+ * will go to. Both are chosen when the PUBLISH arrives.
  */
 export interface HoldPlace {
   readonly store: HoldStore & { readonly channel: string };
   readonly provider: Provider;
-  /** The channel of the topic, or undefined for a broadcast topic. */
+  /** The channel that the message's topic belongs to, or undefined for an ordinary topic. */
   readonly channel: Destination | undefined;
 }
 
 /**
- * One inbound QoS 2 exchange:
- * ```
- * holding --stored--> held --PUBREL--> releasing --stored--> gone
- *                       +--session ends, expires_after--> abandoned
- * ```
+ * The state of one incoming QoS 2 publish. The message is stored when its PUBLISH arrives, and is
+ * then "held" until its PUBREL arrives and releases it to subscribers. A held message is discarded
+ * if the session ends, or if no PUBREL arrives within `broker.qos2.expires_after`.
  */
 class Qos2Exchange {
   expiry: Timer | undefined;
   /**
-   * The monotonic time in ms at which the held publish expires. It is set once the publish is
-   * stored.
+   * The time at which this QoS 2 publish is discarded if its PUBREL has not arrived, in ms on the
+   * monotonic clock. The time is set once the publish is stored.
    */
   expiresAt = Infinity;
   /**
-   * The pending write of the held publish. It resolves with the failure, or with undefined on
-   * success.
+   * The pending storage write of the QoS 2 message after its PUBLISH. The promise resolves with the
+   * failure, or with undefined on success.
    */
   holding: Promise<StorageFailure | undefined> | undefined;
   /**
-   * The release in progress. A PUBREL that is repeated on a new connection gets the same result.
+   * The pending result of handling the PUBREL. If the client repeats the PUBREL on a new
+   * connection, it gets the same result.
    */
   releasing: Promise<Released> | undefined;
-  /** The message, cached so that the release does not have to read it from storage. */
+  /**
+   * A cached copy of the QoS 2 message, so that it does not have to be read from storage when its
+   * PUBREL arrives.
+   */
   message: Message | undefined;
-  /** The providers that stored their copies during a release that then failed. */
+  /**
+   * The storage providers that already stored their copies of the message in a failed attempt to
+   * handle its PUBREL. A retry does not write those copies again.
+   */
   readonly copiedTo: Provider[] = [];
 
   /**
-   * @param bytes the size that counts against the session's limit, or 0 for a publish that was
-   *   restored at startup
+   * @param bytes the size that counts against the session's limit for unfinished QoS 2 publishes,
+   *   or 0 if the publish was loaded from storage at startup
    */
   constructor(readonly packetId: number, readonly place: HoldPlace, readonly bytes: number) {}
 }
 
 /**
- * The size limit of the cache of held messages, for all clients together. Messages that do not fit
- * are read from storage at PUBREL.
+ * The size limit of the in-memory cache of QoS 2 messages that wait for their PUBREL, for all
+ * clients together. Messages that do not fit are read from storage when the PUBREL arrives.
  */
 const MOST_REMEMBERED_BYTES = 8 * 1024 * 1024;
 
 /**
- * A session may exceed `max_inflight_per_client` until it holds this many bytes, because MQTT 3.1.1
- * cannot announce that limit to a client.
+ * The total size of unfinished QoS 2 publishes up to which a session may exceed the count limit
+ * `max_inflight_per_client`. The tolerance exists because MQTT 3.1.1 has no way to tell a client
+ * that limit.
  */
 const MOST_HELD_BYTES = 64 * 1024 * 1024;
 
@@ -78,16 +84,26 @@ const EXCHANGE_BYTES = 512;
 
 /** The unfinished inbound QoS 2 exchanges of one session. */
 class InboundExchanges {
-  /** Publishes not yet released, by packet identifier. */
+  /**
+   * The QoS 2 publishes that have been received and whose PUBREL has not been completed, by packet
+   * identifier.
+   */
   readonly held = new Map<number, Qos2Exchange>();
   bytes = 0;
-  /** The pending deletions of expired publishes, by packet identifier. */
+  /**
+   * The pending storage deletions of QoS 2 publishes whose PUBREL did not arrive in time, by packet
+   * identifier.
+   */
   readonly leaving = new Map<number, Promise<void>>();
   /**
-   * The packet identifiers of control requests that were executed and still wait for their PUBREL.
+   * The packet identifiers of QoS 2 requests to the broker's control topics that were executed and
+   * still wait for their PUBREL.
    */
   readonly applied = new Set<number>();
-  /** Resolves when the most recent release has been submitted to storage. */
+  /**
+   * A promise that resolves when the write for the session's most recent PUBREL has been submitted
+   * to storage. The next PUBREL waits for it, so that messages stay in order.
+   */
   releases: Promise<void> | undefined;
   unreadUntil = -Infinity;
 }
@@ -105,7 +121,10 @@ export function heldPublishes(session: Session): number {
   return held;
 }
 
-/** Forgets the packet identifier of a refused control request, because no PUBREL will follow. */
+/**
+ * Forgets the packet identifier of a QoS 2 request to a control topic that the broker refused,
+ * because no PUBREL will follow.
+ */
 export function forgetApplied(session: Session, packetId: number): void {
   inbound.of(session)?.applied.delete(packetId);
 }
@@ -135,7 +154,8 @@ export type Released =
   | { readonly refusal: Refusal };
 
 /**
- * Handles inbound QoS 2 publishes. Each one is held in its topic's store from PUBREC until PUBREL.
+ * Handles incoming QoS 2 publishes. Each message is stored before the PUBREC is sent, and goes to
+ * subscribers only when its PUBREL arrives.
  */
 export class ExactlyOnce {
   #rememberedBytes = 0;
@@ -144,9 +164,15 @@ export class ExactlyOnce {
     private readonly context: Context,
     private readonly publisher: Publisher,
     private readonly policy: ExactlyOncePolicy,
-    /** The broadcast log, where broadcast publishes are held. */
+    /**
+     * The storage in which QoS 2 messages on ordinary topics (those without a channel) wait for
+     * their PUBREL.
+     */
     private readonly logPlace: HoldPlace,
-    /** Runs the cleanup writes of an expired exchange, and retries them until they succeed. */
+    /**
+     * A function that runs the storage writes which delete an expired QoS 2 publish, and retries
+     * them until they succeed.
+     */
     private readonly leave: (clientId: string, writes: (() => Promise<void>)[]) => void,
   ) {}
 
@@ -166,8 +192,9 @@ export class ExactlyOnce {
   }
 
   /**
-   * Postpones the expiry of held publishes while the broker pauses reading from the client for
-   * `ms`. Their PUBRELs may be waiting in the socket.
+   * Postpones the expiry of the session's QoS 2 publishes that wait for a PUBREL, because the
+   * broker will not read from the client for `ms` milliseconds. The PUBREL packets may already be
+   * waiting in the socket.
    */
   unreadFor(session: Session, ms: number): void {
     const exchanges = inbound.of(session);
@@ -175,8 +202,8 @@ export class ExactlyOnce {
   }
 
   /**
-   * Handles a QoS 2 PUBLISH. Calls `callback` once the message is stored as held, or refuses it for
-   * the same reasons as a QoS 1 publish.
+   * Handles a QoS 2 PUBLISH by storing the message until its PUBREL arrives. Calls `callback` when
+   * the message is stored or refused. The message goes through the same checks as a QoS 1 publish.
    */
   hold(
     session: Session,
@@ -286,7 +313,10 @@ export class ExactlyOnce {
     });
   }
 
-  /** Restores a held publish from storage at startup, and schedules its expiry. */
+  /**
+   * Registers a stored QoS 2 publish that was still waiting for its PUBREL when the broker
+   * restarted, and schedules its expiry.
+   */
   restore(session: Session, packetId: number, place: HoldPlace, heldAt: Nanoseconds): void {
     const exchange = new Qos2Exchange(packetId, place, 0);
     exchangesOf(session).held.set(packetId, exchange);
@@ -306,8 +336,8 @@ export class ExactlyOnce {
   }
 
   /**
-   * Handles a PUBREL by publishing the held message. PUBCOMP may be sent only after the promise
-   * resolves.
+   * Handles a PUBREL by publishing the stored QoS 2 message with this packet identifier. PUBCOMP
+   * may be sent only after the promise resolves.
    */
   release(session: Session, packetId: number): Promise<Released> {
     const exchange = inbound.of(session)?.held.get(packetId);
@@ -319,8 +349,8 @@ export class ExactlyOnce {
   }
 
   /**
-   * Releases one held publish. A session's releases are submitted in the order of its PUBRELs, even
-   * if some must read their message from storage first.
+   * Publishes one stored QoS 2 message after its PUBREL. A session's messages are published in the
+   * order of its PUBREL packets, even if some must first be read from storage.
    */
   async #release(session: Session, exchange: Qos2Exchange): Promise<Released> {
     exchange.expiry?.cancel();
@@ -378,9 +408,9 @@ export class ExactlyOnce {
   }
 
   /**
-   * Returns the writes that delete and count the held publishes of a session that has ended. Each
-   * write first waits for the publish's pending storage operations. The next session with this
-   * client id waits for these writes.
+   * Returns the storage writes that delete and count the unfinished QoS 2 publishes of a session
+   * that has ended. Each write first waits for any pending storage operation on its publish. The
+   * next session with the same client id waits for these writes.
    */
   sessionEnded(session: Session): (() => Promise<void>)[] {
     const held = [...inbound.of(session)?.held.values() ?? []];

@@ -19,8 +19,8 @@ import type { ValueWrites } from "./value_writes.ts";
 export interface PublishRequest {
   readonly topic: string;
   /**
-   * The payload, which may be a view of a read buffer. Copy it to keep it beyond the event-loop
-   * turn in which the publish is answered.
+   * The payload. It may point into a socket read buffer that is reused, so copy it if it is needed
+   * after the event-loop turn in which the publish is acknowledged.
    */
   readonly payload: Uint8Array;
   readonly qos: QoS;
@@ -30,27 +30,31 @@ export interface PublishRequest {
    * their order and duplicates.
    */
   readonly properties: PublishProperties & { readonly userProperties?: Headers };
-  /** Set if the publish came from another broker. */
+  /**
+   * Information on how the publish arrived over a bridge from another broker. Undefined for a
+   * publish from an ordinary client.
+   */
   readonly arrival?: Arrival;
 }
 
 /** Receives the result once a publish is stored or refused. One object can serve many publishes. */
 export interface PublishCallback {
   /**
-   * True if the message was accepted earlier and its sender cannot repeat it, as with a Will. A
-   * full AMQP queue then does not refuse it.
+   * True if the broker accepted the message earlier and the sender cannot send it again, as with a
+   * Will. Such a message is not refused when an AMQP queue is full.
    */
   readonly promised?: true;
   /**
-   * True if an earlier attempt was delivered live without being stored. This attempt is then
-   * delivered only if it is stored.
+   * True if an earlier attempt to publish this message reached the connected subscribers although
+   * storing it failed. To avoid duplicates, the retry is delivered only if storing succeeds.
    */
   readonly retrying?: boolean;
   /** The user name that is recorded if the publish is refused. */
   readonly user?: string;
   /**
-   * Called once for each publish, with the `token` that was passed to `publish`. The call may come
-   * before `publish` returns.
+   * Called once for each publish, when it is stored or refused. `token` is the number that the
+   * caller passed with the publish. The call may be synchronous, before the method that started the
+   * publish returns.
    */
   answered(token: number, refusal: Refusal | undefined): void;
 }
@@ -62,11 +66,11 @@ export interface Destinations {
   readonly broadcastLog: BroadcastLog;
   readonly shares: Shares;
   readonly retained: LatestStore;
-  /** Returns the storage provider that owns a store. */
+  /** Returns the storage provider (the database or memory backend) that contains `store`. */
   providerOf(store: { readonly channel: string }): Provider;
 }
 
-/** The methods of `Publisher` that a publish in progress calls. */
+/** The broker's operations that a publish needs while it is being stored and acknowledged. */
 export interface Pipeline {
   readonly destinations: Destinations;
   readonly values: ValueWrites;

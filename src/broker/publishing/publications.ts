@@ -36,8 +36,9 @@ function channelRow(channel: Destination, message: Message): ChannelRow {
 }
 
 /**
- * Returns the row that copies a channel record into the broadcast log, where only shared groups
- * read it.
+ * Returns the storage row for a copy of a channel's message that waits for shared subscription
+ * groups. The copy goes into the broadcast log (the stored messages for offline sessions), and only
+ * groups read it.
  */
 function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
   return {
@@ -49,14 +50,20 @@ function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
 }
 
 /**
- * Notifies the channel of a stored record. Offset 0 means that a deletion found no value to delete.
+ * Tells a channel that a published message has been stored at `offset`, so that the channel
+ * delivers it. Offset 0 means that nothing was stored, because the message deletes the value of a
+ * topic that had none.
  */
 function reportRecord(channel: Destination, offset: Offset, message: Message): void {
   if (offset > 0) channel.recorded(offset, message);
   else if (channel.kind === "latest") channel.deletedNothing(message);
 }
 
-/** Returns whether the connected readers of a channel get a publish that could not be stored. */
+/**
+ * Returns true if a message that could not be stored is still forwarded to the channel's connected
+ * subscribers. That happens for a QoS 0 message on a full disk, unless the channel is a queue or
+ * the message was already forwarded.
+ */
 function passesUnstored(
   channel: Destination,
   { qos }: Message,
@@ -74,7 +81,10 @@ function channelReach(channel: Destination, { topic }: Message): number {
   return channel.kind === "queue" ? 0 : channel.reach(topic);
 }
 
-/** Stores and delivers a publish that needs only one row, in one channel. */
+/**
+ * Stores and delivers a publish in the simple case: the message is written to one channel and
+ * nowhere else.
+ */
 export class ChannelPublication implements PublishEntry {
   readonly rows: readonly [ChannelRow];
   readonly bytes: number;
@@ -90,7 +100,10 @@ export class ChannelPublication implements PublishEntry {
     this.bytes = recordSize(message);
   }
 
-  /** The cost of delivering this publish. The provider reads it when the write has finished. */
+  /**
+   * An estimate of the work of delivering this message to its subscribers. The storage provider
+   * reads the estimate when the write has finished.
+   */
   get reach(): number {
     return channelReach(this.channel, this.rows[0].message);
   }
@@ -121,19 +134,23 @@ interface ProviderRows {
 }
 
 /**
- * Stores a publish that may need several rows: its own record or retained value, a row in the
- * broadcast log, and copies. Rows for the same provider share a transaction.
+ * Stores a publish that may need several storage rows. These are the channel record or retained
+ * message, the copies for other components, and a row in the broadcast log (the stored messages for
+ * offline sessions). Rows for the same storage provider share a transaction.
  *
- * If the provider is at `max_bytes`, the log row is left out, and the sessions and groups that
- * needed it lose the message. Any other failure of the log row, including a full disk, refuses the
- * publish.
+ * If storage has reached its `max_bytes` limit, the broadcast log row is left out, and the sessions
+ * and groups that needed it lose the message. Any other failure of that row, including a full disk,
+ * refuses the publish.
  */
 abstract class LoggedPublication {
   #pending = 0;
   #failure: StorageFailure | undefined;
-  /** The providers that have stored their rows of this publish. */
+  /** The storage providers that have successfully written their part of this publish. */
   readonly #written: Provider[] = [];
-  /** Submits the QoS 2 release, which waits until all other providers have stored their rows. */
+  /**
+   * A function that submits the final write of a QoS 2 publish after its PUBREL. The function is
+   * called when all other storage providers have written their rows.
+   */
   #last: (() => void) | undefined;
   #afterLast: (() => void) | undefined;
   #release: Release | undefined;
@@ -150,31 +167,38 @@ abstract class LoggedPublication {
    * stored.
    */
   protected abstract readonly copies: readonly Copies[];
-  /** The channel of the topic, or undefined for a broadcast. */
+  /** The channel that the message's topic belongs to, or undefined for an ordinary topic. */
   protected abstract readonly destination: Destination | undefined;
   /**
-   * The channel record or retained value, whose failure refuses the publish. It is undefined for a
-   * broadcast that is not retained.
+   * The storage row for the channel record or the retained message. The publish is refused if this
+   * row cannot be stored. Undefined for a message on an ordinary topic without the RETAIN flag.
    */
   protected abstract readonly required: ChannelRow | undefined;
   /**
-   * The row for the broadcast log, or undefined if no durable session or group needs the message.
+   * The storage row that keeps the message for persistent sessions and shared groups, or undefined
+   * if none of them needs the message.
    */
   protected abstract readonly logRow: LogRow | undefined;
-  /** The cost of delivering this publish, in the units of `PublishEntry.reach`. */
+  /**
+   * An estimate of the work of delivering this message. It grows with the number of subscribers.
+   */
   protected abstract readonly reach: number;
 
-  /** Called when the `required` row has been stored. */
+  /** Called when the message has been stored in its channel or as a retained message. */
   protected abstract requiredStored(): void;
   /**
-   * Delivers the message after the publisher has been acknowledged.
-   * @param logged true if the row in the broadcast log was stored
+   * Delivers the message to subscribers after the publisher has been acknowledged.
+   * @param logged true if the message was stored for persistent sessions and shared groups
    */
   protected abstract answered(logged: boolean): void;
-  /** Called when the log row is left out because the provider is at `max_bytes`. */
+  /**
+   * Called when the message is not stored for persistent sessions and shared groups, because
+   * storage has reached its `max_bytes` limit.
+   */
   protected abstract lost(): void;
   /**
-   * Called when the publish is refused. It delivers the message live only if `passedOn` is true.
+   * Called when the publish is refused because it could not be stored. If `passedOn` is true, the
+   * message is still sent to the connected subscribers.
    */
   protected abstract refused(passedOn: boolean): void;
   /**
@@ -205,8 +229,9 @@ abstract class LoggedPublication {
   }
 
   /**
-   * Returns false if all rows are already submitted. Otherwise returns true, and calls `then` once
-   * the last rows are submitted or the publish has failed.
+   * Registers the callback `then` to run when the last storage rows of this publish are submitted,
+   * or when the publish has failed. Returns false and registers nothing if all rows are already
+   * submitted.
    */
   protected onceSubmitted(then: () => void): boolean {
     if (this.#last === undefined) return false;
@@ -214,7 +239,10 @@ abstract class LoggedPublication {
     return true;
   }
 
-  /** Returns the rows that must be stored for the publish to succeed, grouped by provider. */
+  /**
+   * Returns the storage rows that must be written for the publish to succeed, grouped by storage
+   * provider.
+   */
   #requiredRows(release: Release | undefined): readonly ProviderRows[] {
     const { required, copies, publisher } = this;
     const parts: ProviderRows[] = release === undefined
@@ -338,9 +366,9 @@ abstract class LoggedPublication {
 }
 
 /**
- * Stores and delivers a publish on an ordinary topic. It writes a log record if durable sessions or
- * shared groups need one, writes a retained value if the flag is set, and sends the message to live
- * subscribers.
+ * Stores and delivers a publish on an ordinary topic, which belongs to no channel. The message is
+ * stored for the persistent sessions and shared groups that need it, and as a retained message if
+ * RETAIN is set. It is also sent to the connected subscribers.
  */
 export class BroadcastPublication extends LoggedPublication {
   protected readonly destination = undefined;
@@ -352,11 +380,11 @@ export class BroadcastPublication extends LoggedPublication {
   readonly #liveGroups: readonly ShareGroup[];
   readonly #unmatched: boolean;
   /**
-   * This publish's slot in the delivery order, or undefined if it does not have to wait for another
-   * publish.
+   * The reserved turn of this message in the order of delivery, so that it does not overtake an
+   * earlier publish. Undefined if the message does not have to wait.
    */
   #place: OrderSlot | undefined;
-  /** True if the message is delivered without waiting for its write. */
+  /** True if the message is sent to subscribers without waiting for its storage write to finish. */
   #ahead = false;
   #valueWritten: ((offset: Offset) => void) | undefined;
 
@@ -451,8 +479,9 @@ export class BroadcastPublication extends LoggedPublication {
 }
 
 /**
- * Stores a channel record that also goes to shared groups, has copies, or completes a QoS 2
- * exchange. Groups that queue messages get it through the broadcast log.
+ * Stores and delivers a publish to a channel when one storage row may not be enough. That is the
+ * case if the message also goes to shared groups, is copied to other components, or completes a QoS
+ * 2 exchange. Shared groups with persistent members get a stored copy of the message.
  */
 export class GroupedPublication extends LoggedPublication {
   protected readonly destination: Destination;

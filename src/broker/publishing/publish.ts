@@ -52,17 +52,22 @@ export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
  */
 export class Publisher implements Pipeline {
   /**
-   * The storage provider that signalled backpressure at the last publish. The listener clears this
-   * field and pauses reading.
+   * The storage provider that was overloaded when the last publish was submitted, if any. The code
+   * that reads the publisher's socket checks and clears this field, and pauses reading
+   * (backpressure).
    */
   saturated: Provider | undefined;
   readonly values = new ValueWrites();
   /**
-   * Counts the subscribers that broadcasts have matched. A listener uses the count to decide when
-   * to check its time budget, and then resets it.
+   * A running count of the subscribers that publishes on ordinary topics have matched. The code
+   * that reads a publisher's socket uses the count as a measure of work, to decide when to yield to
+   * other clients. That code also resets the count.
    */
   reached = 0;
-  /** The components that take copies of publishes. While the list is empty, copies add no work. */
+  /**
+   * The components that get their own copies of published messages, such as AMQP routing and
+   * outbound bridges. An empty list adds no work to a publish.
+   */
   readonly copying: Copying[] = [];
   /**
    * An observer that is called for each accepted publish. The payload is valid only during the
@@ -95,8 +100,8 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Returns a refusal if a QoS 1 or 2 publish cannot be acknowledged because one of its copies has
-   * no space.
+   * Returns a refusal if a QoS 1 or 2 publish must also be copied to a destination that is full,
+   * such as an AMQP queue. Returns undefined if the publish can go ahead.
    */
   noRoom(request: PublishRequest, route: Route, rights: Rights | undefined): Refusal | undefined {
     if (request.qos === 0 || route.kind === "channel" && route.channel.kind === "queue") {
@@ -148,8 +153,9 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Builds the message for a channel record. It removes the reserved `saguin-*` User Properties,
-   * and uses the publisher's message id or generates one.
+   * Builds the message to store for a publish whose topic belongs to a channel. The broker's
+   * reserved `saguin-*` User Properties are removed. The message gets the publisher's message id,
+   * or a generated id if there is none.
    */
   channelMessage(channel: Destination, request: PublishRequest, clientId: string): Message {
     if (channel.kind === "queue" && request.retain) channel.retainIgnored++;
@@ -165,8 +171,9 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Builds the message for a broadcast. It keeps the User Properties, except reserved ones other
-   * than `saguin-id`.
+   * Builds the message for a publish on an ordinary topic, which belongs to no channel. The
+   * broker's reserved `saguin-*` User Properties are removed, except for the message id
+   * `saguin-id`.
    */
   broadcastMessage(request: PublishRequest, clientId: string): Message {
     const { userProperties } = request.properties;
@@ -205,7 +212,10 @@ export class Publisher implements Pipeline {
     };
   }
 
-  /** Returns the receipt time. Publishes in the same millisecond share one timestamp. */
+  /**
+   * Returns the current time, which is stored as the time at which a publish was received.
+   * Publishes in the same millisecond get the same timestamp.
+   */
   #now(): Nanoseconds {
     return this.context.clock.wall();
   }
@@ -293,8 +303,9 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Returns the shared groups that are sent a record as it arrives, which happens only for `latest`
-   * channels. Groups read an append channel from storage, and never get the jobs of a queue.
+   * Returns the shared subscription groups to which a new message on `topic` must be passed
+   * directly. Only `latest` channels pass messages to groups in this way. Groups read an append
+   * channel from storage, and never get the jobs of a queue.
    */
   #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;
@@ -334,7 +345,8 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Collects the copies of a message from all components that take them.
+   * Collects the extra copies of a message that other components need, such as AMQP queues, ingest
+   * tables and bridges.
    * @param given the copies for AMQP queues, if the publish came from AMQP
    */
   copies(
@@ -356,8 +368,9 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Publishes a held QoS 2 message after its PUBREL. The checks already ran at its PUBLISH.
-   * @param channel the channel of the topic, or undefined for a broadcast
+   * Stores and delivers an incoming QoS 2 message when its PUBREL arrives. The message was already
+   * checked when its PUBLISH arrived.
+   * @param channel the channel that the topic belongs to, or undefined for an ordinary topic
    */
   publishHeld(
     channel: Destination | undefined,
@@ -382,13 +395,16 @@ export class Publisher implements Pipeline {
     }
   }
 
-  /** Returns the storage provider that owns a store. */
+  /** Returns the storage provider (the database or memory backend) that contains `store`. */
   homeOf(store: { readonly channel: string }): Provider {
     const channel = this.destinations.routes.channel(store.channel);
     return channel?.provider ?? this.destinations.providerOf(store);
   }
 
-  /** Submits rows to a provider, and sets `saturated` if the provider signals backpressure. */
+  /**
+   * Submits the storage writes of a publish to the storage provider. If the provider is overloaded,
+   * that is noted so that reading from the publisher can be paused.
+   */
   submit(provider: Provider, entry: PublishEntry): void {
     provider.submit(entry);
     if (!provider.accepting) this.saturated = provider;
@@ -408,18 +424,27 @@ export class Publisher implements Pipeline {
     callback.answered(token, refusal);
   }
 
-  /** Counts an accepted publish for `channel`, or for broadcasts if `channel` is undefined. */
+  /**
+   * Counts an accepted publish in the statistics of `channel`, or in those of ordinary topics if
+   * `channel` is undefined.
+   */
   countStored(channel: Destination | undefined): void {
     if (channel === undefined) this.context.counters.broadcastPublished++;
     else channel.published++;
   }
 
-  /** Counts an accepted broadcast that has no subscribers. */
+  /**
+   * Counts an accepted publish on an ordinary topic (one without a channel) that had no
+   * subscribers.
+   */
   countUnmatched(): void {
     this.context.counters.broadcastUnmatched++;
   }
 
-  /** Counts and acknowledges a stored publish. The caller delivers it afterwards. */
+  /**
+   * Counts a publish that has been stored, and acknowledges it to the publisher. The caller
+   * delivers the message to subscribers afterwards.
+   */
   stored(
     channel: Destination | undefined,
     message: Pick<PublishRequest, "topic" | "payload">,
@@ -445,8 +470,8 @@ export class Publisher implements Pipeline {
 }
 
 /**
- * Returns whether the ACL rules allow a publish. The route must lead to a channel or a broadcast
- * topic.
+ * Returns true if the ACL rules allow a publish. This function must not be used for control topics
+ * or invalid topics.
  */
 export function mayPublish(
   rules: ClientRules,
@@ -466,7 +491,10 @@ export function storageRefusal(failure: StorageFailure): Refusal {
   };
 }
 
-/** Returns the five publish properties that are stored with a message, and drops all others. */
+/**
+ * Returns the MQTT properties that are stored with a message: Content Type, Response Topic,
+ * Correlation Data, Payload Format Indicator and Message Expiry Interval.
+ */
 function storedProperties(properties: PublishProperties): PublishProperties {
   const { contentType, responseTopic, correlationData, payloadFormat, messageExpiry } = properties;
   const stored: { -readonly [K in keyof PublishProperties]: PublishProperties[K] } = {};

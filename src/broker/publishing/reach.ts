@@ -1,11 +1,11 @@
 /**
- * The delivery cost of a subscriber that is sent a publish immediately, in the units of
- * `PublishEntry.reach`. A session for which the publish is only queued costs 1.
+ * The estimated cost of sending a message to one connected subscriber. The unit is the cost of only
+ * queuing the message for one session.
  */
 export const SENT_AT_ONCE = 4;
 
 /**
- * A channel with fewer readers than this reports a delivery cost of 0, because counting is not
- * worth the time.
+ * The number of subscribers below which the work of delivering a channel's message is estimated as
+ * 0. For so few subscribers, counting the matches is not worth the time.
  */
 export const FEW_READERS = 64;

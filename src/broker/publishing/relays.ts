@@ -1,14 +1,15 @@
 /**
  * Detects messages that loop between bridged brokers, or that arrive twice by different routes.
  *
- * On a bridge connection a message carries `saguin-id` and `saguin-via:
- * <seal>;<qos>;<broker>,<broker>`. The list of brokers that it has passed through is its trail. In
- * storage, `Message.bridge` holds its arrival mark, `<bridge>@<trail>`. The bridge name is empty if
- * the peer's own bridge sent the message here.
+ * On a bridge connection, a message carries two User Properties: its id in `saguin-id`, and
+ * `saguin-via: <seal>;<qos>;<broker>,<broker>`. The list of brokers that the message has passed
+ * through is called its trail. A stored message keeps the trail in an "arrival mark",
+ * `<bridge>@<trail>`. The bridge name is empty if the bridge is configured at the other broker.
  *
- * The seal is a digest of the topic and payload. If an application copies the User Properties into
- * a reply, the seal no longer matches and the reply counts as a new message. If the peer has
- * answered the greeting, `;<own>;<after>` may follow, which are the message's `SequenceNumbers`.
+ * The seal is a hash of the topic and payload. If an application copies the User Properties into a
+ * reply, the seal no longer matches and the reply counts as a new message. Between two saguin
+ * brokers, `saguin-via` may end with two sequence numbers, `;<own>;<after>`, which keep each topic
+ * in order.
  */
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
@@ -29,8 +30,8 @@ export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 const NAME_HEADER = "broker";
 const VIA_HEADER = "saguin-via";
 /**
- * The length of a broker's name in a trail. A trail keeps the last 32 names, so a longer loop is
- * not detected.
+ * The length of a broker's name in the list of brokers that a bridged message has passed through.
+ * The list keeps the last 32 names, so a loop through more brokers is not detected.
  */
 const NAME_LENGTH = 10;
 const LONGEST_TRAIL = 32 * (NAME_LENGTH + 1) - 1;
@@ -39,13 +40,13 @@ const VIA = new RegExp(
 );
 
 /**
- * The size of each of the two sets of recent arrivals that detect duplicates. An entry takes about
- * 100 bytes.
+ * The number of recent bridged messages that are remembered in one set, to detect duplicates. Two
+ * such sets are kept, the current and the previous one. An entry takes about 100 bytes.
  */
 const REMEMBERED = 32_768;
 /**
- * The longest message id that is used to detect duplicates. A longer id is forwarded like any User
- * Property.
+ * The maximum length of a message id that is used to detect duplicates. A longer id is forwarded
+ * like any other User Property.
  */
 const LONGEST_ID = 128;
 
@@ -58,22 +59,31 @@ export interface Arrival {
   readonly mark: string;
   readonly id: string | undefined;
   /**
-   * The User Properties without those that brokers added on the way. The header limits apply to
-   * these.
+   * The message's User Properties, without those that brokers added on the way. The configured
+   * limits on the number and size of User Properties are checked against this list.
    */
   readonly headers: Headers;
-  /** The QoS of the original publish, if the `saguin-via` property has it. */
+  /**
+   * The QoS at which the message was originally published, or undefined if the sending broker did
+   * not report it.
+   */
   readonly qos: QoS | undefined;
   readonly turn: SequenceNumbers | undefined;
 }
 
 export class Relays {
-  /** True if a bridge starts or ends at this broker. Broadcasts then get a message id too. */
+  /**
+   * True if this broker has a bridge to or from another broker. In that case, messages on ordinary
+   * topics also get a message id, so that duplicates can be detected.
+   */
   active: boolean;
   readonly #name: string;
   #recent = new Set<string>();
   #older = new Set<string>();
-  /** The arrivals that are being stored, each with the callbacks that wait for the result. */
+  /**
+   * The messages from other brokers that are being stored right now. Each entry has the callbacks
+   * that wait for the result, including those of duplicates that arrived meanwhile.
+   */
   readonly #storing = new TurnoverMap<string, Answer[]>();
   readonly #successions = new WeakMap<object, Succession>();
 
@@ -89,22 +99,26 @@ export class Relays {
       .digest("base64url").slice(0, NAME_LENGTH);
   }
 
-  /** Returns the User Properties for the CONNACK to a bridge that sent `BRIDGE_GREETING`. */
+  /**
+   * The User Properties that are sent in the CONNACK when the client is the bridge of another
+   * saguin broker. They identify this broker as a saguin broker and give its name.
+   */
   get greeting(): Headers {
     return [BRIDGE_GREETING, [NAME_HEADER, this.#name]];
   }
 
   /**
-   * Returns whether a peer's greeting has this broker's own name. Such a peer would acknowledge
-   * every message and then drop it as a loop.
+   * Returns true if the User Properties in a peer's CONNACK contain this broker's own name. Such a
+   * peer would acknowledge every forwarded message and then drop it as a loop.
    */
   isOwn(greeting: Headers): boolean {
     return greeting.some(([key, name]) => key === NAME_HEADER && name === this.#name);
   }
 
   /**
-   * Returns a copy of a delivery for another broker, with the message id and the trail in place of
-   * the usual `saguin-*` properties.
+   * Returns a copy of `delivery` for sending to another broker. The copy carries the message id and
+   * the list of brokers that the message has passed through, instead of the usual `saguin-*` User
+   * Properties.
    */
   labelled(delivery: Delivery, turn?: SequenceNumbers): Delivery {
     const { message } = delivery;
@@ -116,23 +130,27 @@ export class Relays {
     return { ...delivery, labels: named ? [via] : [[ID_HEADER, message.messageId], via] };
   }
 
-  /** Returns whether a message with this arrival mark has already passed through this broker. */
+  /**
+   * Returns true if a bridged message has already passed through this broker, so that it is
+   * looping. `mark` contains the list of brokers that the message has passed through.
+   */
   returned(mark: string): boolean {
     return trailOf(mark).includes(this.#name);
   }
 
   /**
-   * Returns whether a bridge may forward the message. It may not if one of this broker's bridges
-   * brought it in, or if it has looped.
+   * Returns true if an outbound bridge may forward the message. To prevent loops, a message is not
+   * forwarded if one of this broker's own bridges received it, or if it has passed through this
+   * broker before.
    */
   mayLeave({ bridge: mark }: Message): boolean {
     return mark === "" || (mark.startsWith("@") && !this.returned(mark));
   }
 
   /**
-   * Calls `store` for a message from another broker, in the order of its sequence numbers on
-   * `link`. A duplicate or a looped message is not stored. `answer` receives the result in every
-   * case.
+   * Accepts a message from another broker and calls `store` for it, unless the message is a
+   * duplicate or is looping. Messages with sequence numbers are stored in that order for each
+   * connection `link`. `answer` receives the result in every case.
    */
   take(
     link: object,
@@ -172,8 +190,8 @@ export class Relays {
   }
 
   /**
-   * Remembers a stored message that arrived before the broker started, so that its duplicates are
-   * detected.
+   * Remembers a message that came from another broker and was stored before this broker started, so
+   * that a duplicate of the message is still detected.
    */
   recall(message: Message): void {
     const { bridge: mark, messageId } = message;
@@ -187,16 +205,16 @@ export class Relays {
 }
 
 /**
- * Builds the key that detects duplicates. It uses `join` because a string made with + would keep
- * the larger string that the id was sliced from in memory.
+ * Builds the key by which duplicates of a message are recognized. The code uses `join()` because a
+ * string built with `+` would keep the larger string that contains `id` in memory.
  */
 function keyOf(content: TopicAndPayload, id: string): string {
   return [digest(content), id].join(" ");
 }
 
 /**
- * Parses how a publish arrived from another broker. Returns undefined for an ordinary client's
- * publish, which has no bridge and no valid trail.
+ * Extracts the bridging information of a publish: its message id, and the brokers that it has
+ * passed through. Returns undefined for a publish from an ordinary client.
  * @param bridge the name of the local bridge that received the publish, if any
  */
 export function arrivalOf(published: Published, bridge = ""): Arrival | undefined {

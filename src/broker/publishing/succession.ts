@@ -2,13 +2,14 @@ import { Reason, type Refusal } from "../refusals/reason.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /**
- * The number that a bridge gives to one transmission of a record, and the number of the record that
- * must be stored first.
+ * The sequence numbers that a bridge sends with a message to keep a topic in order: the message's
+ * own number, and the number of the message that must be stored before it.
  */
 export interface SequenceNumbers {
   readonly own: number;
   /**
-   * The number of the previous record on the same topic, or 0 if all earlier ones are acknowledged.
+   * The sequence number of the previous message on the same topic, or 0 if all earlier messages of
+   * the topic are acknowledged.
    */
   readonly after: number;
 }
@@ -16,8 +17,8 @@ export interface SequenceNumbers {
 type RefusalCallback = (refusal: Refusal | undefined) => void;
 
 /**
- * How many stored sequence numbers are remembered. A record that names an older number is refused,
- * and the bridge sends it again.
+ * The number of recently stored messages whose sequence numbers are remembered. A message whose
+ * predecessor is no longer remembered is refused, and the bridge sends the message again.
  */
 const KNOWN = 1_024;
 
@@ -27,15 +28,16 @@ const OUT_OF_TURN: Refusal = {
 };
 
 /**
- * Keeps the order of records that a bridge sends on one connection without waiting for each
- * acknowledgement. A record is stored only after its predecessor, so it never overtakes a record
- * that full storage refused.
+ * Keeps the messages of each topic in order when a bridge sends them on one connection without
+ * waiting for each acknowledgement. A message is stored only after its predecessor. If the
+ * predecessor is refused, for example because storage is full, the message is refused too.
  */
 export class Succession {
   readonly #stored = new Float64Array(KNOWN);
   /**
-   * The sequence numbers that have no result yet, each with the callbacks of the records that wait
-   * for it. The connection's limit on unanswered publishes limits this map.
+   * The messages that are not yet stored or refused, by sequence number, each with the callbacks of
+   * the later messages that wait for it. The connection's limit on unacknowledged publishes also
+   * limits the size of this map.
    */
   readonly #open = new TurnoverMap<number, (() => void)[]>();
 

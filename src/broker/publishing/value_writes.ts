@@ -2,17 +2,17 @@ import type { StorageFailure } from "../../storage/contract.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /**
- * The decision for a value whose first write found no space: write it again, skip it because a
- * newer value replaced it, or fail.
+ * What to do with a topic's new value after its first write failed because storage was full: write
+ * it again, skip it because a newer value has replaced it, or report a failure.
  */
 export type ValueWriteResult = "again" | "replaced" | StorageFailure;
 
-/** The unfinished writes of one topic. */
+/** The storage writes of one topic's value (retained or latest) that have not finished yet. */
 interface TopicWrites {
   readonly topic: string;
-  /** The number of writes that are submitted to the provider and not finished. */
+  /** The number of writes that have been submitted to storage and have not finished. */
   open: number;
-  /** The sequence number (`turn`) of the newest write that was stored. */
+  /** The sequence number of the newest successful write of this topic's value. */
   stored: number;
   waiting: { readonly turn: number; readonly decided: (verdict: ValueWriteResult) => void }[];
 }
@@ -21,24 +21,25 @@ export interface ValueWrite {
   readonly line: TopicWrites;
   readonly turn: number;
   /**
-   * True if earlier writes of the topic wait for this one. It then skips the attempt that includes
-   * the log row.
+   * True if earlier writes of the topic found storage full and are waiting for this write. In that
+   * case this write stores only the value, without the copy for offline subscribers.
    */
   readonly awaited: boolean;
 }
 
 /**
- * Keeps the values of a topic in order while the broadcast log is full. A value that failed is
- * retried without its log row, and that retry could overwrite newer values that are already
- * submitted. So the retry waits for them, and is skipped if one of them was stored.
+ * Keeps the writes of a topic's value (retained or latest) in order while storage is full. A write
+ * that fails is retried without its copy for offline subscribers. That retry could overwrite a
+ * newer value that is already submitted. The retry therefore waits for the newer writes, and is
+ * skipped if one of them succeeds.
  */
 export class ValueWrites {
   readonly #lines = new TurnoverMap<string, TopicWrites>();
   #turns = 0;
 
   /**
-   * Returns whether the topic has a write that may be retried. Later writes of that topic must then
-   * be tracked too.
+   * Returns true if `topic` has an unfinished write that may be retried. If so, later writes of the
+   * topic must be tracked too, so that the retry cannot overwrite them.
    */
   follows(topic: string): boolean {
     return this.#lines.size > 0 && this.#lines.has(topic);
@@ -54,8 +55,9 @@ export class ValueWrites {
   }
 
   /**
-   * Reports that a write with its log row found no space. If `decided` receives `again`, the caller
-   * retries and must then call `settled`.
+   * Reports that storage had no space for a topic's value together with its copy for offline
+   * subscribers. The callback `decided` is told what to do next. If the answer is `again`, the
+   * caller must retry the write and then call `settled()`.
    */
   noRoom({ line, turn }: ValueWrite, decided: (verdict: ValueWriteResult) => void): void {
     line.waiting.push({ turn, decided });

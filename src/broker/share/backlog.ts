@@ -13,18 +13,18 @@ import { Serial } from "../../platform/serial.ts";
 import { type Borrower, Loan, type Taker } from "../bursts.ts";
 
 /**
- * The empty client id, which no session has. It is used for store writes that change only shared
- * groups.
+ * An empty client id, which no real session has. Storage writes require a client id, and use this
+ * one when they change only shared groups.
  */
 const NO_SESSION = "";
 
-/** The methods that a `Backlog` needs from its shared group. */
+/** The part of a shared subscription group that its queue of stored messages needs. */
 export interface BacklogOwner extends Taker {
   readonly name: string;
   readonly kept: boolean;
   /**
-   * Returns the client id of a member whose session is stored. The group's state is written as part
-   * of a change to that session.
+   * Returns the client id of any group member whose session is kept in storage. The id is needed
+   * because the group's state is written as part of an update of a session.
    */
   carrier(): string | undefined;
   /** Called when the backlog may have a message ready to deliver. */
@@ -37,31 +37,41 @@ export interface BacklogOwner extends Taker {
 export interface DueDelivery {
   readonly owed: Owed;
   readonly message: Message;
-  /** True if the message was requeued and the store has a row that records this. */
+  /**
+   * True if the message was put back in the queue after an unfinished delivery, and that requeue is
+   * recorded in storage.
+   */
   readonly returned: boolean;
 }
 
 /**
- * The broadcast log messages that wait for a member of a shared group: first the requeued ones, and
- * then those after the group's cursor. It also tracks the messages whose assignment to a member is
- * not stored yet, because the stored cursor must stay below them.
+ * The queue of stored messages that wait for a member of a shared subscription group. Requeued
+ * messages come first, followed by the messages that have never been sent. The class also tracks
+ * the messages whose assignment to a member is not stored yet, because the group's stored read
+ * position must not pass them.
  */
 export class Backlog implements Flushable, Borrower {
   readonly #owed = new OwedList();
   readonly #returned = new OwedList();
-  /** The offsets for which the store has a requeue row. */
+  /**
+   * The offsets of the messages that storage lists as requeued for this group, so that they are
+   * delivered again after a restart.
+   */
   readonly #rows = new Set<Offset>();
   /**
-   * The messages assigned to members with stored sessions, for which that assignment is not
-   * committed yet.
+   * The messages, by offset, that were assigned to a member with a persistent session and whose
+   * assignment is not yet committed to storage.
    */
   readonly #handed = new Map<Offset, LogWindow>();
   /**
-   * The unacknowledged QoS 1 messages sent to non-durable members. They are requeued if the
-   * member's session ends.
+   * The unacknowledged QoS 1 messages that were sent to members without a persistent session. Such
+   * a message is requeued if the member's session ends.
    */
   readonly #lent = new Map<Offset, Owed>();
-  /** The offsets whose requeue rows must be deleted in the next write. */
+  /**
+   * The offsets of the messages that the next storage write must remove from the group's list of
+   * requeued messages.
+   */
   #taken: Offset[] = [];
   #since = new Map<Offset, number>();
   #dirty = false;
@@ -79,7 +89,7 @@ export class Backlog implements Flushable, Borrower {
      * expire.
      */
     private readonly expiresAfterMs: number | undefined,
-    /** The group's cursor as it was last stored. */
+    /** The group's read position (a message offset) as it was last written to storage. */
     private cursor: Offset,
   ) {
     this.#pages = new LogPages(broadcastLog, owner.name, () => owner.pump());
@@ -102,7 +112,10 @@ export class Backlog implements Flushable, Borrower {
     return this.#owed.bytes + this.#returned.bytes;
   }
 
-  /** The offsets for which the store has a requeue row. */
+  /**
+   * The offsets of the messages that storage lists as requeued for this group, so that they are
+   * delivered again after a restart.
+   */
   get rows(): readonly Offset[] {
     return [...this.#rows];
   }
@@ -110,8 +123,9 @@ export class Backlog implements Flushable, Borrower {
   // ----------------------------------------------------------------------------------------- adding
 
   /**
-   * Appends a message to the backlog. Above the size limit the oldest messages are dropped, unless
-   * a member is reading and the group can borrow burst memory.
+   * Appends a stored message to the group's queue. If the queue exceeds its size limit, the oldest
+   * messages are dropped. The exception is a burst: while a member keeps reading, the queue may
+   * borrow extra memory.
    */
   owe(owed: Owed, since = this.context.clock.monotonic()): void {
     this.#owed.push(owed);
@@ -119,8 +133,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Requeues a message that a member did not acknowledge. The store already has a row that records
-   * the requeue.
+   * Puts a message that a member did not acknowledge back in the group's queue. The requeue must
+   * already be recorded in storage.
    */
   giveBack(offset: Offset, bytes: number, since = this.context.clock.monotonic()): void {
     // The assignment will never be stored, so it no longer holds back the cursor.
@@ -131,8 +145,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Schedules the deletion of a requeue row that no longer applies. The row is kept if the message
-   * has been requeued again.
+   * Schedules the removal of the message at `offset` from the group's stored list of requeued
+   * messages. Does nothing if the message has been requeued again in the meantime.
    */
   rowStale(offset: Offset): void {
     if (this.#rows.has(offset)) return;
@@ -157,9 +171,9 @@ export class Backlog implements Flushable, Borrower {
   // ----------------------------------------------------------------------------------------- taking
 
   /**
-   * Returns the next message to deliver, and drops evicted or expired ones on the way. Returns
-   * undefined if the backlog is empty or the message must be read first. `owner.pump` is called
-   * when that read has finished.
+   * Returns the next message to deliver, after dropping any messages that have expired or were
+   * evicted from full storage. Returns undefined if the queue is empty or the message must first be
+   * loaded. The group is notified when loading has finished.
    */
   due(): DueDelivery | undefined {
     for (;;) {
@@ -206,8 +220,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Drops the first message of the backlog, counts it under `cause`, and releases it in the
-   * broadcast log.
+   * Drops the first message of the queue and counts the drop under `cause`. The stored message can
+   * be deleted once no other subscriber needs it.
    */
   #drop(cause: ShareDropCause): void {
     const { offset } = this.#shift();
@@ -222,8 +236,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message after it was assigned to a durable member. That member's `window`
-   * stores the assignment, and deletes the requeue row if there is one.
+   * Removes the next message from the queue after it was assigned to a member with a persistent
+   * session. `window` tracks that member's in-flight messages. It stores the assignment and removes
+   * any stored requeue entry of the message.
    */
   handedTo(window: LogWindow, due: DueDelivery): void {
     this.#shift();
@@ -233,8 +248,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message after it was sent from memory, to a non-durable member or at QoS 0.
-   * `keeps` is true at QoS 1, where the message is remembered so that it can be requeued.
+   * Removes the next message from the queue after it was sent without storing the assignment, which
+   * happens at QoS 0 and for members without a persistent session. `keeps` is true at QoS 1: the
+   * message is then remembered so that it can be requeued.
    */
   lentTo(due: DueDelivery, keeps: boolean): void {
     this.#shift();
@@ -245,18 +261,16 @@ export class Backlog implements Flushable, Borrower {
     this.#touch();
   }
 
-  /**
-   * Called when the assignment of the message at `offset` has been stored with the member's
-   * session.
-   */
+  /** Called when storage has recorded which member the message at `offset` was assigned to. */
   handOverStored(offset: Offset): void {
     this.#handed.delete(offset);
   }
 
   /**
-   * Called when the group's `cursor` has been stored with a member's session. Members that are
-   * stored concurrently each write a cursor below the others' messages, so another write is
-   * scheduled if the cursor can now advance further.
+   * Called when the group's read position `cursor` has been stored together with a member's
+   * session. Schedules another write if the position can now advance further. That happens when
+   * several members are stored at the same time, because each write must stay below the other
+   * members' messages.
    */
   cursorStored(cursor: Offset): void {
     this.cursor = Math.max(this.cursor, cursor);
@@ -264,8 +278,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Releases a message that was acknowledged, or that was dropped because its member's session
-   * ended.
+   * Marks the stored message at `offset` as no longer needed by the group. Called when the message
+   * was acknowledged, or was dropped because its member's session ended.
    */
   finished(offset: Offset): void {
     if (this.#lent.delete(offset) || this.#handed.delete(offset)) this.#touch();
@@ -274,8 +288,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Requeues a QoS 1 message whose non-durable member ended without acknowledging it. It is
-   * delivered before the rest of the backlog.
+   * Requeues the QoS 1 message at `offset` because a member's non-persistent session ended without
+   * acknowledging it. The message is delivered before those that have never been sent.
    */
   lentReturns(offset: Offset): void {
     const owed = this.#lent.get(offset);
@@ -299,9 +313,10 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Returns the highest cursor that can safely be stored once `window` has stored its assignments.
-   * The cursor must not pass any unfinished message that has neither an in-flight row nor a requeue
-   * row.
+   * Returns the highest read position that can safely be stored for the group, together with the
+   * in-flight messages of one member (`window`). The position must not pass an unfinished message
+   * unless storage lists that message as in flight or as requeued. Otherwise a restart would lose
+   * the message.
    */
   cursorWith(window: LogWindow | undefined): Offset {
     let cursor = this.#owed.firstOffset ?? this.broadcastLog.end;
@@ -318,9 +333,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Stores the group's progress for messages sent to non-durable members. It first writes a requeue
-   * row for each message that may have to be redelivered, and then moves the cursor past those
-   * messages.
+   * Stores the group's progress for the messages that were sent to members without a persistent
+   * session. Each message that may have to be redelivered is first stored as requeued. The group's
+   * stored read position is then moved past those messages.
    */
   flush(priority: Priority): Promise<void> {
     return this.#writes.run(async () => {
@@ -395,7 +410,8 @@ export class Backlog implements Flushable, Borrower {
   // --------------------------------------------------------------------------------- start and end
 
   /**
-   * Drops and counts all waiting messages. It is called when the group has no durable member left.
+   * Drops and counts all messages that wait for the group. Called when the group has no member with
+   * a persistent session left.
    */
   clear(): void {
     while (this.length > 0) {
@@ -413,7 +429,7 @@ export class Backlog implements Flushable, Borrower {
     this.#pages.clear();
   }
 
-  /** Sets the cursor after the group's cursor has been newly created in the store. */
+  /** Sets the group's initial read position, after the group has been created in storage. */
   begin(cursor: Offset): void {
     this.cursor = cursor;
   }

@@ -28,37 +28,41 @@ import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platf
  */
 const QUANTUM = 256;
 
-/** The ShareName suffix that makes a group deliver all messages of a topic to the same member. */
+/**
+ * The suffix of a shared subscription's ShareName that makes the group "ordered": all messages of
+ * one topic go to the same member, so that they stay in order.
+ */
 const ORDERED = ":ordered";
 
 /**
- * A source of a shared group's messages: the broadcast log, the in-memory backlog, or an append
- * channel.
+ * A place from which a shared subscription group gets its messages: the stored messages for offline
+ * sessions, an in-memory queue, or an append channel (a stored message log).
  */
 export interface Feed {
   /** True if a message is waiting for a member with free capacity. */
   readonly waiting: boolean;
   /**
-   * Prepares a round of deliveries, after members or their capacity may have changed. Returns false
-   * if the feed has nothing to do.
+   * Prepares this message source for a round of deliveries, after the group's members or their
+   * capacity may have changed. Returns false if the source has nothing to deliver.
    */
   prepare(): boolean;
-  /** Delivers or drops one message. Returns false if the feed can do nothing more for now. */
+  /** Delivers or drops the next waiting message. Returns false if no message can be handled now. */
   step(): boolean;
 }
 
 /**
  * A shared subscription group, `$share/<ShareName>/<filter>`. Each message is delivered to one of
- * its members.
+ * the group's members.
  *
- * Records of append channels come from feeds that `channels/` adds. Other QoS 1 and 2 messages are
- * kept in the broadcast log as long as the group has a durable member. All remaining messages wait
- * in memory, and only while a member is connected.
+ * Records of append channels (stored message logs) are read from the channel. Other QoS 1 and 2
+ * messages are stored for the group as long as it has a member with a persistent session. All
+ * remaining messages wait in memory, and only while a member is connected.
  */
 export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   /**
-   * True if the session store has a cursor for this group. The code that stores or deletes the
-   * cursor also updates this field.
+   * True if the group has a read position in the session storage, so that messages are stored for
+   * it while its members are offline. The code that creates or deletes the stored position also
+   * updates this field.
    */
   kept = false;
   readonly members: Members;
@@ -69,8 +73,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   #channels = 0;
   #pumpAsked = false;
   /**
-   * The timestamp of the message that was last at the head of the log backlog. It is used for the
-   * lag metric.
+   * The timestamp of the stored message that was most recently next in line for the group. It is
+   * used to report how many seconds the group is behind.
    */
   #dueStamp: Nanoseconds = 0n;
   #pumping = false;
@@ -78,14 +82,16 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   readonly #live: LiveBacklog;
   readonly #logFeed: Feed;
   /**
-   * The end of the broadcast log at startup. Backlog messages below this offset are delivered
-   * before any other feed, because they may be copies of older channel records.
+   * The offset at which the log of stored messages for offline sessions ended when the broker
+   * started. The group's messages below this offset are delivered before all others, because they
+   * may be copies of older channel records.
    */
   logFirstBelow: Offset = 0;
   /** The number of deliveries that have been assigned to members so far. */
   #handed = 0;
   /**
-   * True if the warning about a full backlog has been logged and the group has not caught up since.
+   * True if the warning that the group's message queue is full has been logged, and the queue has
+   * not been empty since. This prevents repeated warnings.
    */
   #overflowing = false;
 
@@ -116,8 +122,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * The number of messages that wait in the broadcast log and in memory, and the age in seconds of
-   * the oldest one.
+   * The number of messages that wait for the group, in storage and in memory, and the age in
+   * seconds of the oldest one. Records of append channels are not included.
    */
   get lag(): { readonly records: number; readonly seconds: number } {
     const { clock } = this.context;
@@ -171,7 +177,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Removes a session from the group. The messages that are in flight to it stay with that session.
+   * Removes a session from the group. Messages that were sent to the session and are not yet
+   * acknowledged stay with the session.
    */
   leave(session: Session): void {
     const member = this.members.of(session);
@@ -183,12 +190,14 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.membersChanged?.();
   }
 
-  /** True if at least one member has a durable, stored session. */
+  /** True if at least one member of the group has a persistent session that is kept in storage. */
   get someKept(): boolean {
     return this.members.all.some((member) => member.kept);
   }
 
-  /** Returns true if a member other than `session` has a durable, stored session. */
+  /**
+   * Returns true if a member other than `session` has a persistent session that is kept in storage.
+   */
   otherKept(session: Session): boolean {
     return this.members.all.some((member) => member.session !== session && member.kept);
   }
@@ -203,16 +212,16 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------------------------- offers
 
   /**
-   * Returns true if `message` must be kept in the broadcast log for this group, so that it can wait
-   * for an offline member.
+   * Returns true if `message` must be stored for this group, so that an offline member can receive
+   * the message later.
    */
   keeps(message: Message): boolean {
     return this.kept && message.qos > 0 && this.members.all.some(({ qos }) => qos > 0);
   }
 
   /**
-   * Adds a broadcast log message to the end of the group's backlog, and delivers as much as
-   * possible.
+   * Adds a stored message to the end of the group's queue, and delivers as many queued messages as
+   * the members can take.
    */
   owe(owed: Owed): void {
     this.backlog.owe(owed);
@@ -223,8 +232,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Delivers `message` from memory to a connected member, as soon as one has capacity. `ofChannel`
-   * is true if the message is a channel record.
+   * Delivers `message` to one connected member without storing it for the group. The message waits
+   * in memory until a member has capacity. `ofChannel` is true if the message's topic belongs to a
+   * channel.
    */
   offer(message: Message, ofChannel: boolean): void {
     const offered = { message, bytes: recordSize(message), ofChannel };
@@ -260,8 +270,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Delivers waiting messages, taking from the feeds round-robin, until the members have no more
-   * capacity.
+   * Delivers waiting messages until the members have no more capacity. The group's message sources
+   * are served round-robin.
    */
   pump(): void {
     if (this.#pumping) return;
@@ -280,8 +290,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Serves the feeds in `due` round-robin, and leaves in `due` those that could continue. If
-   * several feeds competed, the one that was served first is served last next time.
+   * Delivers one batch of messages round-robin from the message sources in `due`. Afterwards, `due`
+   * contains only the sources that have more to deliver. For fairness, the source that was served
+   * first is served last in the next batch.
    */
   #takeTurns(due: Feed[]): void {
     const [first] = due;
@@ -306,8 +317,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Delivers or drops the next message of the log backlog. Returns false if none can be handled
-   * now.
+   * Delivers or drops the next message that was stored for the group. Returns false if there is no
+   * such message, or if it must wait.
    */
   #nextOfLog(): boolean {
     const due = this.backlog.due();
@@ -329,8 +340,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Returns true if no member has permission to read the message. Waiting for such a member would
-   * block the messages behind it.
+   * Returns true if the group has members but none of them has permission to read `message`. Such a
+   * message is dropped, because it would block the messages behind it.
    */
   #isForbidden(message: Message): boolean {
     return this.members.all.length > 0 &&
@@ -338,8 +349,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Registers every connected member, so that delivery continues as soon as one of them has
-   * capacity.
+   * Asks the connection of each member to notify the group when it has capacity again, so that
+   * delivery can continue.
    */
   #wait(): void {
     for (const member of this.members.all) {
@@ -449,7 +460,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.backlog.rowStale(offset);
   }
 
-  /** Counts a message for this group that could not be stored because the broadcast log is full. */
+  /**
+   * Counts a message that this group lost because the storage for undelivered messages was full.
+   */
   lost(): void {
     this.context.counters.shareDropped("storage_full");
   }
@@ -469,9 +482,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------- the end of a member
 
   /**
-   * Handles the unfinished deliveries that an ended session had received from memory. Each is
-   * requeued for other members, or is dropped and counted. It is called after `leave`, possibly
-   * much later.
+   * Handles the unacknowledged deliveries of a member whose session has ended, when these
+   * deliveries were tracked only in memory. Each one is requeued for other members, or is dropped
+   * and counted. The call may come long after the member left the group.
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
     const returned: LiveEntry[] = [];

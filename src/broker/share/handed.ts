@@ -3,8 +3,8 @@ import type { HandingGroup } from "../broadcast/handing.ts";
 import type { LogWindow } from "../broadcast/log_window.ts";
 
 /**
- * An unfinished shared-subscription delivery of a session that is ending. If it is requeued in its
- * group, that is stored together with the deletion of the session.
+ * An unfinished shared-subscription delivery of a session that is ending. If the message goes back
+ * to its group, the requeue is stored together with the deletion of the session.
  */
 export interface Returning {
   readonly group: HandingGroup;

@@ -6,15 +6,18 @@ import { ENTRY_BYTES } from "../session/window.ts";
 
 export interface LiveEntry {
   readonly message: Message;
-  /** The size of the message in bytes, as `recordSize` computes it. */
+  /** The size of the message in bytes. */
   readonly bytes: number;
-  /** True if the message is a channel record. */
+  /**
+   * True if the message's topic belongs to a channel (a configured message store), and false for an
+   * ordinary MQTT topic.
+   */
   readonly ofChannel: boolean;
 }
 
 /**
- * The in-memory queue of a shared group's messages that are not kept in the broadcast log. They
- * wait here until a connected member has capacity.
+ * The in-memory queue for the messages of a shared subscription group that are not stored for the
+ * group. The messages wait in the queue until a connected member has capacity.
  */
 export class LiveBacklog implements Borrower {
   readonly #waiting = new Fifo<LiveEntry>();

@@ -19,9 +19,9 @@ interface MemberGroup {
 const NO_IDENTIFIERS: readonly number[] = [];
 
 /**
- * One session's membership in a shared group. It holds the subscription options, and is the window
- * source of the messages that the group sends from memory. Deliveries that must survive a restart
- * go through the session's `LogWindow` instead.
+ * One session's membership in a shared subscription group. The object holds the subscription
+ * options, and receives the acknowledgements of deliveries that are tracked only in memory.
+ * Deliveries that must survive a restart are tracked with the session's stored state instead.
  */
 export class Member implements DeliverySource {
   subscription: StoredSubscription;
@@ -41,8 +41,8 @@ export class Member implements DeliverySource {
   }
 
   /**
-   * True if the member's session is durable and stored, so that its in-flight deliveries are stored
-   * too.
+   * True if the member's session is persistent and kept in storage, so that its unacknowledged
+   * deliveries are stored too.
    */
   get kept(): boolean {
     return this.session.durable && this.session.lifetime.stored &&
@@ -101,16 +101,16 @@ export class Member implements DeliverySource {
   }
 
   /**
-   * Removes the member from its group, so that it gets no more messages. The caller handles its
-   * unfinished deliveries afterwards.
+   * Removes the member from its shared subscription group, so that it gets no more messages. The
+   * caller must handle the member's unacknowledged deliveries afterwards.
    */
   leave(): void {
     this.group.leave(this.session);
   }
 
   /**
-   * Passes the deliveries that were unacknowledged when the member's session ended back to the
-   * group.
+   * Called when the member's session has ended. Returns its unacknowledged deliveries, `entries`,
+   * to the shared subscription group.
    */
   ended(entries: readonly WindowEntry[]): void {
     this.group.endedInMemory(entries);

@@ -3,27 +3,34 @@ import type { Session } from "../session/session.ts";
 import type { Member } from "./member.ts";
 
 /**
- * The number of slices into which an ordered group hashes its topics. Each slice is served by one
- * member at a time.
+ * The number of partitions ("slices") into which topics are hashed for a shared group that keeps
+ * each topic in order. Each partition is served by one member at a time.
  */
 const SLICES = 256;
 
 const HIGHEST_RANK = 2 ** 31 - 1;
 
 /**
- * Holds the members of a shared group, and chooses which one gets a message. Normally they are
- * served round-robin in the order of their client ids. In an ordered group, each slice of topics
- * goes to the connected member that ranks highest for it (rendezvous hashing), so a member that
- * joins or leaves moves only its own slices.
+ * Holds the members of a shared subscription group, and chooses which member gets a message.
+ * Normally the members are served round-robin in the order of their client ids. A group that keeps
+ * each topic in order hashes the topics into partitions instead, and assigns each partition to a
+ * connected member by rendezvous hashing. When a member joins or leaves, only that member's
+ * partitions move.
  */
 export class Members {
   readonly #bySession = new Map<Session, Member>();
   #all: readonly Member[] = [];
   /** The client id of the member that got the last message. */
   #last = "";
-  /** The index in `#all` of the member to try next. */
+  /**
+   * The index of the member that is next in the round-robin order, in the list of members sorted by
+   * client id.
+   */
   #next = 0;
-  /** Caches the member that serves each slice. `changed` clears the cache. */
+  /**
+   * A cache of the member that serves each partition of the topics. The cache is cleared when a
+   * member joins, leaves, connects or disconnects.
+   */
   #owners: (Member | undefined)[] = [];
 
   constructor(readonly ordered: boolean) {}
@@ -49,7 +56,10 @@ export class Members {
     this.changed();
   }
 
-  /** Resets the cached choices after a member has joined, left, connected or disconnected. */
+  /**
+   * Clears the cached assignment of topics to members, and recomputes the round-robin position.
+   * Call it after a member has joined, left, connected or disconnected.
+   */
   changed(): void {
     this.#owners = [];
     this.#next = this.#after(this.#last);
@@ -60,10 +70,11 @@ export class Members {
   }
 
   /**
-   * Returns the member that gets a message of the slice `index`, or undefined if the message must
-   * wait.
-   * @param suits returns true if the member can accept this message at all
-   * @param hasRoom returns true if the member has capacity for it now
+   * Returns the member that gets the next message, or undefined if the message must wait.
+   * @param index the partition of the message's topic, used only if the group keeps each topic in
+   *   order
+   * @param suits returns true if a member can accept this message at all
+   * @param hasRoom returns true if a member has capacity for the message now
    */
   choose(
     index: number,

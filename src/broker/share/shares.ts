@@ -31,8 +31,8 @@ export class Shares {
   readonly #tree = new SubscriptionTree<ShareGroup, ShareGroup>();
   readonly #matching = new Map<string, readonly ShareGroup[]>();
   /**
-   * One lock for each group, so that the creation and the deletion of its stored cursor never
-   * overlap.
+   * One lock for each shared group, so that the creation and the deletion of the group's stored
+   * read position never overlap.
    */
   readonly #locks = new KeyedLocks();
 
@@ -62,7 +62,10 @@ export class Shares {
     return this.#groups.values();
   }
 
-  /** Returns the groups whose filter matches `topic`. One member of each gets the message. */
+  /**
+   * Returns the shared subscription groups whose filter matches `topic`. One member of each group
+   * gets the message.
+   */
   matching(topic: string): readonly ShareGroup[] {
     if (this.#groups.size === 0) return NO_GROUPS;
     let groups = this.#matching.get(topic);
@@ -79,8 +82,8 @@ export class Shares {
   }
 
   /**
-   * Locks the named groups, so that no other task creates or deletes their stored cursors. Resolves
-   * to the function that releases the locks.
+   * Locks the named shared groups, so that no other task creates or deletes their stored read
+   * positions. Resolves to the function that releases the locks.
    */
   async lock(names: readonly string[]): Promise<() => void> {
     const releases: (() => void)[] = [];
@@ -94,8 +97,9 @@ export class Shares {
   // ------------------------------------------------------------------------- founding and ending
 
   /**
-   * Returns a new cursor for each group in `names` that has no stored cursor yet. The caller stores
-   * them together with the subscribing session.
+   * Returns the initial state to store for each shared group in `names` that is not in storage yet.
+   * Such a group starts with the next published message. The caller stores the result together with
+   * the subscribing session.
    */
   missing(names: readonly string[]): GroupImage[] {
     return names.filter((name) => !this.#groups.get(name)?.kept)
@@ -103,8 +107,8 @@ export class Shares {
   }
 
   /**
-   * Records that the cursors of these groups have been stored. The subscribing session must join
-   * them in the same event-loop turn.
+   * Records that the shared groups in `images` now have a read position in storage. The subscribing
+   * session must join these groups in the same event-loop turn.
    */
   founded(images: readonly GroupImage[]): void {
     for (const { name, cursor } of images) {
@@ -114,7 +118,10 @@ export class Shares {
     }
   }
 
-  /** Returns the groups in `names` whose last durable member is `session`. */
+  /**
+   * Returns the shared groups in `names` in which `session` is the last member with a persistent
+   * session.
+   */
   lastOf(session: Session, names: readonly string[]): string[] {
     return names.filter((name) => {
       const group = this.#groups.get(name);
@@ -123,8 +130,8 @@ export class Shares {
   }
 
   /**
-   * Records that the stored cursors of these groups have been deleted. Their waiting messages are
-   * dropped and counted.
+   * Records that the shared groups in `names` have been deleted from storage. The messages that
+   * were stored for them are dropped and counted.
    */
   ended(names: readonly string[]): void {
     for (const name of names) {
@@ -177,7 +184,7 @@ export class Shares {
   // ----------------------------------------------------------------------------------------- start
 
   /**
-   * Recreates the groups from their stored cursors at startup. Members join later, as their
+   * Recreates the shared groups from their stored state at startup. Members join later, as their
    * sessions are restored.
    */
   restore(images: readonly GroupImage[]): void {
@@ -186,8 +193,9 @@ export class Shares {
   }
 
   /**
-   * Returns the group that a restored in-flight delivery came from. If that group no longer exists,
-   * returns an unregistered stand-in for it.
+   * Returns the shared group called `name`, for an unacknowledged delivery that was loaded from
+   * storage at startup. If the group no longer exists, returns a temporary group object that gets
+   * no new messages.
    */
   heir(name: string): ShareGroup | undefined {
     if (sharedInner(name) === undefined) return undefined;
@@ -200,14 +208,18 @@ export class Shares {
     );
   }
 
-  /** Returns the names of the groups that have a stored cursor but no durable member. */
+  /**
+   * Returns the names of the shared groups that are in storage but have no member with a persistent
+   * session.
+   */
   memberless(): string[] {
     return [...this.#groups.values()].filter(({ kept, someKept }) => kept && !someKept)
       .map(({ name }) => name);
   }
 
   /**
-   * Returns the current state of a group in its stored form: its cursor and its requeued offsets.
+   * Returns the state to store for the shared group `name`: its read position, and the offsets of
+   * the messages that were requeued.
    */
   image(name: string): GroupImage {
     const backlog = this.#groups.get(name)?.backlog;
