@@ -69,7 +69,10 @@ export class Bridge implements ConnectionEvents {
   readonly #said = new Set<string>();
   #carriedBefore = 0;
 
-  /** @param home the storage provider that holds the broker's sessions */
+  /**
+   * Creates a bridge from its settings, without connecting yet.
+   * @param home the storage provider (database or memory backend) that holds the broker's sessions
+   */
   constructor(
     settings: BridgeConfiguration,
     private readonly broker: Broker,

@@ -66,7 +66,7 @@ export class BridgeContext {
 
 /**
  * The minimum interval in ms between two log lines about messages that a bridge dropped for the
- * same cause.
+ * same cause. Each line gives the total count.
  */
 const SAID_EVERY_MS = 60_000;
 

@@ -125,7 +125,11 @@ export class LatestView implements DeliverySource {
   #givenUp: ClientLink | undefined;
   readonly #ahead = new ValuesAhead();
   readonly #onWire = new TopicsOnWire();
-  /** The topics that the scan after an ACL reload must skip. It is created on first use. */
+  /**
+   * The topics on which the client got a live value that could not be stored. When values are read
+   * from storage again after a reload of the ACL file, these topics are skipped because their
+   * stored values are older. Created on first use.
+   */
   #unstored: UnstoredTopics | undefined;
   /** True while delivery is paused until a failed storage read is retried. */
   #readFailed = false;

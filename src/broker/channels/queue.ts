@@ -214,8 +214,8 @@ export class QueueChannel implements WorkerEvents {
 
   /**
    * Stores the outcome of a job that a worker was processing: done, failed, or `untouched` (given
-   * back unprocessed). Does nothing if the job has already been taken from the worker. Resolves
-   * when the outcome is stored.
+   * back unprocessed, which does not count as an attempt). Does nothing if the job has already been
+   * taken from the worker. Resolves when the outcome is stored.
    */
   settle(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
     if (this.#held.get(held.deliveryId) !== held) return Promise.resolve();

@@ -5,11 +5,13 @@ import type { Session } from "../session/session.ts";
 import { shedAtOnce } from "../session/shed.ts";
 
 /**
- * Sends one session a QoS 0 publish that its channel could not store. The delivery has no offset and changes
- * no position. It is never queued: if it cannot leave now, it is dropped and counted.
+ * Forwards a QoS 0 message to one session although the channel could not store it, for example on a
+ * full disk. The delivery has no offset and does not change the session's read position. It is
+ * never queued: if it cannot be sent now, it is dropped and counted.
  *
- * @param inOrder false if an older stored record could be sent after this publish
- * @returns true if the publish was sent
+ * @param inOrder false if an older stored record could be sent after this message, which is then
+ *   dropped
+ * @returns true if the message was sent
  */
 export function sendUnstored(
   session: Session,

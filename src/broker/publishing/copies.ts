@@ -9,7 +9,10 @@ import type { Refusal } from "../refusals/reason.ts";
  */
 export interface Copies {
   readonly provider: Provider;
-  /** The rows to store. The list is empty if the copies are kept only in memory. */
+  /**
+   * The storage rows that write the copies. The list is empty if the copies are kept only in
+   * memory.
+   */
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
   /**

@@ -126,7 +126,10 @@ export class ChannelPublication implements PublishEntry {
   }
 }
 
-/** The rows of one publish that go to the same storage provider. */
+/**
+ * The storage rows of one publish that go to the same storage provider, and are therefore written
+ * in one transaction.
+ */
 interface ProviderRows {
   readonly home: Provider;
   readonly rows: readonly PublishRow[];
