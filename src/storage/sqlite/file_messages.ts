@@ -1,4 +1,7 @@
-/** The requests and replies of the worker threads that only the SQLite provider uses. */
+/**
+ * The messages between the main thread and the SQLite worker threads. PostgreSQL storage does not
+ * use these messages.
+ */
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { StoreSpec } from "../contract.ts";
 import type {
@@ -16,16 +19,16 @@ export interface OpenWriter {
   readonly revision: string;
   readonly now: Nanoseconds;
   readonly stores: readonly StoreSpec[];
-  /** The provider's `max_bytes`, or undefined for no limit. */
+  /** The configured size limit of the database file (`max_bytes`), or undefined for no limit. */
   readonly maxBytes: number | undefined;
   readonly reserveBytes: number;
   readonly pageSize?: number;
-  /** True if the disk has less than `LOW_SPACE_BYTES` free. */
+  /** True if the disk has less than 512 MiB free. */
   readonly lowSpace?: boolean;
   readonly lockTimeoutMs?: number;
   /**
-   * One shared Int32 that is nonzero while a publish waits. The writer then commits its session
-   * transaction early.
+   * One Int32 in shared memory that is nonzero while a publish waits for the writer thread. The
+   * writer thread then commits a running transaction of session writes early.
    */
   readonly publishWaits: SharedArrayBuffer;
   /** Whether the AMQP tables are kept in this file. */
@@ -72,8 +75,8 @@ export interface Opened extends OpenedContents {
   readonly pageSize: number;
   readonly pages: number;
   /**
-   * The page count at which publishes are refused, and the page count that `max_bytes` allows in
-   * total. It is undefined without `max_bytes`.
+   * The size limit `max_bytes` as two page counts. Publishes are refused at `publish` pages, and
+   * all other writes at `total` pages. Undefined if the database has no size limit.
    */
   readonly ceiling: { readonly publish: number; readonly total: number } | undefined;
 }
@@ -87,7 +90,10 @@ export interface Copied {
   readonly copied: number;
 }
 
-/** A log line from a worker thread. It can arrive at any time and is not the reply to a request. */
+/**
+ * A log line that a worker thread sends to the main thread. The line can arrive at any time and is
+ * not the reply to a request.
+ */
 export interface Said {
   readonly said: string;
   readonly fields: Readonly<Record<string, string | number>>;

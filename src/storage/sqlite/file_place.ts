@@ -6,8 +6,9 @@ import { removeIfThere } from "../../platform/files.ts";
 import type { Log } from "../../platform/log.ts";
 
 /**
- * Logs a warning if the database file is a bind mount or has a hard link. The file must exist, and
- * its lock must be held.
+ * Logs a warning if the database file is a bind mount or has a hard link. In both cases the
+ * database can be separated from its write-ahead log. The file must exist, and the caller must hold
+ * its lock.
  */
 export function warnOfPlace(path: string, provider: string, log: Log): void {
   if (isMountOfItsOwn(path)) {

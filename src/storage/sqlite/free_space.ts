@@ -1,12 +1,15 @@
 /** Computes the free space of the file system that holds a database. */
 
-/** Below this much free space the writer sizes the write-ahead log itself and keeps a reserve. */
+/**
+ * A disk with less free space than this counts as low on space. The writer thread then limits the
+ * size of the write-ahead log and sets disk space aside in a placeholder file.
+ */
 export const LOW_SPACE_BYTES = 512 * 1024 * 1024;
 
 export interface FreeSpace {
-  /** Bytes that any user may write. */
+  /** The free bytes on the file system that any user may write. */
   readonly available: number;
-  /** Further bytes that the file system keeps for root. */
+  /** The additional free bytes that only the root user may write. */
   readonly forRoot: number;
 }
 

@@ -9,33 +9,35 @@ const CLOSED = 0, OPEN = 1, FILLED = 2;
 const NO_SIZES = -1;
 
 /**
- * The size of the shared buffer. A larger batch is sent with `postMessage`, whose overhead is small
- * in comparison.
+ * The size of the memory that the main thread shares with the writer thread. A larger batch of
+ * publishes is sent with `postMessage`, whose overhead matters little for a large batch.
  */
 const MAILBOX_BYTES = 64 * 1024;
 
 /**
- * The largest batch for whose reply the event loop spins. A larger commit takes longer than a spin
- * lasts.
+ * The main thread busy-waits for the commit of a batch only if the batch has at most this many
+ * rows. A larger commit takes longer than the busy-wait may last.
  */
 const AWAITED_ROWS = 32;
 
 /**
- * Passes publish batches to the writer thread, and quick replies back, through shared memory. This
- * avoids `postMessage` and its event-loop turn, which cost more than a small commit. It is used
- * while the writer is waiting after its previous batch. Each direction has one state word, which
- * the receiver opens and closes:
+ * Passes batches of publishes from the main thread to the writer thread through shared memory, and
+ * passes quick replies back. This avoids `postMessage`, which costs more than a small commit. The
+ * mailbox works only while the writer thread is waiting for the next batch.
  *
- * ```
- * closed --> open --> filled --> closed
- *              '--- the receiver gives up, and a message follows --> closed
- * ```
+ * Each direction has one integer in shared memory with these states:
+ *
+ * - closed: the receiver is not waiting, so the sender must use `postMessage`.
+ * - open: the receiver is waiting for data. The state returns to closed if the receiver stops
+ *   waiting.
+ * - filled: the sender has written data. The receiver takes the data and sets the state to closed.
  */
 export class Mailbox {
   readonly #head: Int32Array;
   readonly #body: Buffer;
   /**
-   * A view of the body as a reply: the page count, the WAL frame count, the offsets, and then the
+   * The shared memory viewed as numbers, for the writer thread's reply. A reply holds the
+   * database's page count, the WAL frame count, the offsets of the stored messages, and the channel
    * counters.
    */
   readonly #numbers: Float64Array;
@@ -50,8 +52,9 @@ export class Mailbox {
   }
 
   /**
-   * Passes a batch to the writer. The event loop calls this only when no other request is pending.
-   * Returns false if the batch must be sent with `postMessage`.
+   * Passes a batch of publishes to the writer thread through shared memory. The main thread calls
+   * this only when no other request is pending. Returns false if the batch must be sent with
+   * `postMessage` instead.
    */
   put({ rows, text, buffer }: Pack): boolean {
     const head = this.#head;
@@ -65,8 +68,9 @@ export class Mailbox {
   }
 
   /**
-   * Spins briefly for the writer's reply. The event loop calls this in the same turn as `put`.
-   * Returns undefined if the reply will arrive as a message.
+   * Busy-waits briefly for the writer thread's reply to a batch. The main thread calls this in the
+   * event-loop turn in which it sent the batch. Returns undefined if the reply will arrive by
+   * `postMessage` instead.
    */
   answer(): PublishAnswer | undefined {
     const [head, numbers] = [this.#head, this.#numbers];
@@ -84,8 +88,9 @@ export class Mailbox {
   }
 
   /**
-   * Tells the writer that the event loop has posted `count` messages in total, so that it stops
-   * waiting here and handles them.
+   * Wakes the writer thread, which may be blocked on shared memory, because the main thread is
+   * sending it a request with `postMessage`.
+   * @param count the total number of requests sent with `postMessage` so far
    */
   posted(count: number): void {
     Atomics.store(this.#head, POSTED, count);
@@ -93,8 +98,8 @@ export class Mailbox {
   }
 
   /**
-   * Opens the mailbox for the next batch. The writer calls this before it replies, and must then
-   * call `take`.
+   * Marks the shared memory as ready for the next batch of publishes. The writer thread calls this
+   * before it replies, and must then wait for that batch with `take`.
    */
   open(): void {
     Atomics.store(this.#head, STATE, OPEN);
@@ -118,11 +123,11 @@ export class Mailbox {
   }
 
   /**
-   * Waits on the writer thread up to `waitMs` for the next batch. Returns undefined if none
-   * arrives.
-   * @param received the number of posted messages that the writer has handled
-   * @param soon true if the event loop spun for the last reply, so the next batch is likely to
-   *   follow at once
+   * Blocks the writer thread for up to `waitMs` until the next batch of publishes is in shared
+   * memory. Returns undefined if none arrives.
+   * @param received the number of `postMessage` requests that the writer thread has handled so far
+   * @param soon true if the next batch is likely to follow at once, so that a short busy-wait is
+   *   worthwhile
    */
   take(received: number, waitMs: number, soon = false): Pack | undefined {
     const head = this.#head;

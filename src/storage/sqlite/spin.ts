@@ -1,17 +1,23 @@
 /**
- * The longest spin. It is 0 on a single core, where spinning would block the thread that is being
- * waited for.
+ * The time limit of one busy-wait for another thread. The limit is 0 on a single core, where
+ * busy-waiting would keep the other thread from running.
  */
 const LONGEST_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
-/** The maximum number of waits that skip spinning after spins have timed out. */
+/**
+ * After a busy-wait has timed out, some of the following waits do not busy-wait at all. This is the
+ * maximum number of such waits in a row.
+ */
 const MOST_SKIPPED = 64;
-/** How often to poll the shared memory between two reads of the clock. */
+/**
+ * The number of times that a busy-wait reads the shared memory before it checks its time limit
+ * again.
+ */
 const POLLS = 32;
 
 /**
- * Busy-waits briefly on a word of shared memory, because sleeping and waking take longer than a
- * small commit. If spins keep timing out, as on a slow or busy machine, it spins less and less
- * often.
+ * Busy-waits briefly for another thread to change a value in shared memory. Sleeping and waking
+ * would take longer than a small commit. If the waits keep timing out, as on a slow or busy
+ * machine, busy-waiting is used less and less often.
  */
 export class Spin {
   #skips = 0;
@@ -19,7 +25,10 @@ export class Spin {
 
   constructor(private readonly longestMs = LONGEST_MS) {}
 
-  /** Returns whether to spin for the current wait. Call it once per wait. */
+  /**
+   * Returns true if the caller should busy-wait this time. Returns false on a single core, and for
+   * some calls after a timeout. Call this once per wait.
+   */
   worthwhile(): boolean {
     return this.longestMs > 0 && --this.#skips < 0;
   }

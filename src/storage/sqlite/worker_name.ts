@@ -15,7 +15,10 @@ export function isStorageWorker(name: string): boolean {
   return name.startsWith(PREFIX);
 }
 
-/** @throws Error for a name that `workerName` did not make */
+/**
+ * Returns the role that is encoded in the name of a storage worker thread.
+ * @throws Error if the name does not belong to a storage worker
+ */
 export function roleOf(name: string): WorkerRole {
   for (const role of ["writer", "reader", "checkpointer"] as const) {
     if (name.startsWith(`${PREFIX}${role}:`)) return role;

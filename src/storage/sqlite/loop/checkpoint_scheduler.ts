@@ -7,21 +7,24 @@ const MIB = 1024 * 1024;
 
 /** A background checkpoint starts when the write-ahead log has grown by this many bytes. */
 const COPY_AFTER_BYTES = 16 * MIB;
-/** When the write-ahead log reaches this size, the writer pauses other work to restart it. */
+/**
+ * When the write-ahead log reaches this size, other database work is paused so that the log can be
+ * restarted from its beginning.
+ */
 const RESET_AFTER_BYTES = 64 * MIB;
 /**
- * Writes pause if the log grows this far past the restart size during a checkpoint, because the
- * disk cannot keep up with them.
+ * Writes are paused if the write-ahead log exceeds its restart size (64 MiB) by this many bytes
+ * during a checkpoint. Such growth means that the disk cannot keep up with the writes.
  */
 const HOLD_AFTER_BYTES = 48 * MIB;
 /**
- * If another program's reader prevented a restart of the log, the next attempt waits for this much
- * more growth.
+ * A reader in another program can prevent a restart of the write-ahead log. The next attempt is
+ * made after the log has grown by this many bytes.
  */
 const RETRY_AFTER_BYTES = 16 * MIB;
 /**
- * The most bytes of the log that the writer copies itself at a restart. If more is left, another
- * background checkpoint runs first.
+ * The most bytes that the writer thread checkpoints itself when it restarts the write-ahead log. If
+ * more bytes are left to copy, another background checkpoint runs first.
  */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;
@@ -39,17 +42,18 @@ export interface CheckpointSchedulerOptions {
 }
 
 /**
- * Decides when to checkpoint the write-ahead log and when to restart it. Under light load the
- * background checkpoint catches up, and SQLite restarts the log by itself. Under heavy load it
- * never quite catches up, so above a size limit the writer copies the remainder and restarts the
- * log. On a disk that is low on space the writer checkpoints earlier by itself
- * (`workers/disk_space.ts`).
+ * Decides when to checkpoint the write-ahead log and when to restart the log from its beginning.
+ *
+ * Under light load the background checkpoint copies the whole log, and SQLite restarts the log by
+ * itself. Under heavy load the checkpoint never catches up with the writes. Above a size limit, the
+ * writer thread therefore copies the remainder and restarts the log. On a nearly full disk the
+ * writer thread checkpoints earlier (`workers/disk_space.ts`).
  */
 export class CheckpointScheduler {
   #copiedAtFrames = 0;
   /**
-   * The number of frames in the log, as the writer last reported it. The checkpointer's count
-   * covers only the frames that existed when its checkpoint began.
+   * The number of frames in the write-ahead log, as the writer thread last reported. The count from
+   * the checkpoint thread can be too low, because it omits frames written during the checkpoint.
    */
   #frames = 0;
   #resetAfterFrames: number;
@@ -78,7 +82,10 @@ export class CheckpointScheduler {
     this.#closed = true;
   }
 
-  /** Resets the thresholds after the write-ahead log has restarted. */
+  /**
+   * Resets the sizes that trigger the next checkpoint and the next restart. Called after the
+   * write-ahead log has restarted.
+   */
   #started(): void {
     this.#copiedAtFrames = 0;
     this.#resetAfterFrames = RESET_AFTER_BYTES / this.options.pageSize;
@@ -102,8 +109,8 @@ export class CheckpointScheduler {
   }
 
   /**
-   * Marks the end of a checkpoint or restart, and resumes writes. Returns true if writes were
-   * paused.
+   * Records that a checkpoint or a restart of the write-ahead log has ended, and resumes paused
+   * writes. Returns true if writes were paused.
    */
   #done(): boolean {
     const held = this.#holding;
@@ -112,7 +119,7 @@ export class CheckpointScheduler {
     return held;
   }
 
-  /** Logs a failed checkpoint, but only once until a checkpoint succeeds. */
+  /** Logs a failed checkpoint. Further failures are not logged until a checkpoint has succeeded. */
   #notCopied(why: string): void {
     if (this.#failing) return;
     this.#failing = true;

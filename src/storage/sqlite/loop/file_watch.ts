@@ -3,7 +3,10 @@ import type { Timer, Timers } from "../../../platform/timers.ts";
 import { StorageFailure } from "../../contract.ts";
 import type { SyncedFile } from "./log_flusher.ts";
 
-/** The interval between checks of the files. Every flush also checks them. */
+/**
+ * The interval between checks that the database and its write-ahead log still exist. Every flush to
+ * disk also runs this check.
+ */
 const CHECK_EVERY_MS = 1000;
 
 export interface FileWatchOptions {
@@ -12,7 +15,10 @@ export interface FileWatchOptions {
   readonly filePath: string;
   readonly timers: Timers;
   readonly log: Log;
-  /** Called with a failure when a file goes missing, and with undefined when it is back. */
+  /**
+   * Called with a failure when the database or its write-ahead log disappears. Called with
+   * undefined when the file is back.
+   */
   changed(failure: StorageFailure | undefined): void;
 }
 
@@ -22,10 +28,9 @@ interface OpenedFile {
 }
 
 /**
- * Checks that the open database and its write-ahead log are still the files at their paths. A file
- * that was deleted, moved or replaced still accepts commits, but they are lost when the process
- * exits, so they must not be acknowledged. This class only calls `stat`, and never opens the
- * database.
+ * Detects that the open database or its write-ahead log was deleted, moved or replaced. Such a file
+ * still accepts commits, but the commits are lost when the process exits, so the broker must not
+ * acknowledge them. This class only calls `stat`, and never opens the database.
  */
 export class FileWatch {
   readonly #opened: readonly OpenedFile[];
@@ -34,14 +39,14 @@ export class FileWatch {
   #closed = false;
   #checksBegun = 0;
   /**
-   * The number of the newest check that has finished. Checks can finish out of order, and the
-   * result of an older one is ignored.
+   * The sequence number of the newest file check that has finished. Checks can finish out of order,
+   * and the result of an older check is ignored.
    */
   #latestCheck = 0;
 
   /**
-   * Records the device and inode of both files. They exist, because the writer has just opened
-   * them.
+   * Records the device and inode of the database and of its write-ahead log. Both files exist,
+   * because the writer thread has just opened them.
    */
   constructor(private readonly options: FileWatchOptions) {
     const { filePath } = options;
@@ -58,7 +63,8 @@ export class FileWatch {
   }
 
   /**
-   * Checks the files now. Returns a failure if the commits so far would be lost, or else undefined.
+   * Checks now that the database and its write-ahead log are still at their paths. Returns a
+   * failure if one is missing or replaced, or else undefined.
    */
   async check(): Promise<StorageFailure | undefined> {
     const check = ++this.#checksBegun;
@@ -88,8 +94,8 @@ export class FileWatch {
   }
 
   /**
-   * Stops the checks. Call it before closing the database, because SQLite then deletes the
-   * write-ahead log itself.
+   * Stops the periodic file checks. Call this before closing the database: SQLite deletes the
+   * write-ahead log at close, and a check would report the log as missing.
    */
   close(): void {
     this.#closed = true;
@@ -97,8 +103,8 @@ export class FileWatch {
   }
 
   /**
-   * Checks the database file once more after it is closed. Returns a failure if it is missing or
-   * replaced.
+   * Checks the database file one last time, after the database was closed. Returns a failure if the
+   * file is missing or replaced.
    */
   async lost(): Promise<StorageFailure | undefined> {
     const [database] = this.#opened;
@@ -114,7 +120,10 @@ export class FileWatch {
     });
   }
 
-  /** Records the result of a check, and logs and reports it if the state has changed. */
+  /**
+   * Records the result of a file check. If a file has just disappeared or come back, logs the
+   * change and calls the `changed` callback.
+   */
   #found(missing: string | undefined): void {
     if ((missing === undefined) === (this.#failure === undefined)) return;
     const { provider, filePath, log, changed } = this.options;

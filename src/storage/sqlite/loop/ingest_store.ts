@@ -19,8 +19,8 @@ import type { ReadPool } from "../../database/read_pool.ts";
 import type { WriteQueue } from "../../database/write_queue.ts";
 
 /**
- * The maximum total length of the documents in one query result, in characters. This limits a
- * query's heap use.
+ * The maximum total length of the JSON payloads in one query result, in characters. This limits the
+ * memory that a query uses.
  */
 const MOST_CHARACTERS = 4 * 1024 * 1024;
 
@@ -28,20 +28,23 @@ const MOST_CHARACTERS = 4 * 1024 * 1024;
 const LONGEST_QUERY_MS = 2_000;
 
 /**
- * The target duration of one step of a query. Other reads and a restart of the write-ahead log wait
- * for the step.
+ * A query runs in short steps, and this is the target duration of one step. Other reads and a
+ * restart of the write-ahead log must wait until a step ends.
  */
 const PIECE_MS = 20;
 const FIRST_SCAN = 500;
 const LEAST_SCAN = 16;
 const MOST_SCAN = 20_000;
 
-/** The maximum number of queries that collect documents at the same time. */
+/** The maximum number of queries for stored payloads that run at the same time. */
 const LANES = 4;
 
 const NO_INDEXES: ReadonlyMap<string, string> = new Map();
 
-/** The event loop's interface to the ingest tables of a SQLite provider. */
+/**
+ * Gives the main thread access to the ingest tables (the SQL tables that store published messages
+ * as rows) of a SQLite database. The work itself runs on worker threads.
+ */
 export class SqliteIngest implements IngestStore {
   readonly #lanes = Array.from({ length: LANES }, () => new Serial());
   #queries = 0;

@@ -20,9 +20,9 @@ export interface LogFlusherOptions {
   readonly timers: Timers;
   readonly log: Log;
   /**
-   * Checkpoints the log and syncs the database file, then calls `done` with whether that succeeded.
-   * It is used after a failed flush, because the unwritten blocks may be lost even if a later flush
-   * of the log succeeds.
+   * Recovers from a failed flush by checkpointing the write-ahead log and syncing the database
+   * file. Calls `done` with true on success. Another flush would not be enough, because the blocks
+   * of the failed flush may stay unwritten.
    */
   recover(done: (recovered: boolean) => void): void;
 }
@@ -44,7 +44,10 @@ export class LogFlusher {
    * flushed.
    */
   #unflushedSince: number | undefined;
-  /** The monotonic time in ms of the oldest commit that the running flush does not cover. */
+  /**
+   * The monotonic time in ms of the first commit after the running flush began. That commit needs
+   * another flush.
+   */
   #newerSince: number | undefined;
   #closed = false;
 
@@ -97,7 +100,7 @@ export class LogFlusher {
     });
   }
 
-  /** Starts a flush that covers all commits so far, unless one is already running. */
+  /** Starts flushing all commits so far to disk. Does nothing if a flush is already running. */
   #flush(): void {
     if (this.#running || this.#closed || this.#flushed >= this.#committed) return;
     this.#running = true;

@@ -29,14 +29,15 @@ import type { IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 
 /**
- * The maximum number of publishes per transaction when ingest tables have indexes. A commit writes
- * one page per index and device, so large batches clear a backlog faster.
+ * The maximum number of publishes per transaction when ingest tables (SQL tables of published
+ * messages) have indexes. Each commit writes one index page for every publishing device, so large
+ * transactions clear a backlog faster.
  */
 const ENTRIES_WITH_INDEXES = 2048;
 
 /**
- * The maximum number of worker threads for queries on ingest tables. Each one starts only when a
- * query would have to wait.
+ * The maximum number of worker threads for queries on ingest tables. A new thread starts only when
+ * all existing ones are busy.
  */
 const QUERY_WORKERS = 2;
 
@@ -47,8 +48,8 @@ export interface SqliteProviderOptions extends FileAccess {
   /** The size limit of the database file in bytes, or undefined for no limit. */
   readonly maxBytes: number | undefined;
   /**
-   * The part of `maxBytes` that publishes may not use. It is the size of the largest possible
-   * record.
+   * The part of the database's size limit that publishes may not use, so that other writes still
+   * succeed in a full database. It equals the size of the largest possible message.
    */
   readonly reserveBytes: number;
   readonly acknowledge: "committed" | "synced";
@@ -56,21 +57,30 @@ export interface SqliteProviderOptions extends FileAccess {
   /** The maximum number of read worker threads, from 0 to 8. */
   readonly readConnections: number;
   readonly flushIntervalMs: number;
-  /** The page size in bytes for a new database. An existing database keeps its own. */
+  /**
+   * The page size in bytes for a new database. An existing database keeps the page size that it
+   * has.
+   */
   readonly pageSize?: number;
   /** How long writes wait for another program's write lock. */
   readonly lockTimeoutMs?: number;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** The revision of this build, which is recorded in a new database. */
+  /**
+   * The source revision of this saguin build. A new database records it to show which build created
+   * the file.
+   */
   readonly revision: string;
   /** Whether durable AMQP queues, exchanges and bindings are stored in this file. */
   readonly amqp?: boolean;
-  /** The ingest tables of this file. */
+  /**
+   * The ingest tables (SQL tables that store published messages as rows) to keep in this database.
+   */
   readonly ingest?: readonly IngestTable[];
   /**
-   * Starts the program's entry module as a worker thread with this name (see `runStorageWorker`).
+   * Starts a worker thread with the given name. The thread runs the program's entry module, and the
+   * name selects its role: writer, reader or checkpointer.
    */
   readonly spawn: (name: string) => Worker;
   /**
@@ -91,8 +101,8 @@ interface OpenSqlite extends OpenDatabase {
   readonly spaceWatch: SpaceWatch;
   readonly checkpoints: CheckpointScheduler;
   /**
-   * A separate pool of readers for ingest tables, so that clients never wait behind a dashboard's
-   * query.
+   * The reader threads for queries on ingest tables. They are separate from the other reader
+   * threads, so that message delivery never waits for a dashboard's query.
    */
   readonly queryPool: ReadPool;
 }
@@ -287,12 +297,18 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     return { lock, writer, flusher, watch, spaceWatch, checkpoints, queryPool, ...kept };
   }
 
-  /** Reports a failed write as a storage error, unless it only reached `max_bytes`. */
+  /**
+   * Reports a failed write as a storage error. A write that failed only because the database
+   * reached its configured size limit is not reported.
+   */
   #failed({ kind, text, diskFull }: Failure): void {
     if (kind !== "full" || diskFull) this.notWritten(text);
   }
 
-  /** Logs the size limits that result from `max_bytes`, rounded to whole pages. */
+  /**
+   * Logs the database size at which publishes are refused, and the space that remains for other
+   * writes. Both come from `max_bytes`, rounded to whole pages.
+   */
   #sayBound({ ceiling, pageSize, pages }: Opened): void {
     if (ceiling === undefined) return;
     this.options.log.info("storage is bounded", {
@@ -337,9 +353,9 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   // --------------------------------------------------------------------------------------- close
 
   /**
-   * Closes the provider.
-   * @throws StorageFailure if the database file was removed or replaced while it was open, so its
-   *   data is lost
+   * Closes the storage provider.
+   * @throws StorageFailure if the database file was removed or replaced while it was open, which
+   *   means that the data is lost
    */
   async close(): Promise<void> {
     const gone = await (this.#closing ??= this.#close());

@@ -5,8 +5,8 @@ import { freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../free_space.ts";
 
 const CHECK_EVERY_MS = 1000;
 /**
- * The check interval while a large disk is filling quickly, so that the writer creates its reserve
- * file in time.
+ * The interval between checks of the free space while a large disk is filling quickly. The interval
+ * is short so that the writer thread can set space aside before the disk is full.
  */
 const CHECK_FAST_MS = 100;
 
@@ -19,15 +19,18 @@ export async function availableBeside(filePath: string): Promise<number> {
 }
 
 /**
- * Notifies the writer when the free space changes on a disk that is low on space. The writer cannot
- * notice this itself: other programs change the disk while it is idle, and it does not measure a
- * disk with plenty of space.
+ * Polls the free disk space and notifies the writer thread of changes while the disk is nearly
+ * full. The writer thread cannot notice every change itself. It measures the disk only after its
+ * own writes, and only if space was already low.
  */
 export class SpaceWatch {
   #timer: Timer | undefined;
   #closed = false;
 
-  /** @param changed resolves when the writer has measured again */
+  /**
+   * @param changed tells the writer thread that the free disk space has changed. Its promise
+   *   resolves when that thread has measured the disk again.
+   */
   constructor(
     private readonly filePath: string,
     private available: number,

@@ -14,7 +14,7 @@ interface ThreadsOptions {
 
 /** Starts and stops the worker threads of one provider. */
 export class Threads {
-  /** The connections to all worker threads. The first is the writer. */
+  /** The message channels to all worker threads. The first entry belongs to the writer thread. */
   readonly #links: WorkerLink<unknown>[] = [];
   #checkpointer: Promise<WorkerLink<CheckpointerRequest>> | undefined;
 
@@ -63,7 +63,10 @@ export class Threads {
     });
   }
 
-  /** Sends a request directly to a worker, bypassing the queues, and resolves with its reply. */
+  /**
+   * Sends a request directly to a worker thread, without waiting in the read or write queue.
+   * Resolves with the thread's reply.
+   */
   ask<Request>(link: WorkerLink<Request>, request: Request): Promise<unknown> {
     const { filePath } = this.options;
     return new Promise((resolve, reject) => {
@@ -79,8 +82,8 @@ export class Threads {
   }
 
   /**
-   * Closes all connections, the writer's last. Returns true if the write-ahead log was fully
-   * checkpointed.
+   * Closes the database connections of all worker threads, and the write connection last. Returns
+   * true if the write-ahead log was fully checkpointed.
    */
   async close(): Promise<boolean> {
     const [writer, ...beside] = this.#links;

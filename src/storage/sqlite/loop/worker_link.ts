@@ -5,8 +5,9 @@ import { post } from "../post.ts";
 import { Fifo } from "../../../platform/fifo.ts";
 
 /**
- * The maximum number of replies that the event loop spins for in one turn. Each reply can trigger
- * another batch, and sockets are not served meanwhile.
+ * The maximum number of replies from the writer thread that the main thread busy-waits for in one
+ * event-loop turn. Without a limit, each reply could start another write and the sockets would not
+ * be served.
  */
 const AWAITED_A_TURN = 8;
 
@@ -19,14 +20,17 @@ export class WorkerLink<Request> {
   readonly #waiting = new Fifo<(answer: unknown, death: Error | undefined) => void>();
   #death: Error | undefined;
   /**
-   * The shared-memory mailbox. Only the writer has one, and sends it when it handles its first
-   * publish batch.
+   * The shared memory for passing publishes to the worker thread quickly. Only the writer thread
+   * has such memory, and creates it when the first publishes arrive.
    */
   #mailbox: Mailbox | undefined;
   #posted = 0;
   #awaited = 0;
 
-  /** @param died called once if the worker exits unexpectedly, after the pending callbacks */
+  /**
+   * @param died called once if the worker thread exits unexpectedly, after all pending requests
+   *   have been failed
+   */
   constructor(private readonly worker: Worker, died: (cause: Error) => void, say?: Say) {
     worker.onmessage = ({ data }) => {
       if (data.said !== undefined) say?.(data.said, data.fields);

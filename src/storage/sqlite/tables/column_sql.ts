@@ -1,7 +1,8 @@
 /**
- * Builds the SQL for the generated columns of an ingest table. Other programs evaluate these
- * expressions with their own SQLite, so they use only long-established functions that no payload
- * can cause to fail.
+ * Builds the SQL for the generated columns of an ingest table, which extract values from a
+ * message's JSON payload or topic. Other programs evaluate these expressions with their own,
+ * possibly older, SQLite. The expressions therefore use only old functions that cannot fail on any
+ * payload.
  */
 import { quoted } from "../../../config/ingest_names.ts";
 import type { Column, ColumnType, DocumentPath } from "../../../config/ingest_table.ts";
@@ -23,8 +24,8 @@ export function storedType(type: ColumnType): string {
 
 /**
  * Returns the SQL definition of a generated column.
- * @param checked false for the first release's definition, which did not check the type of the
- *   value
+ * @param checked true to yield NULL for a value of the wrong type. False gives the definition
+ *   without that check, which older databases contain.
  */
 export function definitionOf(column: Column, checked = true): string {
   const { name, type, source } = column;
@@ -42,8 +43,9 @@ export function isMadeHere(column: string, tableSql: string): boolean {
 }
 
 /**
- * Returns the SQL that extracts `path` from the document. It also tries the `\u`-escaped spelling
- * of keys, which Python and PHP write, because SQLite before 3.45 compares keys literally.
+ * Returns the SQL that extracts the value at `path` from the JSON payload. Python and PHP write
+ * non-ASCII keys with `\u` escapes, and SQLite before 3.45 compares keys literally. The SQL
+ * therefore also tries the escaped spelling.
  */
 function extraction(path: DocumentPath): string {
   const plain = path.map((step) => {
@@ -59,8 +61,9 @@ function extraction(path: DocumentPath): string {
 }
 
 /**
- * Wraps `value` in SQL that gives NULL if it does not fit the column's type. Otherwise SQL would
- * read "29,53" as 29, and any text would win in `max()`.
+ * Wraps the SQL expression `value` so that it gives NULL for a value that does not fit the column's
+ * type. Without this check, SQLite would read "29,53" as 29, and `max()` would rank any text above
+ * all numbers.
  */
 function fitting({ type, source }: Column, value: string): string {
   if (type === "TEXT") return value;
@@ -73,8 +76,8 @@ function fitting({ type, source }: Column, value: string): string {
 }
 
 /**
- * Returns a WHEN clause that matches numbers. A text equals its numeric cast only if all of it is a
- * number.
+ * Returns a SQL WHEN clause that matches if `value` is a number, or a text that consists only of a
+ * number. The clause tests this by comparing the value with its numeric cast.
  */
 function whenNumber(value: string, then: string): string {
   return `WHEN CAST(${value} AS NUMERIC) = ${value} THEN ${then}`;
@@ -88,8 +91,9 @@ function epoch(value: string): string {
 }
 
 /**
- * Returns a WHEN clause that converts an ISO 8601 time to milliseconds. It checks the pattern
- * first, because the date functions fail on the word "now" in a generated column.
+ * Returns a SQL WHEN clause that converts an ISO 8601 time to Unix milliseconds. The clause first
+ * checks the format of the text, because SQLite's date functions raise an error for "now" in a
+ * generated column.
  */
 function whenMoment(value: string): string {
   const text = `upper(${value})`;

@@ -2,11 +2,11 @@
  * Builds an index in many short transactions, because CREATE INDEX would hold the write lock for
  * the whole time.
  *
- * The indexed columns and row ids are copied into a helper table, the scaffold, which has the
- * index. Triggers apply later changes of copied rows to the scaffold. An index entry consists of
- * its columns and the row id, so the finished B-tree is identical to the wanted index, and
- * `sqlite_schema` is edited to assign it to the real table. All progress is stored in the file, so
- * a build continues after a restart.
+ * The indexed columns and row ids are copied into a helper table, called the scaffold, which has an
+ * index on those columns. Triggers keep the copied rows up to date. An index entry consists only of
+ * its columns and the row id, so the scaffold's index is identical to the wanted index. At the end,
+ * `sqlite_schema` is edited to move that index to the real table. All progress is stored in the
+ * database, so a build continues after a restart.
  */
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -21,7 +21,10 @@ const EVENTS = ["INSERT", "UPDATE", "DELETE"] as const;
 const ROWS_A_STATEMENT = 500;
 const ROWS_CLEARED = 20_000;
 
-/** The time limit for one step of an index build. Publishes wait for the step and its commit. */
+/**
+ * An index is built in many short transactions, and this is the time limit for one of them.
+ * Publishes must wait until that transaction has committed.
+ */
 const PIECE_MS = 10;
 
 /**
@@ -42,8 +45,8 @@ export function buildIndexes(
 }
 
 /**
- * Cancels unfinished index builds and drops their helper tables, except for the indexes that `keep`
- * accepts.
+ * Cancels unfinished index builds and drops the helper tables that those builds use. A build
+ * continues if `keep` returns true for the name of its index.
  */
 export function dropScaffolds(database: DatabaseSync, keep: (index: string) => boolean): void {
   const names = database.prepare(
@@ -65,7 +68,8 @@ class Scaffold {
   readonly #name: string;
   readonly #tree: string;
   /**
-   * The SQL expression for the row id up to which all rows have been copied to the scaffold table.
+   * The SQL expression for the highest row id that has been copied to the helper table in which the
+   * index is being built.
    */
   readonly #reached: string;
 

@@ -2,14 +2,14 @@ import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
 import type { TableIndex } from "../../../config/ingest_table.ts";
 
-/** Returns the part of a CREATE INDEX statement that follows those two words. */
+/** Returns the text `name ON table(columns)` for a CREATE INDEX statement. */
 export function indexOn(table: string, { name, columns }: TableIndex): string {
   return `${quoted(name)} ON ${quoted(table)}(${columns.map(quoted).join(",")})`;
 }
 
 /**
- * Returns the indexes of a table that are not partial and use only plain columns, including those
- * that users created.
+ * Returns the indexes of a table, including those that users created. Partial indexes and indexes
+ * with an expression or a special collation are left out.
  */
 export function storedIndexes(database: DatabaseSync, table: string): TableIndex[] {
   return database.prepare(

@@ -7,8 +7,8 @@ import { Where } from "./where.ts";
 import { arraysOf } from "../workers/connection.ts";
 
 /**
- * A query uses a column's index only if at most this many rows match, because it must sort them in
- * one step.
+ * A query uses a column's index only if at most this many rows match. The matching rows must be
+ * sorted by time in one statement, and that statement must be quick.
  */
 const MOST_INDEXED = 2_000;
 
@@ -22,9 +22,9 @@ type DocumentRow = [
 ];
 
 /**
- * Runs one step of a query on an ingest table. If a column's index narrows the query to few rows,
- * this step answers all of it. Otherwise the step examines the next `scan` rows in time order.
- * Either way its cost is limited, whatever the query.
+ * Runs one short step of a query on an ingest table. If a column's index narrows the query to few
+ * rows, one step answers the whole query. If not, the step examines the next `read.scan` rows,
+ * newest first. The cost of a step is therefore limited for every query.
  */
 export function readIngested(database: DatabaseSync, read: IngestRead): IngestPiece {
   const { table, conditions } = read;
@@ -62,8 +62,8 @@ export function readIngested(database: DatabaseSync, read: IngestRead): IngestPi
 }
 
 /**
- * Returns the WHERE clause for a query's topic, time range and cursor, without its conditions on
- * columns.
+ * Returns the WHERE clause for a query's topic, time range and paging position (`before`). The
+ * query's conditions on other columns are not included.
  */
 function within({ topic, from, to, before }: IngestRead): Where {
   const where = new Where();

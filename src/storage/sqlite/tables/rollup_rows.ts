@@ -1,5 +1,6 @@
 /**
- * Creates and updates rollup tables, and tracks their progress. The caller manages the transaction.
+ * Creates and updates rollups, which are tables of aggregates per time interval. Also records up to
+ * which source row each rollup is complete. The caller manages the transaction.
  */
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest_names.ts";
@@ -18,8 +19,9 @@ import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch } from "./index_list.ts";
 
 /**
- * Creates a rollup table if it is missing. An existing rollup with a different definition is
- * refused and never rebuilt, because its source rows may already be deleted.
+ * Creates a rollup (a table of aggregates per time interval) if it is missing. Throws if the rollup
+ * exists with a different definition. Such a rollup is never rebuilt, because the rows that it was
+ * computed from may already be deleted.
  */
 export function createRollup(database: DatabaseSync, table: IngestTable, rollup: Rollup): void {
   const { name, by, values } = rollup;

@@ -16,14 +16,14 @@ import type { Unpacker } from "../../database/packing.ts";
 const TRIM_ROWS = 1000;
 
 /**
- * The size of SQLite's page cache. A commit touches one page per index and device, which does not
- * fit in the default of 2 MiB.
+ * The size of SQLite's page cache when the database has ingest tables. A commit changes one page of
+ * each index for every publishing device, and those pages do not fit in the default 2 MiB.
  */
 const CACHE_KIB = 16 * 1024;
 
 /**
- * The number of rows in one batched INSERT. Setting up a statement's columns and indexes is half
- * the cost of inserting a single row.
+ * The number of rows in one multi-row INSERT. Rows are batched because half the time of a
+ * single-row INSERT is a fixed cost per statement.
  */
 const ROWS_AT_ONCE = 32;
 
@@ -42,8 +42,8 @@ export class IngestRows {
   #epoch: bigint | undefined;
   readonly #trims: readonly StatementSync[];
   /**
-   * For each table, the statement that finds a duplicate row. It is cleared by work on indexes, and
-   * prepared again at the next insert.
+   * For each table, the prepared statement that checks whether a new row is a duplicate. The
+   * statements depend on indexes, so they are prepared again after each step of an index build.
    */
   #repeats: readonly (StatementSync | undefined)[] | undefined;
 
@@ -78,7 +78,9 @@ export class IngestRows {
     );
   }
 
-  /** Inserts a row immediately. */
+  /**
+   * Inserts a published message into its table immediately, without waiting for a multi-row INSERT.
+   */
   publish(row: IngestedMessage): void {
     const { doc, text } = documentOf(row.payload);
     this.#insert(row.tag, this.#valuesOf(row, doc), text === undefined);
@@ -123,8 +125,9 @@ export class IngestRows {
   }
 
   /**
-   * Prepares the statement that finds a duplicate by the table's `unique` columns. Returns
-   * undefined until their index exists, because each publish would scan the whole table.
+   * Prepares the statement that checks whether a new row duplicates another row in the table's
+   * `unique` columns. Returns undefined while those columns have no index, because each check would
+   * scan the whole table.
    */
   #repeatFinder(table: IngestTable): StatementSync | undefined {
     const { unique } = table;
@@ -164,8 +167,9 @@ export class IngestRows {
   }
 
   /**
-   * Deletes up to `TRIM_ROWS` of the oldest rows received before `before`, and returns how many. If
-   * there are none, it deletes rows that earlier runs dated after `after`.
+   * Deletes one batch of the oldest rows that were received before the time `before`, and returns
+   * the number deleted. If there are no such rows, deletes rows with a wrong future timestamp:
+   * later than `after`, and stored before the broker started.
    */
   trim(table: number, before: number, after?: number): number {
     const old = Number(this.#trims[table].run(before).changes);
@@ -174,8 +178,8 @@ export class IngestRows {
 }
 
 /**
- * Returns SQL that wraps a document as text if SQLite rejects it as JSON, although JavaScript
- * accepted it.
+ * Returns SQL that yields `doc` if SQLite accepts it as JSON, and `{"payload": "<doc as text>"}` if
+ * not. SQLite rejects some JSON that JavaScript accepts.
  */
 function asJson(doc: string): string {
   return `iif(json_valid(${doc}), ${doc}, json_object('payload', ${doc}))`;

@@ -1,10 +1,11 @@
 /**
  * Scans an ingest table in short steps. The runtime cannot interrupt a statement, so each statement
- * reads an index range with a known number of entries. The cursor between steps is plain data.
+ * reads an index range with a known number of entries.
  *
- * Rows are inserted and deleted between steps, so the cursor holds keys and never a count. A row
- * that exists during the whole scan is returned exactly once. A scan by `_id` also never skips a
- * row with a lower id than one that it returns.
+ * A plain object, the cursor, records where the next step continues. Rows can be inserted and
+ * deleted between steps, so the cursor holds index keys and never a row count. A row that exists
+ * during the whole scan is returned exactly once. A scan in `_id` order never skips a row with a
+ * lower id than a row that it returns.
  */
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -23,27 +24,37 @@ export interface ScanCursor {
   /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
   /**
-   * The current values of the index's leading columns (see `ScanPlan`). The list is shorter while
-   * the scan is still choosing them.
+   * The values of the index's first columns for the group of entries that is being read, such as
+   * one device's name. The list is incomplete while the scan is still looking for the next group.
    */
   strand: SqlValue[];
-  /** The last value of the next leading column whose entries have all been read. */
+  /**
+   * The scan reads the index one group of entries at a time, such as one device. This is the column
+   * value of the group that was finished last, so the scan continues with the next value.
+   */
   finished?: SqlValue;
   /**
-   * The position among the entries that match `strand`, or undefined before the first of them is
-   * read.
+   * The scan's position within the current group of index entries, such as those of one device.
+   * Undefined before the first entry of the group is read.
    */
   place?: ScanPosition;
   ended: boolean;
 }
 
 interface ScanPosition {
-  /** The value that the scan has reached in the plan's `along` column. */
+  /**
+   * The value that the scan has reached in the index column by which it advances, usually the time
+   * column.
+   */
   at: SqlValue;
   /**
-   * The progress among the index entries whose `along` column equals `at`. It is undefined if all
-   * are read, and empty if none is. Otherwise the scan has read up to and including the entries
-   * whose trailing columns begin with these values.
+   * Many index entries can have the same value, usually a time, at the scan's current position.
+   * This field records how many of those entries have been read:
+   *
+   * - undefined: all of them.
+   * - empty: none of them.
+   * - a list of values: up to and including the entries whose later index columns begin with these
+   *   values.
    */
   equals: SqlValue[] | undefined;
   stride: number;
@@ -177,8 +188,8 @@ class Walk {
   }
 
   /**
-   * Reads the index entries between the current position and the value that is `stride` entries
-   * further on.
+   * Reads the next range of index entries, starting at the scan position `place`, and moves that
+   * position forward. The range has at most `place.stride` entries.
    */
   #readStretch(place: ScanPosition): void {
     const { along, newestOnly } = this.cursor.plan;
@@ -206,8 +217,9 @@ class Walk {
   }
 
   /**
-   * Reads the next batch of index entries that have the same value in the `along` column. There can
-   * be any number, for example from a device whose clock has stopped.
+   * Reads the next batch of the index entries that share the value (usually a time) at the scan
+   * position `place`. Batches are needed because there can be very many, for example from a device
+   * whose clock has stopped.
    */
   #readEquals(place: ScanPosition, after: readonly SqlValue[]): void {
     const trailing = this.cursor.plan.trailing.map(quoted);
@@ -226,8 +238,8 @@ class Walk {
   }
 
   /**
-   * Appends the matching rows of an index range to the result. Returns the number of index entries
-   * that it read.
+   * Reads a range of index entries and appends the matching rows to the scan's result. Returns the
+   * number of index entries read.
    */
   #take(place: ScanPosition, stretch: Where): number {
     const { entries, rows } = this.#get(
@@ -273,7 +285,11 @@ class Walk {
   }
 }
 
-/** Returns the conditions that a row must meet, apart from those on the index's leading columns. */
+/**
+ * Returns the SQL conditions that a row must meet to be in the scan's result. Conditions on the
+ * `leading` index columns are left out, because the scan visits only matching values of those
+ * columns.
+ */
 function chosen(scan: Omit<IngestScan, "table" | "columns">, leading: readonly string[]): Where {
   const { time, from = -Infinity, to = Infinity, filter, present, except } = scan;
   const where = new Where().add(`${quoted(time)} >= ? AND ${quoted(time)} < ?`, from, to)

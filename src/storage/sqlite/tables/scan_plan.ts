@@ -2,25 +2,31 @@ import type { TableIndex } from "../../../config/ingest_table.ts";
 import type { IngestScan } from "../../ingest.ts";
 
 /**
- * Describes how a scan walks an index. It reads one strand at a time: the entries that have the
- * same values in the `leading` columns, such as those of one device. A strand is sorted by the
- * column `along`.
+ * Describes how a table scan reads an index. The scan reads one group of index entries at a time,
+ * such as the entries of one device. The entries of a group have the same values in the `leading`
+ * columns, and are sorted by the column named in `along`.
  */
 export interface ScanPlan {
   /** The name of the index to use, or undefined to read the table itself. */
   readonly index: string | undefined;
   readonly leading: readonly string[];
   readonly along: string;
-  /** The columns that order entries with the same value of `along`. The last one is `_id`. */
+  /**
+   * The remaining index columns, which order the entries that are equal in the scan's main sort
+   * column (usually the time). The last column is always `_id`.
+   */
   readonly trailing: readonly string[];
   /**
-   * True if only the newest matching row of each group of index entries is needed, so each is read
-   * backwards until a row matches.
+   * True if the scan needs only the newest matching row of each group, such as each device. The
+   * scan then reads a group's index entries backwards until a row matches.
    */
   readonly newestOnly: boolean;
 }
 
-/** Rough estimates that are used only to rank indexes. Costs are measured in index entries read. */
+/**
+ * This constant and the following ones are rough guesses about a table, used only to choose the
+ * best index for a scan. Costs are measured in index entries read.
+ */
 const ROWS = 1e7;
 const VALUES_OF_A_COLUMN = 100;
 const KEPT_BY_A_RANGE = 0.1;

@@ -13,19 +13,20 @@ import { indexOn, isInSchema, Mismatch, storedIndexes } from "./index_list.ts";
 import { createRollup } from "./rollup_rows.ts";
 
 /**
- * A table with more rows than this gets a new index in the background after startup, instead of
- * during it.
+ * If a table has at most this many rows, a new index is built during startup. For a larger table,
+ * the index is built in the background after startup.
  */
 const INDEXED_AT_ONCE = 10_000;
 
 /**
- * Brings the ingest tables in line with the configuration, in one transaction. It creates what is
- * missing, and drops the broker's own columns and indexes that are no longer configured. Columns
- * and indexes that users added stay. The tables are not STRICT, and payload columns are never NOT
- * NULL or UNIQUE, so that no payload can be refused.
+ * Updates the schema of the ingest tables (the SQL tables that store published messages) to match
+ * the configuration, in one transaction. Creates what is missing, and drops the broker's own
+ * columns and indexes that are no longer configured. Columns and indexes that users added stay. The
+ * tables are not STRICT, and payload columns are never NOT NULL or UNIQUE, so that no payload can
+ * be refused.
  *
- * @throws Error that names the conflicting table. The caller puts the database path before its
- *   message.
+ * @throws Error if an existing table conflicts with the configuration. The caller adds the database
+ *   path to the message.
  */
 export function createIngestTables(database: DatabaseSync, tables: readonly IngestTable[]): void {
   database.prepare("BEGIN IMMEDIATE").run();
@@ -59,8 +60,8 @@ function making(table: string, make: () => void): void {
 }
 
 /**
- * SQLite's generic error code. Here it means that a statement conflicts with the schema, not that
- * the file is damaged.
+ * SQLite's generic error code. While tables are being created or altered, this code means a
+ * conflict with the existing schema, and not a damaged file.
  */
 const SQLITE_ERROR = 1;
 
@@ -136,9 +137,9 @@ class TableMaker {
   }
 
   /**
-   * Keeps the old definition of a number column if a user's view or index depends on it. An earlier
-   * version's number columns accept text and are normally recreated, but SQLite cannot drop a
-   * column that is in use.
+   * Finds outdated numeric columns that a user's view or index depends on, and leaves them
+   * unchanged. An outdated column lacks the type check on its values, and is normally dropped and
+   * created again. SQLite cannot drop a column that is in use.
    */
   #keepWhatOthersUse(): void {
     for (const column of columnsOf(this.table)) {

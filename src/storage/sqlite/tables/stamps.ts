@@ -6,13 +6,13 @@ import type { IngestTable } from "../../ingest.ts";
 import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 
 /**
- * Corrects `_received_at` in ingest tables after the system clock has stepped. The column does not
- * record the clock epoch, so row ids identify the rows to correct.
+ * Corrects the `_received_at` times in ingest tables after the system clock has jumped. The times
+ * alone do not show which rows were written before the jump, so this class remembers the row ids.
  */
 export class IngestStamps {
   /**
-   * The highest row id of each table at startup. `#beforeEpoch` has the same for the start of each
-   * clock epoch.
+   * The highest row id of each table when the broker started. A jump of the system clock does not
+   * change the times of these older rows.
    */
   readonly #beforeRun: readonly number[];
   readonly #beforeEpoch = new Map<bigint, readonly number[]>();
@@ -24,13 +24,17 @@ export class IngestStamps {
     this.#beforeRun = this.#highestIds();
   }
 
-  /** Records where a clock epoch begins. Call it before writing a row with this timestamp. */
+  /**
+   * Remembers each table's highest row id if `stamp` is the first timestamp since a jump of the
+   * system clock. Call this before writing a row with that timestamp.
+   */
   note(stamp: Nanoseconds): void {
     this.#before(epochOf(stamp));
   }
 
   /**
-   * Corrects the timestamps of one batch of rows after the id `lowest`.
+   * Corrects the receive times of one batch of rows after a jump of the system clock. The batch
+   * begins after the row id `lowest`.
    * @return the id to continue after, or undefined when the table is finished
    */
   restamp(table: number, { epoch, from, by }: ClockStep, lowest: number): number | undefined {
@@ -45,8 +49,8 @@ export class IngestStamps {
   }
 
   /**
-   * Deletes one batch of rows from earlier runs whose timestamps are later than `after`, and
-   * returns how many.
+   * Deletes one batch of rows that were stored before the broker started and have a wrong future
+   * timestamp, later than `after`. Returns the number deleted.
    */
   trimFuture(table: number, after: number): number {
     const name = quoted(this.tables[table].name);

@@ -11,7 +11,8 @@ const INTO = "INSERT INTO amqp_msg (queue_id, exchange, rkey, seq, props, body";
 const SQL = {
   any: `${INTO}, priority, ttl_ms, enqueued_at)
     SELECT id, ?, ?, ?, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
-  // Most messages have no priority and no TTL, and binding those values would slow every insert.
+  // The INSERT for a message without a priority or TTL. Most messages have neither, and binding
+  // those values would slow every insert.
   plain: `${INTO}) SELECT id, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
   run: `${INTO}) SELECT id, ?, ?, own.*
     FROM (VALUES ${
@@ -31,7 +32,10 @@ export class AmqpInserts {
     this.#sql = prepareAll(database, SQL);
   }
 
-  /** Inserts a message, or queues it until the next `flush`. */
+  /**
+   * Inserts an AMQP message, or buffers it for a multi-row INSERT. The caller must call `flush`
+   * before it commits.
+   */
   add(copy: AmqpCopy): void {
     const { queue, exchange, routingKey: key, priority, ttlMs = null, enqueuedAt } = copy;
     if (priority !== 0 || ttlMs !== null) {
@@ -51,7 +55,10 @@ export class AmqpInserts {
     if (this.#run.length > 0) { for (const copy of this.#run.splice(0)) this.#insertPlain(copy); }
   }
 
-  /** Discards the queued messages after a failure. */
+  /**
+   * Discards the buffered messages that are not inserted yet. Called when the transaction has
+   * failed.
+   */
   drop(): void {
     this.#run = [];
   }

@@ -42,7 +42,8 @@ const SQL = {
     (exchange, destination, rkey, args, bound_by) VALUES (?, ?, ?, ?, ?)`,
   unbindExchange: `DELETE FROM saguin_amqp_exchange_bind
     WHERE exchange = ? AND destination = ? AND rkey = ? AND args = ?`,
-  // The probe row has an empty name, which no stored exchange has.
+  // Inserts a temporary row to test whether the database has space again. The row has an empty
+  // name, which no stored exchange has.
   insertProbe: `INSERT INTO amqp_exchange (name, type, auto_delete, args)
     VALUES ('', '', 0, zeroblob(?))`,
 };
@@ -60,7 +61,10 @@ export class AmqpRows {
     this.inserts = new AmqpInserts(database);
   }
 
-  /** Writes one AMQP row of a publish batch, which inserts or deletes a queued message. */
+  /**
+   * Applies one AMQP entry from a batch of publishes. The entry either inserts a message into an
+   * AMQP queue or deletes one.
+   */
   publish(row: Unpacker, kind: number): void {
     if (kind === RowKind.AmqpCopy) return this.inserts.add(amqpCopyOf(row));
     this.inserts.flush();

@@ -1,6 +1,9 @@
 import type { SchemaPart } from "./upgrade.ts";
 
-/** The AMQP tables of version 1. The upgrade steps build on them. */
+/**
+ * The statements that create the AMQP tables in schema version 1. A new database runs these first
+ * and then the upgrades to later versions.
+ */
 const TABLES = [
   `CREATE TABLE IF NOT EXISTS amqp_exchange (
     name TEXT PRIMARY KEY,

@@ -9,14 +9,14 @@ import { PAGE_SIZE } from "./schema.ts";
 export const BUSY_TIMEOUT_MS = 5000;
 
 /**
- * The size to which the write-ahead log is truncated when it restarts. The blocks below it are
- * overwritten, which takes half as long to flush as new blocks.
+ * The size to which the write-ahead log is truncated when it restarts. This much is kept because
+ * overwriting existing disk blocks takes half as long to flush as writing new ones.
  */
 export const LOG_KEPT_BYTES = 64 * 1024 * 1024;
 
 /**
- * Rows larger than this are inserted one at a time by the same statement, because every statement
- * keeps a copy of its last bound values.
+ * A row larger than this is inserted alone, and not in a multi-row INSERT. Every prepared statement
+ * keeps a copy of its last bound values, so large rows in many statements would waste memory.
  */
 export const ALONE_BYTES = 4096;
 
@@ -86,9 +86,9 @@ export function openForReading(filePath: string): DatabaseSync {
 
 /**
  * Opens a database for reading without changing it, even if another process is using it. If a
- * write-ahead log exists, the connection is strictly read-only, because closing it could otherwise
- * checkpoint the log. If none exists, SQLite removes its temporary `-wal` and `-shm` files at
- * close.
+ * write-ahead log exists, the connection is opened read-only, because a writable connection could
+ * checkpoint the log at close. If no log exists, the connection is writable, so that SQLite removes
+ * its temporary `-wal` and `-shm` files at close.
  */
 export function openToInspect(path: string): DatabaseSync {
   const filePath = behindLinks(path);
@@ -99,8 +99,9 @@ export function openToInspect(path: string): DatabaseSync {
 }
 
 /**
- * Runs a first read, which opens the write-ahead log, and returns its error if any. The caller will
- * hit any corruption again and report it.
+ * Runs a trivial read so that SQLite opens the write-ahead log. Returns the error of that read, or
+ * undefined on success. The error is not thrown, because the caller's own reads will report a
+ * corrupt database.
  */
 function firstReadFailure(database: DatabaseSync): unknown {
   try {
@@ -180,7 +181,7 @@ export function arraysOf(database: DatabaseSync, sql: string): StatementSync {
 
 /**
  * Runs a pragma and returns its first row, or an empty object. It uses a prepared statement,
- * because only then do errors carry their code.
+ * because errors from `exec` do not carry SQLite's error code.
  */
 export function pragma(database: DatabaseSync, text: string): Record<string, unknown> {
   return database.prepare(`PRAGMA ${text}`).get() ?? {};

@@ -9,11 +9,17 @@ import type { SqliteTransactions } from "./transactions.ts";
 
 const KIB = 1024;
 
-/** The write-ahead log may grow to this fraction of the free space plus its own size. */
+/**
+ * On a nearly full disk, the write-ahead log may use this fraction of the available space. The
+ * available space is the free space plus the log's current size.
+ */
 const LOG_SHARE = 1 / 8;
 const SMALLEST_LOG_BYTES = 512 * KIB;
 
-/** The size of the reserve file as a fraction of the free space, within the two limits below. */
+/**
+ * The fraction of the free disk space that is set aside in a placeholder file, for use when the
+ * disk is full. The file's size stays between 256 KiB and 16 MiB.
+ */
 const RESERVE_SHARE = 1 / 16;
 const SMALLEST_RESERVE_BYTES = 256 * KIB;
 const LARGEST_RESERVE_BYTES = 16 * KIB * KIB;
@@ -27,17 +33,19 @@ const OPENING_BYTES = 32 * KIB;
 /** A write-ahead log below this size may be too small for even a small publish. */
 const USABLE_LOG_BYTES = 128 * KIB;
 
-/** The free space is measured again after this many transactions, however small they were. */
+/**
+ * The free disk space is measured again after this many transactions, even if they were all small.
+ */
 const TRANSACTIONS_PER_MEASURE = 16;
 
 /**
- * How long a checkpoint waits for readers. If they do not finish, checkpoints do not wait again for
- * `NO_WAIT_MS`.
+ * How long a checkpoint waits for readers to finish. After a timeout, checkpoints do not wait for
+ * readers during the next five seconds.
  */
 const READER_WAIT_MS = 500;
 const NO_WAIT_MS = 5_000;
 
-/** The interval at which a checkpoint is retried while another thread is running one. */
+/** The interval at which a checkpoint is retried while another thread is running a checkpoint. */
 const CHECKPOINT_POLL_MS = 5;
 
 function measureSpace(filePath: string): FreeSpace {
@@ -51,7 +59,10 @@ function measureSpace(filePath: string): FreeSpace {
   }
 }
 
-/** Runs `open` with space from the reserve, if the disk was filled while the broker was stopped. */
+/**
+ * Calls `open` to open the database. If the disk is too full for that, first frees space by
+ * shrinking the reserve file, a placeholder that sets disk space aside.
+ */
 export function withRoomToOpen<T>(filePath: string, open: () => T): T {
   const reserve = new ReserveFile(filePath);
   if (measureSpace(filePath).available < OPENING_BYTES) reserve.release(OPENING_BYTES);
@@ -66,29 +77,35 @@ export function withRoomToOpen<T>(filePath: string, open: () => T): T {
 }
 
 /**
- * Keeps a database writable on a disk that is small or filling up. It runs on the writer's thread, between
- * transactions, and does nothing while the disk has plenty of space.
+ * Keeps a database writable on a disk that is small or filling up. This class runs on the writer
+ * thread, between transactions, and does nothing while the disk has plenty of space.
  *
- * SQLite reuses the write-ahead log only after a checkpoint, and a checkpoint needs space for the pages by
- * which the database has grown. Without that space no write succeeds any more, not even a deletion. So:
+ * SQLite reuses the write-ahead log only after a checkpoint, and a checkpoint needs disk space for
+ * the database's new pages. Without that space no write succeeds any more, not even a deletion.
+ * These rules prevent that:
  *
- * - The log is checkpointed when it reaches its share of the free space.
- * - A reserve file holds twice the growth that may wait in the log, in case another program fills the disk.
- * - Free space refills the reserve first. Publishes may grow the database by half of the rest, since each
- *   new page is written twice.
- * - Writes that drain the database may also use the reserve, and new sessions may use its top half.
+ * - The log is checkpointed when it reaches one eighth of the available space.
+ * - A placeholder file, the reserve, sets space aside in case another program fills the disk. The
+ *   reserve is twice as large as the new pages that may wait in the log.
+ * - Free space refills the reserve first. Publishes may grow the database by half of the remaining
+ *   space, because each new page is written twice.
+ * - Writes that help to empty the database may use the whole reserve. New sessions may use half of
+ *   the reserve.
  */
 export class DiskSpace {
   readonly #reserve: ReserveFile;
   readonly #pageSize: number;
   #low = false;
-  /** The free bytes that the writer could use at its last measurement. */
+  /** The free disk space in bytes that this process could use, as last measured. */
   #free = Infinity;
-  /** The bytes of the file system's reserve for root that this process is known to be denied. */
+  /**
+   * A file system keeps some free space for the root user. This is the number of those bytes that
+   * this process cannot use, or undefined if that is not known yet.
+   */
   #denied: number | undefined;
   /**
-   * The target size of the reserve file. It does not shrink with the free space, so that a used
-   * reserve is refilled.
+   * The target size of the reserve file, a placeholder that sets disk space aside. The target does
+   * not shrink with the free space, so the file grows back to its full size after use.
    */
   #reserveWanted = SMALLEST_RESERVE_BYTES;
   #logLimit = Infinity;
@@ -117,8 +134,9 @@ export class DiskSpace {
   }
 
   /**
-   * Sets the initial limits, and removes an earlier run's reserve file if it is no longer needed.
-   * @param low true if the event loop found the disk low on space
+   * Sets the initial size limits for a nearly full disk. If the disk has plenty of space again,
+   * deletes the placeholder file with which an earlier run set space aside.
+   * @param low true if the main thread found the disk nearly full
    */
   start(low: boolean): void {
     if (low || this.#reserve.bytes > 0) this.adjust();
@@ -129,7 +147,10 @@ export class DiskSpace {
     return this.#usable(measureSpace(this.filePath)) < EXHAUSTED_BYTES;
   }
 
-  /** Notes a commit of about `bytes`. It never throws, because the transaction is stored. */
+  /**
+   * Records a commit of about `bytes` bytes, and measures a nearly full disk again if enough has
+   * been written. Never throws, because the transaction is already stored.
+   */
   committed(bytes: number): void {
     this.#logUsed = true;
     if (!this.#low) return;
@@ -137,7 +158,10 @@ export class DiskSpace {
     if (--this.#transactionsLeft <= 0 || this.#bytesLeft <= 0) this.adjust();
   }
 
-  /** Measures the disk, checkpoints if that is due, and sets the limits for what follows. Never throws. */
+  /**
+   * Measures the free disk space, runs a checkpoint if one is needed, and updates the size limits
+   * of the database and its write-ahead log. Never throws.
+   */
   adjust(): void {
     this.#guarded(() => {
       this.#measure();
@@ -146,10 +170,11 @@ export class DiskSpace {
   }
 
   /**
-   * Frees disk space after a transaction failed for lack of it, and returns whether a retry may
+   * Tries to free disk space after a transaction failed on a full disk. Returns true if a retry may
    * succeed.
-   * @param noSpace true if the file system refused a write, and false if only the page limit did
-   * @param share how much of the reserve the transaction may use
+   * @param noSpace true if the file system refused a write, and false if only SQLite's
+   *   `max_page_count` was reached
+   * @param share how much of the disk space set aside for emergencies the transaction may use
    */
   recover(noSpace: boolean, share: ReserveShare): boolean {
     return this.#guarded(() => {
@@ -179,9 +204,9 @@ export class DiskSpace {
   }
 
   /**
-   * Extends the write-ahead log to claim free space before another program takes it. This is safe
-   * because SQLite ignores data after the last valid frame, and holds no lock on this file that
-   * closing it could release.
+   * Appends up to `most` zero bytes to the write-ahead log, to take free disk space before another
+   * program does. This is safe because SQLite ignores data after the last valid frame. SQLite also
+   * holds no lock on the log that closing the file could release.
    */
   #extendLog(most: number): void {
     const path = this.filePath + "-wal";
@@ -196,8 +221,9 @@ export class DiskSpace {
   }
 
   /**
-   * Runs `close`. On a full disk it then moves the space of the deleted write-ahead log into the
-   * reserve, for the next start.
+   * Calls `close` to close the database, which deletes the write-ahead log. On a full disk, then
+   * adds the freed space to a placeholder file, so that the next start has space to open the
+   * database.
    */
   closing<T>(close: () => T): T {
     const wasFull = this.#low && this.#free < SMALLEST_RESERVE_BYTES;
@@ -209,7 +235,10 @@ export class DiskSpace {
     return closed;
   }
 
-  /** Runs a checkpoint, and gives it as much of the reserve as it turns out to need. */
+  /**
+   * Runs `checkpoint`. Each time it fails on a full disk, frees part of the reserve (disk space set
+   * aside in a placeholder file) and tries again.
+   */
   withReserve<T>(checkpoint: () => T): T {
     for (;;) {
       try {
@@ -243,8 +272,9 @@ export class DiskSpace {
   }
 
   /**
-   * Records how much of the space reserved for root is unusable, after a write failed. Root in a
-   * container gets none of it, and no process gets its last blocks.
+   * Records, after a failed write, how much of the disk space kept for the root user this process
+   * cannot use. Root in a container cannot use any of that space, and no process can use the last
+   * blocks.
    */
   #learnDenied(): void {
     const { available, forRoot } = measureSpace(this.filePath);
@@ -296,8 +326,8 @@ export class DiskSpace {
   }
 
   /**
-   * Grows the reserve file towards its target size, using at most half of the free space. Returns
-   * its new size.
+   * Grows the reserve file (a placeholder that sets disk space aside) towards its target size,
+   * using at most half of the free space. Returns the file's new size.
    */
   #fillReserve(): number {
     const held = this.#reserve.bytes;

@@ -5,13 +5,16 @@ import type { Offset } from "../../record.ts";
 import { type SizedRow, storedSize } from "./opening.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 
-/** The maximum number of messages that one eviction removes. */
+/**
+ * The maximum number of old messages that are deleted at a time to make space in a full database.
+ */
 const MESSAGES_PER_REMOVAL = 1000;
 
 /**
- * Chooses the messages to evict from the broadcast log when a write reaches `max_bytes`: the oldest
- * ones that are not in flight to a session. Space is freed in whole pages, so more may have to be
- * evicted than the write needs.
+ * Chooses the messages to delete when the database reaches its size limit. They come from the
+ * broadcast log, which stores the messages waiting for persistent sessions. The oldest messages
+ * that are not in flight to a client are chosen. SQLite frees space in whole pages, so more bytes
+ * may have to be deleted than the new write needs.
  */
 export class LogRoom {
   #oldest: StatementSync;
@@ -28,8 +31,8 @@ export class LogRoom {
   }
 
   /**
-   * Returns the offsets of the oldest evictable messages, up to a total of `bytes`. The list is
-   * empty if nothing can be evicted.
+   * Returns the offsets of the oldest messages that may be deleted to make space, until their sizes
+   * add up to `bytes`. Messages in flight to a client are skipped, so the list can be empty.
    */
   candidates(bytes: number): Offset[] {
     const log = this.channels.named(BROADCAST_LOG);

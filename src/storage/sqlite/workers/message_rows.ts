@@ -4,9 +4,9 @@ import type { Offset } from "../../record.ts";
 import { arraysOf } from "./connection.ts";
 
 /**
- * Reads records or jobs in offset order. Fetching rows one by one costs twice as much, so it
- * measures their size first and fetches them together if they are small. The caller must hold a
- * transaction, so that both queries see the same snapshot.
+ * Reads the stored messages of a channel or queue in offset order. A first query measures the size
+ * of the rows. If they are small, a second query fetches them all at once, which is twice as fast
+ * as one by one. The caller must have a transaction open, so that both queries see the same data.
  */
 export class MessageRows<Row extends MessageRow = MessageRow> {
   readonly #rows: StatementSync;
@@ -24,8 +24,8 @@ export class MessageRows<Row extends MessageRow = MessageRow> {
   }
 
   /**
-   * Returns up to `max` rows from `from` up to, but excluding, `end`. If their payloads exceed
-   * `maxBytes`, the rows are fetched lazily.
+   * Returns up to `max` rows with `from <= offset < end`. If their payloads total more than
+   * `maxBytes`, the rows are fetched one by one as the caller iterates.
    */
   read(channel: string, from: Offset, end: Offset, max: number, maxBytes: number): Iterable<Row> {
     let together = true;

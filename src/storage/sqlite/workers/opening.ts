@@ -21,7 +21,10 @@ import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 const SQLITE_NOTADB = 26;
 
 const SEGMENTS_A_TRANSACTION = 64;
-/** The space below `max_bytes` that indexing leaves free for the other writes at startup. */
+/**
+ * Building the message index at startup stops this many bytes below the database's size limit. The
+ * other writes at startup need that space.
+ */
 const SPARED_BYTES = 1024 * 1024;
 const PROGRESS_EVERY_MS = 2_000;
 
@@ -32,12 +35,13 @@ interface OpenedStore {
 }
 
 /**
- * Opens or creates a provider's database. The caller holds its lock. A new file gets private
- * permissions before SQLite opens it, and the schema version is checked before anything is written.
- * The schema and the channel rows each get their own transaction.
+ * Opens or creates the database of a storage provider. The caller must hold the provider's lock
+ * file. A new file is made readable only by its owner before SQLite opens it. The schema version is
+ * checked before anything is written. Creating the schema and creating the channels' rows are
+ * separate transactions.
  *
- * @throws Error whose message the caller prefixes with the path. A newly created file is then
- *   removed, and a refused file is unchanged.
+ * @throws Error, to whose message the caller adds the path. After an error, a newly created file is
+ *   removed, and an existing file that was refused is unchanged.
  */
 export function openStore(request: OpenWriter, say: Say): OpenedStore {
   const { filePath } = request;
@@ -73,8 +77,8 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
 }
 
 /**
- * Upgrades the schema and loads the channels in one transaction, so that the file keeps its old
- * version if a channel is refused.
+ * Upgrades the schema and loads the channels in one transaction. If a stored channel conflicts with
+ * the configuration, the file therefore keeps its old schema version.
  */
 function upgradeAndLoad(
   database: DatabaseSync,
@@ -100,8 +104,9 @@ function upgradeAndLoad(
 }
 
 /**
- * Builds the record index segments that an upgraded or migrated database lacks. A kill loses only
- * one transaction of this work, and the next start continues it.
+ * Builds the missing parts of the topic and time index of stored messages, after an upgrade or
+ * migration of the database. The work is committed in small transactions, so the next start
+ * continues it after a crash.
  */
 export function indexRecords(database: DatabaseSync, channels: StoredChannels, say: Say): void {
   let saidAt = -Infinity;
@@ -133,8 +138,9 @@ function freeBytes(database: DatabaseSync): number {
 }
 
 /**
- * Checks a file's schema version before anything is written, and returns true if the file is empty.
- * If a write-ahead log exists, it opens the file read-only so that no checkpoint runs.
+ * Checks a database's schema version before anything is written, and returns true if the database
+ * is empty. If a write-ahead log exists, the database is opened read-only so that no checkpoint
+ * runs.
  */
 function inspect(filePath: string): boolean {
   const readOnly = sizeOf(filePath + "-wal") > 0;
@@ -153,8 +159,8 @@ function inspect(filePath: string): boolean {
 }
 
 /**
- * Converts `max_bytes` into two page counts: the limit for publishes and the total limit. The
- * difference is the reserve.
+ * Converts the size limit `max_bytes` into two page counts: a lower limit for publishes, and the
+ * total limit. The pages in between are reserved for other writes.
  */
 function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
   if (request.maxBytes === undefined) return undefined;
@@ -170,8 +176,8 @@ function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
 }
 
 /**
- * Computes the size and job count of a queue at startup. They are kept only in memory, since the
- * table holds only unfinished jobs.
+ * Computes the total size and the number of a queue's messages at startup. These totals are not
+ * stored, because the table holds only unfinished messages and can be counted again.
  */
 function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
   const rows = database.prepare(
@@ -186,7 +192,10 @@ function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
   channel.committed.depth = channel.depth;
 }
 
-/** Counts the values of a latest store at startup. After that, each write updates the count. */
+/**
+ * Counts, at startup, the topics that have a stored value in a `latest` channel or among the
+ * retained messages. After startup, each write updates the count.
+ */
 function countValues(database: DatabaseSync, channel: StoredChannel): void {
   const count = database.prepare("SELECT count(*) AS n FROM latest_values WHERE channel = ?");
   channel.depth = Number(count.get(channel.name)!.n);
@@ -204,7 +213,9 @@ export interface SizedRow {
   readonly payloadBytes: number;
 }
 
-/** Returns the `recordSize` of a stored row without reading its payload. */
+/**
+ * Returns the size of a stored message as counted against size limits, without reading its payload.
+ */
 export function storedSize(row: SizedRow): number {
   return recordSize(
     {
@@ -223,9 +234,9 @@ function positionsOf(database: DatabaseSync, channel: StoredChannel): [string, n
 }
 
 /**
- * Returns the stored channels that have data but are not configured for this provider, because they
- * were renamed, removed or moved. Their rows are left untouched. The broker's internal stores are
- * not listed.
+ * Returns the channels that have data in this database but are no longer configured to use it. Such
+ * a channel was renamed, removed or moved to other storage. Its rows stay unchanged. The broker's
+ * internal channels are not listed.
  */
 function unclaimedIn(database: DatabaseSync, stores: readonly StoreSpec[]): Unclaimed[] {
   const claimed = new Set(stores.map(({ channel }) => channel));

@@ -20,9 +20,11 @@ export class PublishRows {
   #insertJob: StatementSync;
   #insertHold: StatementSync;
   #deleteHold: StatementSync;
-  /** The writer of AMQP rows, if this file has the AMQP tables. */
+  /** Writes the messages of AMQP queues. Undefined if this database is not used for AMQP. */
   amqp: AmqpRows | undefined;
-  /** The writer of ingest rows, if this file has ingest tables. */
+  /**
+   * Writes published messages into ingest tables. Undefined if this database has no ingest tables.
+   */
   ingest: IngestRows | undefined;
 
   constructor(database: DatabaseSync, private readonly channels: StoredChannels) {
@@ -54,7 +56,10 @@ export class PublishRows {
     );
   }
 
-  /** Writes the row that `row` points to. Returns its assigned offset, or 0 if it gets none. */
+  /**
+   * Writes the current row of a batch of publishes. Returns the offset that the message gets in its
+   * channel, or 0 for a row that has no offset.
+   */
   write(row: Unpacker, kind: number): number {
     if (kind === RowKind.AmqpCopy || kind === RowKind.AmqpDrop) {
       this.amqp!.publish(row, kind);
@@ -98,14 +103,17 @@ export class PublishRows {
     }
   }
 
-  /** Deletes a held QoS 2 publish. Returns false if it did not exist. */
+  /**
+   * Deletes a stored QoS 2 publish that was waiting for its PUBREL. Returns false if there was no
+   * such publish.
+   */
   dropHold(channel: string, clientId: string, packetId: number): boolean {
     return Number(this.#deleteHold.run(channel, clientId, packetId).changes) === 1;
   }
 
   /**
-   * Queues a record for insertion and returns its offset. The caller must call `flush` before it
-   * commits.
+   * Appends a message to a channel and returns its offset. The row is buffered for a multi-row
+   * INSERT, so the caller must call `flush` before it commits.
    */
   append(channel: StoredChannel, row: Unpacker): number {
     this.channels.touch(channel);
@@ -117,8 +125,11 @@ export class PublishRows {
   }
 
   /**
-   * Stores a topic's value, and returns its offset or 0. An empty payload deletes a retained value.
-   * In a latest channel it is stored as a deletion, if the topic had a value.
+   * Stores a message as the latest value of its topic. Returns the message's offset, or 0 if no row
+   * was stored.
+   *
+   * An empty payload means a deletion. For a retained message, the topic's row is removed. In a
+   * `latest` channel, a deletion marker replaces the topic's value, if the topic has one.
    */
   set(channel: StoredChannel, row: Unpacker, retained: boolean): number {
     const empty = row.payload.byteLength === 0;
@@ -175,14 +186,16 @@ export class PublishRows {
     return offset;
   }
 
-  /** Inserts all queued rows. */
+  /** Inserts all rows that were buffered for multi-row INSERTs. */
   flush(): void {
     this.amqp?.inserts.flush();
     this.ingest?.flush();
     this.#records.flush();
   }
 
-  /** Discards the queued rows after a failure. */
+  /**
+   * Discards the buffered rows that are not inserted yet. Called when the transaction has failed.
+   */
   drop(): void {
     this.amqp?.inserts.drop();
     this.ingest?.drop();

@@ -35,15 +35,18 @@ import { readRanges } from "../../acknowledged_ranges.ts";
 import { MessageRows } from "./message_rows.ts";
 
 /**
- * The maximum number of values that one read examines, whether they match or not. This limits how
- * long it occupies a read worker.
+ * The maximum number of topics that one read examines, whether they match or not. This limits how
+ * long the read occupies a reader thread.
  */
 const VALUES_PER_SCAN = 4096;
-/** The number of positions or held publishes that one read returns. */
+/**
+ * The page size for listing the stored read positions of sessions, and the QoS 2 publishes that
+ * wait for their PUBREL.
+ */
 const ROWS_PER_PAGE = 1024;
 /**
- * The minimum number of records to fetch at once, even if fewer are wanted, since some may not
- * match.
+ * The minimum number of messages that a filtered read fetches at once. The read may want fewer, but
+ * some fetched messages will not match its topic filters.
  */
 const FEWEST_WALKED = 16;
 

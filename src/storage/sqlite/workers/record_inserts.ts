@@ -3,7 +3,10 @@ import type { Unpacker } from "../../database/packing.ts";
 import type { Offset } from "../../record.ts";
 import { ALONE_BYTES } from "./connection.ts";
 
-/** The columns of `records`. Those that consecutive records most often share come first. */
+/**
+ * The columns of the `records` table, which stores messages. The columns that are most often equal
+ * in consecutive messages come first.
+ */
 const COLUMNS = [
   ...["channel", "headers", "props", "retain", "bridge", "qos", "group_copy", "only_for"],
   ...["timestamp", "client", "topic", "offset", "message_id", "payload"],
@@ -20,8 +23,9 @@ const ROWS_AT_ONCE = 32;
  */
 export class RecordInserts {
   /**
-   * The INSERT statements, indexed by the number of shared columns and then of rows. Each is
-   * prepared on first use.
+   * The prepared multi-row INSERT statements. The first index is the number of columns that are
+   * equal in all rows, and the second is the number of rows. Each statement is prepared on first
+   * use.
    */
   readonly #statements = COLUMNS.map((): StatementSync[] => []);
   #values: SQLInputValue[] = [];
@@ -55,8 +59,9 @@ export class RecordInserts {
 }
 
 /**
- * Returns how many leading columns are equal in all rows and are bound once. A partial batch gets
- * one of only two results, to limit the number of prepared statements.
+ * Returns how many of the first columns are equal in all rows, so that their values need to be
+ * bound only once. For a batch that is not full, the result is rounded down to 0 or 8, to limit the
+ * number of prepared statements.
  */
 function commonColumns(values: readonly SQLInputValue[], rows: number): number {
   let common = rows === ROWS_AT_ONCE ? AT_MOST_COMMON : USUALLY_COMMON;
@@ -66,7 +71,10 @@ function commonColumns(values: readonly SQLInputValue[], rows: number): number {
   return rows === ROWS_AT_ONCE || common === USUALLY_COMMON ? common : 0;
 }
 
-/** Removes the shared values from every row but the first, in place. */
+/**
+ * Removes the first `common` values from every row except the first, because those values are equal
+ * in all rows. Modifies `values` in place.
+ */
 function dropRepeats(values: SQLInputValue[], common: number): void {
   let end = WIDTH;
   for (let row = WIDTH; row < values.length; row += WIDTH) {
@@ -76,8 +84,8 @@ function dropRepeats(values: SQLInputValue[], common: number): void {
 }
 
 /**
- * Builds the INSERT for `rows` rows that share `common` columns. Numbered parameters would be
- * simpler, but are slower in this runtime.
+ * Builds an INSERT for `rows` rows whose first `common` columns are equal and are bound only once.
+ * Numbered parameters would be simpler, but are slower in this runtime.
  */
 function insertOf(rows: number, common: number): string {
   const times = (count: number, text: string) => new Array(count).fill(text).join(", ");

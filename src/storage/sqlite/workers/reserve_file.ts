@@ -8,8 +8,9 @@ const PIECE_BYTES = 64 * 1024;
 const BLOCK_BYTES = 4096;
 
 /**
- * A file beside the database that only takes up space, so that no other program can. The writer shrinks it
- * when a full disk keeps it from checkpointing or from draining. Nothing reads it, and it may be deleted.
+ * A placeholder file beside the database that sets disk space aside, so that no other program can
+ * take that space. On a full disk, the writer thread shrinks the file to run a checkpoint or to
+ * delete messages. Nothing reads the file, and it is safe to delete.
  */
 export class ReserveFile {
   readonly #path: string;
@@ -23,8 +24,8 @@ export class ReserveFile {
   }
 
   /**
-   * Appends `bytes` to the reserve file.
-   * @throws the file system's error. The part that was already written stays.
+   * Grows the placeholder file by `bytes`, to set more disk space aside.
+   * @throws the file system's error. The bytes that were already written stay in the file.
    */
   grow(bytes: number): void {
     using file = Deno.openSync(this.#path, { create: true, append: true, mode: 0o600 });
@@ -36,8 +37,9 @@ export class ReserveFile {
   }
 
   /**
-   * Gives `wanted` bytes back to the file system, by default a sixteenth, and returns false if it is empty.
-   * The steps are small because another program may take whatever is not used at once.
+   * Frees disk space by shrinking the placeholder file by `wanted` bytes, by default a sixteenth of
+   * its size. Returns false if the file was already empty. The steps are small because another
+   * program may take any space that is not used at once.
    */
   release(wanted?: number): boolean {
     const { bytes } = this;

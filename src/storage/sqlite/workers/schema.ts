@@ -10,7 +10,10 @@ export const OLDEST_SCHEMA = 20;
 /** The schema version that this broker writes. */
 export const SCHEMA_VERSION = versionAfter(OLDEST_SCHEMA, SCHEMA_STEPS);
 
-/** The default page size in bytes for a new database. An existing database keeps its own. */
+/**
+ * The default page size in bytes for a new database. An existing database keeps the page size that
+ * it has.
+ */
 export const PAGE_SIZE = 4096;
 
 /** The columns of a message except its topic, in the order that all statements use. */
@@ -28,13 +31,16 @@ const MESSAGE_DDL = `message_id TEXT NOT NULL,
     qos INTEGER NOT NULL`;
 
 /**
- * The tables of the oldest schema version. The upgrade steps build on them.
+ * The statements that create the tables of the oldest schema version. A new database runs these
+ * first and then the upgrades to later versions.
  *
- * Tables with payloads are ordinary rowid tables. Rows of several channels then go to the same last
- * page, whereas a WITHOUT ROWID table dirties one page per channel. With 32 channels and batches of
- * 64, this doubles the rate and halves the bytes written. A record of up to a page also stays on
- * one page. Small rows that change often are in WITHOUT ROWID tables, where a change touches one
- * B-tree and so one page.
+ * Tables with payloads are ordinary rowid tables, so new rows of all channels go to the table's
+ * last page. A WITHOUT ROWID table would change one page per channel in each commit. With 32
+ * channels and batches of 64 messages, rowid tables are twice as fast and write half the bytes.
+ * They also keep a message of up to one page on a single page.
+ *
+ * Small rows that change often are in WITHOUT ROWID tables, where an update changes only one B-tree
+ * and so one page.
  */
 const TABLES = `
 CREATE TABLE meta (
@@ -140,14 +146,15 @@ export function tableNames(version: number): string[] {
 export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);
 
 /**
- * The page count of an empty database of the oldest version. `max_bytes` must exceed this plus
- * twice the reserve. The number is fixed, so that a limit which was once accepted stays valid.
+ * The page count of an empty database of the oldest schema version, used to validate the size limit
+ * `max_bytes`. That limit must exceed these pages plus twice the space that publishes may not use.
+ * The number never changes, so that a limit which was once accepted stays valid.
  */
 export const EMPTY_FILE_PAGES = 17;
 
 /**
- * Creates the tables, the `meta` row and the version number in one transaction, so a file has all
- * of them or none.
+ * Creates the tables of a new database and records its creator and schema version. One transaction
+ * does all this, so a crash cannot leave half a schema.
  */
 export function createSchema(database: DatabaseSync, revision: string, now: bigint): void {
   atomically(database, () => {
@@ -171,8 +178,9 @@ export function upgradeSchema(
 }
 
 /**
- * Records each append channel's end as the earliest start for new groups. This is not an upgrade
- * step, because a file that an earlier release has already upgraded must not get these marks.
+ * Stores the current end of each `append` channel as the earliest offset at which a new consumer
+ * group may start. This is done only for a database of the oldest schema version. A database that
+ * an earlier release has already upgraded must not get these marks.
  */
 function markGroupStarts(database: DatabaseSync): void {
   const channels = database.prepare("SELECT name, kind, next, floor FROM channels")
@@ -192,8 +200,9 @@ export function schemaVersion(database: DatabaseSync): number {
 }
 
 /**
- * Checks the schema version. Returns undefined if this broker can read it, and `"new"` for an empty
- * file. Otherwise returns an error text, which the caller prefixes with the path.
+ * Checks the schema version of a database. Returns undefined if this broker can read the database,
+ * and `"new"` if the database is empty. In all other cases returns an error text, to which the
+ * caller adds the path.
  */
 export function schemaFault(database: DatabaseSync): "new" | string | undefined {
   const version = schemaVersion(database);
@@ -228,8 +237,9 @@ function rfc3339(ms: number): string {
 }
 
 /**
- * Returns the SQL that selects `positions.beyond`, or NULL in a file that is not upgraded and lacks
- * that column.
+ * Returns the SQL that selects the column `positions.beyond`, which holds the offset ranges that a
+ * reader has acknowledged out of order. A database before schema version 21 lacks that column, so
+ * the SQL selects NULL there.
  */
 export function rangesColumn(database: DatabaseSync): string {
   return schemaVersion(database) >= 21 ? "beyond" : "NULL AS beyond";

@@ -6,15 +6,16 @@ import type { TimeAnswer } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 
 /**
- * The size limit of each connection's cache of index segments. It covers about four million
- * records.
+ * The size limit of each connection's cache of the message index. The index of about four million
+ * messages fits in this size.
  */
 const CACHED_BYTES = 16 * 1024 * 1024;
 
 const STRETCH = "FROM records WHERE channel = ? AND offset >= ? AND offset < ?";
 
 const SQL = {
-  // The result is a single row of JSON arrays, because one row per record costs five times as much.
+  // Selects the offsets and topics of a range of messages. The result is a single row of JSON
+  // arrays, because one row per message costs five times as much.
   topics: "SELECT json_group_array(offset) AS offsets, json_group_array(topic) AS topics, " +
     "CAST(coalesce(max(timestamp), 0) AS TEXT) AS newest " +
     `FROM (SELECT offset, topic, timestamp ${STRETCH} ORDER BY offset)`,
@@ -29,9 +30,9 @@ const SQL = {
 };
 
 /**
- * Builds a channel's newest index segments in memory as records are written, so that the records
- * need not be read back. A segment is missing here if it began before startup or was affected by a
- * rollback.
+ * Builds the newest segments of a channel's message index in memory while messages are written, so
+ * that the messages need not be read back. A segment indexes a fixed range of offsets. This class
+ * does not have a segment that began before startup or was affected by a rollback.
  */
 export class FormingSegments {
   #forming: { readonly segment: Segment; newest: Nanoseconds }[] = [];
@@ -59,15 +60,18 @@ export class FormingSegments {
 }
 
 /**
- * Indexes append channels by topic and time, in segments that each cover a fixed range of offsets.
- * A segment is written once, with its last record, whereas a SQLite index would write one page per
- * topic in every commit. A channel's segments are stored without gaps from its floor upwards, and
- * newer records are read directly.
+ * Indexes the messages of `append` channels by topic and time. The index consists of segments, each
+ * for a fixed range of offsets. A segment is written once, together with its last message. An
+ * ordinary SQLite index would instead write one page per topic in every commit.
+ *
+ * A channel's segments are stored without gaps, starting at its oldest message. Messages after the
+ * last stored segment are read without the index.
  */
 export class SqliteSegments {
   readonly #sql: Statements<typeof SQL>;
   /**
-   * The cached segments, keyed by segment number and channel, in the order in which they were read.
+   * The cached index segments, oldest read first. The key is the segment number and the channel
+   * name.
    */
   readonly #cache = new Map<string, Segment>();
   #cachedBytes = 0;
@@ -77,8 +81,9 @@ export class SqliteSegments {
   }
 
   /**
-   * Stores up to `most` complete segments, in the caller's transaction.
-   * @return the number of complete segments that are still not stored
+   * Stores up to `most` finished segments of a channel's message index, in the caller's
+   * transaction. A segment is finished when all messages in its range of offsets have been written.
+   * @return the number of finished segments that are still not stored
    */
   seal(
     channel: string,
@@ -103,8 +108,9 @@ export class SqliteSegments {
   }
 
   /**
-   * Returns an index segment that covers the records below `end`, and the number of records read to
-   * fill it. The caller holds a read transaction.
+   * Returns one segment of a channel's message index, complete up to the offset `end`. Also returns
+   * the number of messages that had to be read to complete the segment. The caller must have a read
+   * transaction open.
    */
   get(channel: string, number: number, end: Offset): { segment: Segment; read: number } {
     const key = `${number} ${channel}`;
@@ -125,8 +131,9 @@ export class SqliteSegments {
   }
 
   /**
-   * Searches for the first record at or after `time`, starting at `from`. It examines only one
-   * segment, and returns the offset to continue from if it finds none.
+   * Searches for the first message whose timestamp is at or after `time`, starting at the offset
+   * `from`. One call examines only one index segment (a fixed range of offsets). If no message is
+   * found, returns the offset to continue from.
    */
   firstAtOrAfter(channel: string, time: Nanoseconds, from: Offset): TimeAnswer {
     const reaching = this.#sql.reaching.get(channel, segmentOf(from), time)?.segment;
@@ -141,8 +148,9 @@ export class SqliteSegments {
   }
 
   /**
-   * Adds the missing records below `end` to a segment.
-   * @return the newest timestamp among the added records
+   * Reads the messages below the offset `end` that an index segment still lacks, and adds them to
+   * the segment.
+   * @return the newest timestamp among the added messages
    */
   #fill(channel: string, segment: Segment, end: Offset): Nanoseconds {
     const row = this.#sql.topics.get(channel, segment.end, end) as Record<string, string>;

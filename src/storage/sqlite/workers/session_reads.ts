@@ -1,4 +1,4 @@
-/** Reads the stored sessions and shared groups, at startup and for an export. */
+/** Reads the stored sessions and shared subscription groups, at startup and for an export. */
 import { readOrigin } from "../../in_flight.ts";
 import type { DatabaseSync } from "node:sqlite";
 import { readRanges } from "../../acknowledged_ranges.ts";
@@ -14,7 +14,10 @@ import type { Offset } from "../../record.ts";
 import { exact } from "./reads.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
-/** Returns every session that has a cursor in the broadcast log, and every group. It writes nothing. */
+/**
+ * Reads all stored sessions and shared subscription groups, without writing anything. A session is
+ * left out if it has no stored read position for its pending messages.
+ */
 export function storedSessions(
   database: DatabaseSync,
   subscriptions = new SubscriptionRows(database),

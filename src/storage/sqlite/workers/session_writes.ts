@@ -20,8 +20,8 @@ import { WriteRefused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
 /**
- * Saves and deletes a session's cursor in the broadcast log. `Writes` provides these methods,
- * because it owns the `positions` table.
+ * Saves and deletes a session's read position in the broadcast log (the stored messages for
+ * persistent sessions). The class that owns the `positions` table implements these methods.
  */
 interface Positions {
   savePosition(channel: string, position: Position): void;
@@ -43,8 +43,9 @@ type SessionWrite = Extract<
 
 const SQL = {
   select: "SELECT 1 FROM sessions WHERE client = ?",
-  // A client that reconnects with a smaller window may still have more messages in flight. The
-  // stored window never falls below their number, or the next startup would refuse the database.
+  // Updates a session's row. The `window` column, the limit on in-flight messages, is never set
+  // below the number of messages now in flight. A client can reconnect with a smaller limit, and
+  // the next startup would refuse a database that exceeds it.
   update: "UPDATE sessions SET expiry = ?, away_since = ?, window = max(?, " +
     "(SELECT count(*) FROM session_inflight WHERE client = sessions.client)), will = ?, " +
     "will_due = ?, login = ? WHERE client = ?",
@@ -66,7 +67,8 @@ const SQL = {
   cursorExpiry: "SELECT expiry FROM sessions WHERE client = ?",
   groupIsThere: "SELECT 1 FROM share_groups WHERE name = ?",
   insertGroup: "INSERT INTO share_groups (name, cursor) VALUES (?, ?)",
-  // Members' writes can arrive in any order, so the cursor only moves forward.
+  // Moves the read position of a shared subscription group forward, and never back. Writes for the
+  // group's members can arrive in any order.
   updateGroup: "UPDATE share_groups SET cursor = max(cursor, ?) WHERE name = ?",
   deleteGroup: "DELETE FROM share_groups WHERE name = ?",
   insertReturned: "INSERT INTO share_returned (share_group, offset) VALUES (?, ?)",
@@ -75,7 +77,7 @@ const SQL = {
   deleteAllReturned: "DELETE FROM share_returned WHERE share_group = ?",
 };
 
-/** Writes sessions, their in-flight messages and shared groups. */
+/** Writes sessions, their in-flight messages and shared subscription groups to the database. */
 export class SessionWrites {
   readonly #sql: Statements<typeof SQL>;
   readonly #subscriptions: SubscriptionRows;
@@ -168,7 +170,7 @@ export class SessionWrites {
     for (const name of end) this.#endGroup(name);
   }
 
-  /** Creates a shared group. If it already exists, it keeps its cursor. */
+  /** Stores a new shared subscription group. If the group already exists, nothing changes. */
   #found({ name, cursor, returned }: GroupImage): void {
     if (this.#sql.groupIsThere.get(name) !== undefined) return;
     this.#sql.insertGroup.run(name, cursor);
@@ -216,8 +218,9 @@ export class SessionWrites {
   }
 
   /**
-   * Validates a change of the in-flight window before anything is written.
-   * @throws WriteRefused if the change is not valid
+   * Validates a change to a session's in-flight messages before anything is written.
+   * @throws WriteRefused if the change is not valid, for example if it exceeds the session's
+   *   in-flight limit
    */
   #admit({ clientId, put, drop, groups, taken }: WindowChange): void {
     const held = this.#sql.selectWindow.get(clientId) as unknown as
@@ -251,8 +254,8 @@ export class SessionWrites {
   // -------------------------------------------------------------------------------- at the start
 
   /**
-   * Loads the stored sessions at startup. It first deletes inconsistent rows that a crash or a
-   * change of provider left behind.
+   * Loads the stored sessions at startup. First deletes the inconsistent rows that a crash or a
+   * move to another storage provider left behind.
    */
   #load(now: bigint): LoadedSessions {
     const log = this.channels.named(BROADCAST_LOG);

@@ -11,14 +11,14 @@ import {
 import type { StoredChannels } from "./stored_channels.ts";
 
 /**
- * Corrects stored timestamps after the system clock has stepped, one batch at a time. The caller
+ * Corrects stored timestamps after the system clock has jumped, one batch at a time. The caller
  * manages the transaction.
  */
 export class Stamps {
   constructor(private readonly database: DatabaseSync, private readonly channels: StoredChannels) {}
 
   /**
-   * Corrects the timestamps of one batch of rows in a table.
+   * Corrects the timestamps of one batch of rows in a table, after the system clock has jumped.
    * @return the rowid to continue after, or undefined when the table is finished
    */
   ofTable(table: StampedTable, step: ClockStep, after: number): number | undefined {
@@ -50,7 +50,8 @@ export class Stamps {
   }
 
   /**
-   * Corrects the timestamps of one segment of a channel's records.
+   * Corrects the timestamps of one batch of a channel's messages, after the system clock has
+   * jumped.
    * @return the offset to continue from, or undefined when the channel is finished
    */
   ofRecords(store: number, step: ClockStep, lowest: Offset): Offset | undefined {

@@ -6,20 +6,30 @@ import { FormingSegments, SqliteSegments } from "./segments.ts";
 import { SUMMARY_SQL, ValueRanges } from "./value_ranges.ts";
 
 /**
- * The writer's counters for one store. The fields include the running transaction, and `committed`
- * has their values from before it.
+ * The writer thread's counters for one channel, such as its next offset and its size. The fields
+ * include the changes of the running transaction. `committed` keeps the values from before that
+ * transaction, for a rollback.
  */
 export class StoredChannel {
   next: Offset;
   floor: Offset;
-  /** The total size of the records. It is always 0 for a latest store. */
+  /**
+   * The total size of the channel's messages in bytes. Always 0 for a channel that keeps only the
+   * latest value of each topic.
+   */
   bytes: number;
-  /** The number of jobs in a queue, or of topics in a latest store. */
+  /**
+   * The number of messages in a queue, or the number of topics in a channel that keeps the latest
+   * value of each topic.
+   */
   depth = 0;
   committed: { next: Offset; floor: Offset; bytes: number; depth: number };
   changed = false;
   readonly forming = new FormingSegments();
-  /** The in-memory index of topics, which only a latest store has. */
+  /**
+   * The in-memory index of the channel's topics. Undefined unless the channel keeps only the latest
+   * value of each topic.
+   */
   ranges: ValueRanges | undefined;
 
   constructor(
@@ -35,8 +45,9 @@ export class StoredChannel {
   }
 
   /**
-   * Whether the store has index segments. The broadcast log has none, because it is read only by
-   * offset.
+   * True if the channel's messages are indexed by topic and time, which is the case for `append`
+   * channels. The internal log of messages for persistent sessions has no index, because it is read
+   * only by offset.
    */
   get segmented(): boolean {
     return this.kind === "append" && this.name !== BROADCAST_LOG;
@@ -44,14 +55,18 @@ export class StoredChannel {
 }
 
 /**
- * Maintains the counters of a provider's stores and their rows in the `channels` table. Only these
- * counters assign offsets, and each change is written in the transaction that causes it.
+ * Maintains each channel's counters (next offset, oldest offset and size) in memory and in the
+ * `channels` table. All message offsets are assigned from these counters. A change of a counter is
+ * written in the same transaction as the messages that caused it.
  */
 export class StoredChannels {
   #channels: StoredChannel[] = [];
   #changed: StoredChannel[] = [];
   #update: StatementSync;
-  /** The latest stores whose number of topics has changed since the last `settleRanges`. */
+  /**
+   * The latest-value channels whose number of topics has changed. Their in-memory topic indexes are
+   * rebalanced between transactions.
+   */
   #unsettled = new Set<StoredChannel>();
   readonly segments: SqliteSegments;
 
@@ -63,7 +78,8 @@ export class StoredChannels {
   }
 
   /**
-   * Loads each store's row from `channels`, or creates it in the caller's transaction.
+   * Loads each configured channel's row from the `channels` table. A missing row is created in the
+   * caller's transaction.
    * @throws Error if a stored channel has a different type than the configured one
    */
   load(database: DatabaseSync, stores: readonly StoreSpec[]): void {
@@ -100,7 +116,10 @@ export class StoredChannels {
     return this.#channels.find((channel) => channel.name === name);
   }
 
-  /** Marks a store's counters as changed by the running transaction. */
+  /**
+   * Records that the running transaction changes a channel's counters, so that they are written at
+   * commit or restored at rollback.
+   */
   touch(channel: StoredChannel): void {
     if (channel.changed) return;
     channel.changed = true;
@@ -128,8 +147,9 @@ export class StoredChannels {
   }
 
   /**
-   * Updates the topic indexes of the latest stores that changed. Call it between transactions, so
-   * that an index cannot miss a row that a rollback restores.
+   * Rebalances the in-memory topic index of each latest-value channel whose number of topics has
+   * changed. Call this between transactions, so that an index cannot miss a row that a rollback
+   * restores.
    */
   settleRanges(): void {
     if (this.#unsettled.size === 0) return;
@@ -138,8 +158,8 @@ export class StoredChannels {
   }
 
   /**
-   * Marks the changed counters as committed, and adds their stores to `touched`. Call it after a
-   * commit.
+   * Marks the changed channel counters as committed, and adds those channels to the set `touched`.
+   * Call this after a commit.
    */
   keep(touched: Set<StoredChannel>): void {
     for (const channel of this.#changed) {
@@ -158,7 +178,8 @@ export class StoredChannels {
   }
 
   /**
-   * Restores the committed counters after a rollback, so that the assigned offsets are used again.
+   * Restores the channel counters to their last committed values after a rollback. The offsets that
+   * the failed transaction assigned will be assigned again.
    */
   revert(): void {
     for (const channel of this.#changed) {
@@ -174,7 +195,11 @@ export class StoredChannels {
   }
 }
 
-/** Returns the committed counters as a flat array for a reply, with five numbers per store. */
+/**
+ * Returns the committed counters of the channels as one flat array, to send to the main thread.
+ * Each channel has five numbers: index, next offset, oldest offset, size in bytes, and number of
+ * entries.
+ */
 export function countersOf(channels: Iterable<StoredChannel>): number[] {
   const counters: number[] = [];
   for (const { index, committed } of channels) {

@@ -65,7 +65,9 @@ export class SubscriptionRows {
     this.#sql.dropAll.run(clientId);
   }
 
-  /** Returns the shared groups of a session that have no other durable member. */
+  /**
+   * Returns the shared subscriptions in which this client's session is the only persistent member.
+   */
   groupsHeldAlone(clientId: string): string[] {
     return this.#sql.groups.all(clientId).map(({ filter }) => filter as string)
       .filter((group) => this.#sql.otherMember.get(group, clientId) === undefined);

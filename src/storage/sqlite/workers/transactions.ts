@@ -7,8 +7,8 @@ import { BUSY_TIMEOUT_MS, SQLITE_BUSY } from "./connection.ts";
 const MOST_PAGES = 0xffff_fffe;
 
 /**
- * The page count at which publishes are refused, and the total page limit. The difference is the
- * reserve.
+ * The database's size limit as two page counts. Publishes are refused at `publish` pages. The pages
+ * from there up to `total` are reserved for other writes.
  */
 export interface Ceiling {
   readonly publish: number;
@@ -18,17 +18,18 @@ export interface Ceiling {
 const NO_CEILING: Ceiling = { publish: MOST_PAGES, total: MOST_PAGES };
 
 /**
- * The page limit that the free disk space allows, for each share of the disk reserve that a write
- * may use.
+ * The database's page limits on a nearly full disk. There is one limit each for writes that may use
+ * none, half or all of the disk space set aside for emergencies.
  */
 type DiskLimits = Readonly<Record<ReserveShare, number>>;
 
 const NO_DISK_LIMITS: DiskLimits = { none: MOST_PAGES, half: MOST_PAGES, all: MOST_PAGES };
 
 /**
- * Runs the write connection's transactions and sets `max_page_count` for each write. That limit is
- * the lower of what `max_bytes` and the free disk space allow. A rollback does not restore it, so
- * both commit and rollback reset it.
+ * Runs the transactions of the write connection, and limits the database's size by setting
+ * `max_page_count` for each write. The limit is the lower of the configured `max_bytes` and what
+ * the free disk space allows. Some writes get a higher limit than publishes. SQLite does not undo
+ * that at a rollback, so this class resets the limit at every commit and rollback.
  */
 export class SqliteTransactions {
   readonly #begin: StatementSync;
@@ -40,10 +41,16 @@ export class SqliteTransactions {
   readonly #setters = new Map<number, StatementSync>();
   #limit = MOST_PAGES;
   #boundInForce: number | undefined;
-  /** How long another program has held the write lock without a break. */
+  /**
+   * How long this connection has been waiting for another program to release the write lock, in
+   * milliseconds.
+   */
   #lockedMs = 0;
 
-  /** True from the start of a commit until it succeeds or is rolled back. A commit meets no limit on pages. */
+  /**
+   * True from the start of a COMMIT until it succeeds or is rolled back. A "full" error during a
+   * COMMIT comes from the disk, because `max_page_count` is not checked at that point.
+   */
   committing = false;
 
   /** @param bound the page limits that result from `max_bytes`, or undefined if it is not set */
@@ -60,7 +67,10 @@ export class SqliteTransactions {
     this.useReserve(false);
   }
 
-  /** The current page limit if it comes from `max_bytes`, or else undefined. */
+  /**
+   * The current `max_page_count` if that limit comes from the configured `max_bytes`. Undefined if
+   * there is no limit, or if a nearly full disk imposes a lower one.
+   */
   get boundInForce(): number | undefined {
     return this.#boundInForce;
   }
@@ -100,8 +110,10 @@ export class SqliteTransactions {
   }
 
   /**
-   * Sets whether the next write may use the reserve of `max_bytes`, and how much of the disk
-   * reserve it may use.
+   * Sets `max_page_count` for the next write, according to the reserved space that the write may
+   * use.
+   * @param ofBound true if the write may use the part of `max_bytes` that publishes may not use
+   * @param ofDisk how much the write may use of the disk space set aside for emergencies
    */
   useReserve(ofBound: boolean, ofDisk: ReserveShare = ofBound ? "all" : "none"): void {
     const bound = ofBound ? this.#bound.total : this.#bound.publish;

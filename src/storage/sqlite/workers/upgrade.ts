@@ -1,6 +1,6 @@
 /**
- * Runs schema upgrades. A new database goes through the same steps as an old one, so the two never
- * differ.
+ * Runs schema upgrades. A new database is created with the oldest schema and then upgraded, so new
+ * and upgraded databases always have the same schema.
  */
 import type { DatabaseSync } from "node:sqlite";
 import type { Say } from "../file_messages.ts";
@@ -16,7 +16,8 @@ export interface SchemaChange {
   readonly what: string;
   readonly statements: readonly string[];
   /**
-   * A query that estimates how many bytes the change writes. It runs on the tables before the step.
+   * A SQL query that estimates how many bytes this schema change will write. The query runs before
+   * the upgrade, to check the free disk space.
    */
   readonly writes?: string;
 }
@@ -51,7 +52,7 @@ export function atomically<T>(database: DatabaseSync, work: () => T): T {
 }
 
 /**
- * Runs the steps above version `from` in the caller's transaction.
+ * Runs the schema upgrade steps for all versions after `from`, in the caller's transaction.
  *
  * @param upgrading undefined for newly created tables, which need no logging and no space check
  * @throws Error if the disk has no space for a step
@@ -101,8 +102,8 @@ function checkRoom(
 export interface SchemaPart {
   readonly name: string;
   /**
-   * The table whose presence indicates version 1 in a file that records no version for these
-   * tables.
+   * The name of one table of this optional set. If that table exists and the database records no
+   * version for the set, the set has version 1.
    */
   readonly knownBy: string;
   /** The statements that create version 1 of the tables. */
@@ -110,7 +111,10 @@ export interface SchemaPart {
   readonly steps: readonly Step[];
 }
 
-/** Returns the version of an optional set of tables, or 0 if the file does not have them. */
+/**
+ * Returns the schema version of an optional set of tables, such as the AMQP tables. Returns 0 if
+ * the database does not have those tables.
+ */
 export function partVersion(database: DatabaseSync, { name, knownBy }: SchemaPart): number {
   if (!hasTable(database, knownBy)) return 0;
   if (!hasTable(database, "saguin_parts")) return 1;
@@ -119,7 +123,8 @@ export function partVersion(database: DatabaseSync, { name, knownBy }: SchemaPar
 }
 
 /**
- * Returns an error text if an optional set of tables is too new for this broker, or else undefined.
+ * Checks the version of an optional set of tables, such as the AMQP tables. Returns an error text
+ * if the version is too new for this broker, or else undefined.
  */
 export function partFault(database: DatabaseSync, part: SchemaPart): string | undefined {
   const [found, newest] = [partVersion(database, part), versionAfter(1, part.steps)];
@@ -128,7 +133,7 @@ export function partFault(database: DatabaseSync, part: SchemaPart): string | un
     `this broker reads them up to version ${newest}`;
 }
 
-/** Creates or upgrades an optional set of tables, in one transaction. */
+/** Creates or upgrades an optional set of tables, such as the AMQP tables, in one transaction. */
 export function openPart(database: DatabaseSync, part: SchemaPart, upgrading?: Upgrading): void {
   atomically(database, () => {
     const fault = partFault(database, part);

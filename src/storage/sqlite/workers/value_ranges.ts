@@ -9,7 +9,8 @@ import type { Unpacker } from "../../database/packing.ts";
 import { boundOf, EXPIRY_SQL, IN_RANGE } from "./value_reads.ts";
 
 /**
- * The maximum number of ranges that one reply lists or summarizes. Publishes wait during this work.
+ * The maximum number of topic ranges that one lookup in the topic index returns or reads from the
+ * database. The lookup runs on the writer thread, so publishes wait for it.
  */
 const RANGES_AN_ANSWER = 32;
 
@@ -27,21 +28,27 @@ export const SUMMARY_SQL = "SELECT json_group_array(topic) AS topics, max(offset
 /** A range of topics, from `start` up to the start of the next range. */
 interface SummarizedRange {
   readonly start: string;
-  /** The summary of the values in this range, or undefined until they have been read. */
+  /**
+   * A summary of the topic levels, offsets and ages of the values in this topic range. Undefined
+   * until those values have been read from the database.
+   */
   summary: ValueSummary | undefined;
   topics: number;
 }
 
 /**
- * Indexes a latest store by topic level, offset and age. It divides the topics into ranges and
- * keeps a summary of each. The index is kept in the writer's memory, at about eight bytes per
- * value, because a stored index of offsets would double the pages that each publish writes.
+ * An in-memory index for a channel that keeps the latest value of each topic. It finds values by
+ * topic level, offset and age. The sorted topics are divided into ranges, and a summary of each
+ * range shows whether a search can skip that range.
+ *
+ * The index uses about eight bytes per value. It is not stored, because a stored index of offsets
+ * would double the pages that each publish writes.
  */
 export class ValueRanges {
   #ranges: SummarizedRange[] = [];
   readonly #crowded = new Set<SummarizedRange>();
 
-  /** @param summary the prepared statement for `SUMMARY_SQL` */
+  /** @param summary the prepared query that summarizes the values in one range of topics */
   constructor(private readonly channel: string, private readonly summary: StatementSync) {
     this.forget();
   }
@@ -52,7 +59,10 @@ export class ValueRanges {
     this.#crowded.clear();
   }
 
-  /** Adds a written value to the summary of its range. The transaction may still roll back. */
+  /**
+   * Adds a newly written value to the in-memory topic index. The value's transaction may still roll
+   * back, so the index can contain values that the database lacks.
+   */
   set(row: Unpacker, offset: Offset, isNew: boolean): void {
     const { topic, props } = row;
     const range = this.#ranges[this.#find(topic)];
@@ -66,8 +76,9 @@ export class ValueRanges {
   }
 
   /**
-   * Splits the ranges that have grown too large. Call it between transactions.
-   * @param values the number of values in the store
+   * Splits the topic ranges of the index that contain too many topics. Call this between
+   * transactions.
+   * @param values the number of values that the channel stores
    */
   settle(values: number): void {
     // Deleted topics leave empty ranges behind, so start over when there are too many ranges.
@@ -80,8 +91,9 @@ export class ValueRanges {
   }
 
   /**
-   * Returns the parts of a topic range that may contain the values sought, and the remainder that
-   * was not examined yet.
+   * Uses the in-memory index to find the parts of a topic range that may contain the values
+   * `sought`. One call does limited work, so it also returns the part of the range that is not
+   * examined yet.
    */
   narrow([start, end]: TopicRange, sought: Sought): RangesAnswer {
     const literals = "filter" in sought ? literalsOf(sought.filter) : [];
@@ -114,8 +126,9 @@ export class ValueRanges {
   }
 
   /**
-   * Summarizes the first values of a range. Returns true if the remaining topics were split off as
-   * a new range without a summary.
+   * Reads the values of the topic range at index `at` and builds the range's summary. A summary has
+   * a limited number of topics, so any further topics become a new range. Returns true if such a
+   * range was added.
    */
   #summarize(at: number): boolean {
     const range = this.#ranges[at];

@@ -30,14 +30,20 @@ export const IN_RANGE = "FROM latest_values WHERE channel = ? AND topic >= ? AND
 export const EXPIRY_SQL =
   "timestamp + 1000000000 * CASE WHEN json_valid(props) THEN props ->> 'messageExpiry' END";
 
-/** An upper limit for all topics, since SQLite sorts every blob after every text. */
+/**
+ * An upper bound that is greater than every topic in a SQL comparison. It is a blob, and SQLite
+ * sorts every blob after every text.
+ */
 const PAST_EVERY_TOPIC = new Uint8Array(1);
 
 export function boundOf(end: string | undefined): string | Uint8Array {
   return end ?? PAST_EVERY_TOPIC;
 }
 
-/** Scans topic ranges of a latest store. The caller manages the transaction. */
+/**
+ * Reads the latest value of each topic in given ranges of topics, for `latest` channels and
+ * retained messages. The caller manages the transaction.
+ */
 export class ValueReads {
   readonly #nth: StatementSync;
   readonly #matching: StatementSync;
@@ -107,8 +113,8 @@ export class ValueReads {
 }
 
 /**
- * Returns a GLOB pattern that matches all topics of `filter` and possibly more, so that SQLite
- * skips most other topics in its index.
+ * Converts an MQTT topic filter to a GLOB pattern, so that SQLite can skip most topics that do not
+ * match. The pattern matches every topic of the filter, and possibly some others.
  */
 function patternOf(filter: string): string {
   if (filter.length > LONGEST_PATTERN) return "*";

@@ -8,7 +8,8 @@ import { SqliteWriter } from "./writer.ts";
 import type { PublishAnswer } from "../../database/messages.ts";
 
 /**
- * How long the writer waits for another batch in shared memory before it returns to its event loop.
+ * How long the writer thread blocks while it waits for the next batch of publishes in shared
+ * memory. After this time the thread returns to its event loop.
  */
 const LINGER_MS = 250;
 const GROUPS_A_TURN = 256;
@@ -20,9 +21,9 @@ interface WorkerScope extends Port {
 }
 
 /**
- * Runs a storage worker thread. It takes its role from the worker's name (see `workerName`) and
- * answers requests in order. The program's entry module calls this when it runs as a worker. An
- * exception from a handler ends the worker, and then the broker.
+ * The main function of a storage worker thread. The thread's name selects its role (writer, reader
+ * or checkpointer), and the thread answers requests in order. An exception from a request handler
+ * ends the thread, which stops the broker.
  * @param early the requests that arrived before this call, oldest first. They are answered
  *   immediately.
  */

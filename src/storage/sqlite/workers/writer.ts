@@ -44,21 +44,21 @@ import { countersOf, type StoredChannel, StoredChannels } from "./stored_channel
 const LONGEST_SESSION_TURN_MS = 5;
 
 /**
- * A transaction of session writes may run this long although a publish is waiting. Under constant
- * publishing, yielding sooner would give each write its own transaction, and publishes would wait
- * for all of those.
+ * A transaction of session writes commits early when a publish is waiting, but only after it has
+ * run this long. Without this minimum, constant publishing would force one transaction per session
+ * write, which would delay publishes even more.
  */
 const SHORTEST_SESSION_TURN_MS = 1;
 
 /**
- * The bytes to evict from the broadcast log when a write other than a publish reaches `max_bytes`.
- * Such writes are small.
+ * The bytes of old undelivered messages to delete when a write other than a publish reaches the
+ * database's size limit. Such writes are small, so a fixed amount is enough.
  */
 const ROOM_FOR_WRITES = 64 * 1024;
 
 /**
- * How long a restart of the write-ahead log waits for another program's reader. Nothing is written
- * meanwhile.
+ * How long a restart of the write-ahead log waits for a reader in another program. All writes are
+ * blocked during this wait.
  */
 const RESET_TIMEOUT_MS = 50;
 
@@ -69,20 +69,21 @@ const RESET_TIMEOUT_MS = 50;
 const TRANSACTIONS_PER_MEASURE = 16;
 
 /**
- * A publish batch below this size stays in SQLite's cache until it commits, so only its commit can
- * hit a full disk.
+ * A batch of publishes below this size stays in SQLite's page cache until the COMMIT. For such a
+ * batch, only the COMMIT can fail because of a full disk.
  */
 const CACHED_BYTES = 256 * 1024;
 
 /**
- * The most that a transaction is assumed to add to the file, beyond a multiple of the size of its
- * messages.
+ * The assumed maximum overhead of one transaction, in addition to four times the size of its
+ * messages. This estimate helps to decide whether a "full" error was caused by the database's size
+ * limit.
  */
 const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
 
 /**
- * The maximum number of retries of a transaction on a full disk. More space is freed before each
- * one.
+ * The maximum number of retries of a transaction on a full disk. More disk space is freed before
+ * each retry.
  */
 const ATTEMPTS_ON_FULL_DISK = 16;
 
@@ -95,8 +96,8 @@ const STARVED = new Error("the disk has no room for a checkpoint");
 interface WriteFault {
   readonly failure: Failure;
   /**
-   * True if the transaction reached `max_bytes`, which permits evicting the oldest messages of the
-   * broadcast log.
+   * True if the transaction failed because the database reached its size limit, `max_bytes`. The
+   * oldest messages that wait for persistent sessions may then be deleted to make space.
    */
   readonly atBound: boolean;
   /**
@@ -122,7 +123,10 @@ export class SqliteWriter {
   #logRoom!: LogRoom;
   #disk!: DiskSpace;
   #pageSize = 0;
-  /** The offsets that the current request has evicted from the broadcast log to make space. */
+  /**
+   * The offsets of the messages that the current request has deleted to make space in a full
+   * database. They are the oldest messages that were waiting for persistent sessions.
+   */
   #evicted: number[] = [];
   #untilMeasure = 0;
 
@@ -241,8 +245,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Retries a failed batch in halves, so that one bad row does not fail the other publishes. If the
-   * database is full, it retries only the QoS 2 releases, which may use the reserve.
+   * Retries a failed batch of publishes in halves, so that one bad row does not fail the other
+   * publishes. If the database is full, retries only the QoS 2 publishes whose PUBREL has arrived,
+   * because those may use reserved space.
    */
   #publishApart(pack: Pack, failure: Failure, touched: Set<StoredChannel>): PublishAnswer {
     const rows = new Unpacker(pack);
@@ -297,8 +302,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Evicts the oldest messages of the broadcast log to make space at `max_bytes`. Returns false if
-   * nothing could be evicted.
+   * Makes space in a database at its size limit, by deleting the oldest messages that wait for
+   * persistent sessions. Returns false if no message could be deleted.
    */
   #makeRoom(bytes: number, touched: Set<StoredChannel>, attempts = 0): boolean {
     const log = this.#channels.named(BROADCAST_LOG);
@@ -325,9 +330,11 @@ export class SqliteWriter {
   }
 
   /**
-   * Rolls back and classifies the error. SQLite uses the same error for a full disk and for its
-   * page limit. An unclear case counts as a full disk, because that never drops messages.
-   * @param bytes the size of the publish batch. Other writes may have any size.
+   * Rolls back a failed transaction and determines the cause. SQLite reports a full disk and a
+   * reached `max_page_count` with the same error. An unclear case counts as a full disk, because
+   * old messages are deleted only for the page limit.
+   * @param bytes the size of the batch of publishes, or Infinity for other writes, whose size is
+   *   unknown
    */
   #fail(error: unknown, bytes = Infinity): WriteFault {
     const { committing, boundInForce } = this.#transactions;
@@ -345,8 +352,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Returns whether a transaction of `bytes` could have reached the page limit `bound`. If not,
-   * something else was full, such as the folder for temporary files.
+   * Returns true if a transaction of `bytes` could have grown the database to its page limit
+   * `bound`. If not, a "full" error has another cause, such as a full folder for temporary files.
    */
   #couldReach(bound: number | undefined, bytes: number): boolean {
     if (bound === undefined) return false;
@@ -375,10 +382,10 @@ export class SqliteWriter {
   }
 
   /**
-   * Runs writes in one transaction. If it fails, each half is retried separately, down to the
-   * single write that fails. Returns fewer outcomes than writes if it committed early to let other
-   * work run.
-   * @param first true if it may evict from the broadcast log, which is tried only once
+   * Runs several writes in one transaction. If the transaction fails, each half of the writes is
+   * retried separately, until the failing write is found. Returns fewer outcomes than writes if the
+   * transaction committed early to let other work run.
+   * @param first true on the first attempt, the only one that may delete old messages to make space
    */
   #together(
     writes: readonly Write[],
@@ -420,7 +427,10 @@ export class SqliteWriter {
     }
   }
 
-  /** Runs one write and returns its value or its refusal. A refused write has changed nothing. */
+  /**
+   * Runs one write inside the current transaction. Returns the write's result, or a failure if the
+   * write did not pass validation. Such a write has changed nothing.
+   */
   #decide(write: Write): OperationOutcome {
     this.#transactions.useReserve(mayUseReserve(write), diskReserveShare(write));
     try {
@@ -454,7 +464,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Checkpoints the rest of the write-ahead log, so that the next commit starts at its beginning.
+   * Checkpoints the rest of the write-ahead log, so that the next commit writes at the beginning of
+   * the log.
    */
   #resetLog(): Sizes & { readonly reset: boolean } {
     pragma(this.#database, `busy_timeout=${RESET_TIMEOUT_MS}`);

@@ -190,9 +190,9 @@ export class Writes {
   // ---------------------------------------------------------------------------------- removal
 
   /**
-   * Deletes the oldest records that are past the retention limits. It stops at the first record to
-   * keep, so the cost depends only on the number deleted. `more` is true if it stopped at
-   * `TRIM_ROWS`.
+   * Deletes a channel's oldest messages that exceed its retention limits of age or size. The search
+   * stops at the first message to keep, so the cost depends only on the number deleted. In the
+   * result, `more` is true if the limit per transaction was reached and more must be deleted.
    */
   #trimRecords(
     write: Extract<Write, { op: "trimRecords" }>,
@@ -251,8 +251,8 @@ export class Writes {
   }
 
   /**
-   * Updates a channel's floor and size after a deletion. The floor is the lowest stored offset, or
-   * `next` if the channel is empty.
+   * Updates a channel's size and its floor after messages were deleted. The floor is the offset of
+   * the oldest stored message, or the next offset to assign if the channel is empty.
    */
   #raiseFloor(channel: StoredChannel, freed: number): void {
     const lowest = this.#lowestRecord.get(channel.name)?.offset as Offset | undefined;
