@@ -15,7 +15,10 @@ import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance.ts";
 
 interface TableRoute {
-  /** The index of the route in the configuration. */
+  /**
+   * The position of this route in the configuration's `ingest.routes` list. The earliest matching
+   * route for a table decides how the payload is decoded.
+   */
   readonly order: number;
   readonly table: number;
   readonly decode: PayloadDecoder | undefined;
@@ -24,8 +27,8 @@ interface TableRoute {
 const encoder = new TextEncoder();
 
 /**
- * Stores published messages as rows of SQL tables. It is one more destination in the publish
- * pipeline, and never rejects a message because of its payload.
+ * Stores published messages as rows of SQL tables, in addition to their normal delivery. Configured
+ * routes map topic filters to tables. A message is never rejected because of its payload.
  */
 export class Ingest implements Copying {
   readonly tables: readonly TableCounts[];
@@ -53,7 +56,10 @@ export class Ingest implements Copying {
     );
   }
 
-  /** Registers the routes with the publisher, so that later publishes are stored. */
+  /**
+   * Loads the payload decoders and registers this object with the broker's publish path. From then
+   * on, publishes that match a configured topic filter are stored in SQL tables.
+   */
   async join(publisher: Publisher): Promise<void> {
     const decoders = new Decoders(this.store);
     for (const [order, route] of this.configuration.routes.entries()) {
@@ -67,7 +73,10 @@ export class Ingest implements Copying {
     publisher.copying.push(this);
   }
 
-  /** Starts the background work: index builds, rollups and retention. */
+  /**
+   * Starts the background work on the tables: building indexes, updating rollups (tables of
+   * aggregates) and deleting expired rows.
+   */
   start(): void {
     this.maintenance.start();
     this.#retention.start();
@@ -86,8 +95,9 @@ export class Ingest implements Copying {
   }
 
   /**
-   * Returns one row for each table with a matching route, decoded by the first such route. The
-   * deletion of a retained message makes no row.
+   * Returns the table rows to store for a published message: one for each table that has a matching
+   * topic filter. If several routes lead to one table, the first route decodes the payload. Returns
+   * undefined if no filter matches, or if the message only deletes a retained message.
    */
   copies(message: Message, origin: Protocol): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
@@ -102,7 +112,7 @@ export class Ingest implements Copying {
   }
 }
 
-/** The ingest rows that one publish produces. */
+/** The rows that one published message adds to the SQL tables. */
 class IngestedCopies implements Copies {
   readonly permanent = true;
   readonly rows: IngestRow[] = [];
@@ -140,8 +150,8 @@ class IngestedCopies implements Copies {
   }
 
   /**
-   * Nothing is undone. Rows already stored by a separate provider stay, and the publisher may
-   * retry.
+   * Called when the broker refuses the publish. Rows that were already committed to a separate
+   * database are not removed, so a retry by the publisher can store them again.
    */
   refused(): void {}
 }

@@ -1,4 +1,7 @@
-/** Background work on ingest tables: building indexes, updating rollups and deleting rows. */
+/**
+ * Background work on ingest tables, the SQL tables that store published messages. The work is
+ * building indexes, updating rollups (tables of aggregates) and deleting rows.
+ */
 import type { Context } from "../broker/context.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import { indexesOf } from "../config/ingest_table.ts";
@@ -14,8 +17,9 @@ import { KeptRollup } from "./rollup.ts";
 const ROLLUP_EVERY_MS = 2_000;
 
 /**
- * How many updates in a row a rollup may skip while queries are reading it. An update waits for
- * running queries, and would block new queries meanwhile.
+ * The periodic update of a rollup (a table of aggregates) is skipped while queries read the rollup,
+ * at most this many times in a row. An update would have to wait for those queries, and would block
+ * new queries meanwhile.
  */
 const MOST_TURNS_PASSED = 15;
 
@@ -23,7 +27,10 @@ const RETRY_MS = 30_000;
 const PROGRESS_EVERY_MS = 5_000;
 
 export class IngestMaintenance {
-  /** The rollups of each table, by table index. */
+  /**
+   * The rollups (tables of aggregates) of each ingest table, indexed by the table's position in the
+   * configuration.
+   */
   readonly rollups: readonly (readonly KeptRollup[])[];
   readonly #turns: readonly Serial[];
   readonly #timers = new Set<Timer>();
@@ -56,8 +63,9 @@ export class IngestMaintenance {
   }
 
   /**
-   * Updates a table's rollups and returns true if retention may delete its rows. That is the case
-   * if every rollup succeeded, or failed only because storage is full.
+   * Updates a table's rollups (tables of aggregates), and returns true if the table's expired rows
+   * may now be deleted. They may be deleted if every update succeeded, or failed only because
+   * storage is full.
    */
   async mayTrim(table: number): Promise<boolean> {
     return (await this.#rollUp(table)).every((error) =>
@@ -66,8 +74,8 @@ export class IngestMaintenance {
   }
 
   /**
-   * Deletes the chosen rows in small transactions. The rollups are corrected first, because the
-   * rows are needed to find the affected aggregates.
+   * Deletes the rows that match `choice`, in small transactions. Their values are first removed
+   * from the table's rollups (tables of aggregates), because that step needs to read the rows.
    */
   erase(table: number, choice: RowChoice): Promise<{ rows: number; figures: number }> {
     const { name } = this.store.tables[table];
@@ -89,7 +97,7 @@ export class IngestMaintenance {
   }
 
   /**
-   * Brings the rollups of a table up to date.
+   * Adds a table's new rows to each of its rollups (tables of aggregates).
    * @return the errors of the rollups that failed
    */
   #rollUp(table: number): Promise<unknown[]> {
@@ -140,7 +148,10 @@ export class IngestMaintenance {
     if (error !== undefined) this.#after(RETRY_MS, () => this.#buildIndexes());
   }
 
-  /** Calls `run`. If it throws, logs the error and returns it. */
+  /**
+   * Calls `run`. If `run` throws, logs the error and returns the error. Returns undefined on
+   * success.
+   */
   async #attempt(work: string, run: () => Promise<void>): Promise<unknown> {
     try {
       await run();

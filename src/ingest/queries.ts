@@ -1,6 +1,7 @@
 /**
- * Runs queries on ingest tables. Rows are read in batches, so that queries share the database
- * readers and do not block the event loop.
+ * Runs queries on ingest tables, the SQL tables that store published messages. Rows are read in
+ * batches, so that one query neither occupies a database connection for long nor blocks the event
+ * loop.
  */
 import { Buckets, EARLIEST, LATEST } from "../platform/buckets.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -20,8 +21,8 @@ import { Groups, Tally } from "./tally.ts";
 const LONGEST_MS = 20_000;
 
 /**
- * The size limit of one query result, in points. A point is one value, or its aggregates, at one
- * time. A long text counts as several points.
+ * The size limit of one query result, in data points. A data point is one column's value, or its
+ * aggregates, at one time. A long text counts as several points.
  */
 const MOST_POINTS = 200_000;
 const MOST_POINTS_OF_ALL = 600_000;
@@ -37,8 +38,8 @@ export class TableQueries {
   ) {}
 
   /**
-   * Runs a query and passes its result to `use`. The result counts against the size limit that all
-   * queries share until `use` has finished.
+   * Runs a query and passes its result to `use`. All running queries share one memory limit, and
+   * the result counts against that limit until `use` has finished.
    * @throws QueryLimitExceeded, StorageFailure
    */
   async ask<T>(query: TableQuery, use: (answer: QueryResult) => Promise<T>): Promise<T> {
@@ -133,10 +134,12 @@ class Inquiry implements Disposable {
   }
 
   /**
-   * Computes aggregates from a rollup. Whole buckets are read from the rollup. The edges of the
-   * time range, and rows that the rollup does not include yet, are read from the table. Returns
-   * undefined if the rollup cannot be used, for example because one of its buckets spans two
-   * buckets of the query.
+   * Answers an aggregate query with the help of a rollup, a table of precomputed aggregates per
+   * time bucket. Buckets that lie fully inside the time range are read from the rollup. The two
+   * ends of the range, and rows newer than the rollup, are read from the raw table.
+   *
+   * Returns undefined if the rollup cannot be used, for example because one of its buckets spans
+   * two buckets of the query.
    */
   async #fromRollup(
     buckets: Buckets,

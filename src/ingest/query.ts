@@ -17,18 +17,24 @@ export interface TableQuery {
   readonly by: readonly string[];
   readonly values: readonly string[];
   /**
-   * For `last` queries: if true, each column gives its newest non-NULL value instead of the value
-   * in the newest row.
+   * Applies to queries for the latest values (`last`). If true, each column gives its newest
+   * non-NULL value instead of the value in the newest row.
    */
   readonly skipsNull: boolean;
-  /** The width of a time bucket, or undefined to return the raw readings. */
+  /**
+   * The length of the time intervals over which rows are aggregated, such as "1h". Undefined to
+   * return the individual rows without aggregation.
+   */
   readonly every: string | undefined;
   readonly zone: Zone;
   readonly figures: readonly Figure[];
 }
 
 export interface QueryResult {
-  /** The name of the table or rollup that was read. */
+  /**
+   * The name of the table that was read: either the queried table or one of its tables of
+   * precomputed aggregates.
+   */
   readonly source: string;
   /** The names of the columns that follow the time in each row. */
   readonly columns: readonly string[];
@@ -36,8 +42,8 @@ export interface QueryResult {
 }
 
 /**
- * A query exceeded a limit. No partial result is returned, because it could be mistaken for a
- * complete one.
+ * Thrown when a query exceeds its limit of size or time. No partial result is returned, because a
+ * partial result could be mistaken for a complete one.
  */
 export class QueryLimitExceeded extends Error {
   constructor(readonly bound: "size" | "time" | "room", message: string) {

@@ -1,14 +1,17 @@
 import type { IngestScan, IngestStore, RowChoice } from "../storage/ingest.ts";
 
-/** The most rows in one transaction. It is small because publishes wait for that transaction. */
+/**
+ * The maximum number of rows that one background transaction deletes or updates. The number is
+ * small because publishes must wait for that transaction.
+ */
 export const ROWS_A_WRITE = 250;
 
 export const EVERY_ROW: RowChoice = { among: new Map(), conditions: [] };
 
 /**
- * Deletes the rows that match now, one batch at a time, and returns their number. The highest
- * matching id is found first. A device that keeps publishing therefore does not lose its new rows
- * or keep the deletion running.
+ * Deletes the rows that match `choice`, one batch at a time, and returns the number deleted. Rows
+ * that are inserted during the deletion are kept. A device that keeps publishing therefore does not
+ * lose its new rows or keep the deletion running.
  */
 export async function removeChosen(
   store: IngestStore,

@@ -5,17 +5,20 @@ import { errorText } from "../platform/log.ts";
 import type { Timer } from "../platform/timers.ts";
 import type { IngestStore } from "../storage/ingest.ts";
 
-/** The shortest interval between two retention sweeps. It is the same as for channels. */
+/** The shortest interval between two checks for expired rows. */
 const SHORTEST_SWEEP_MS = 1_000;
 
 interface SweptTable {
   readonly name: string;
-  /** The index of the table in the store. */
+  /** The position of the table in the list of configured ingest tables. */
   readonly table: number;
   readonly periodMs: number;
 }
 
-/** Deletes rows older than their table's `retention_period`, by the time they were received. */
+/**
+ * Periodically deletes the rows of ingest tables that were received longer ago than the table's
+ * `retention_period`.
+ */
 export class IngestRetention {
   readonly #swept: readonly SweptTable[];
   readonly #everyMs: number;
@@ -28,8 +31,9 @@ export class IngestRetention {
     private readonly store: IngestStore,
     private readonly context: Context,
     /**
-     * Awaited before a sweep, so that no row is deleted before its rollups include it. If it
-     * returns false, the table is skipped.
+     * Called before a table's expired rows are deleted. It first adds the rows to the table's
+     * rollups (tables of aggregates). If it returns false, no rows of that table are deleted this
+     * time.
      */
     private readonly mayTrim: (table: number) => Promise<boolean>,
   ) {
@@ -42,8 +46,8 @@ export class IngestRetention {
   }
 
   /**
-   * Starts the sweeps in the background. The first one can take minutes if the retention period was
-   * shortened.
+   * Starts deleting expired rows periodically in the background. The first run can take minutes if
+   * the retention period was shortened.
    */
   start(): void {
     if (this.#swept.length > 0) void this.#begin();
@@ -80,7 +84,10 @@ export class IngestRetention {
     }
   }
 
-  /** Deletes the expired rows of one table. A failure is logged, and the next sweep retries. */
+  /**
+   * Deletes the expired rows of one table. A failure is logged, and the next periodic run tries
+   * again.
+   */
   async #trim(
     { name, table }: SweptTable,
     before: number,

@@ -15,19 +15,23 @@ import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "./removal.ts";
 import { Tally } from "./tally.ts";
 
 /**
- * Maintains one rollup, a table of aggregates per time bucket. Rows are added in id order, and the
- * last id is stored in the same transaction. Each row is therefore counted once, even if it arrives
- * late or the broker crashes. Callers must not run two writing methods at the same time.
+ * Maintains one rollup, a table of aggregates per time bucket that is computed from a source table.
+ * Source rows are added in id order, and the last id is stored in the same transaction. Each row is
+ * therefore counted once, even if it arrives late or the broker crashes. Callers must not run two
+ * methods that write at the same time.
  */
 export class KeptRollup {
   readonly buckets: Buckets;
-  /** True while a new rollup is still reading the existing rows of its table. */
+  /**
+   * True while a new rollup (a table of aggregates) is still being computed from the existing rows
+   * of its source table.
+   */
   filling = false;
   #state: RollupState | undefined;
   readonly #writes = new Serial();
   readonly #readers = new Set<Promise<unknown>>();
 
-  /** @param filters the topic filters of the table's routes */
+  /** @param filters the MQTT topic filters whose messages are stored in the source table `table` */
   constructor(
     readonly rollup: Rollup,
     private readonly table: IngestTable,
@@ -56,8 +60,8 @@ export class KeptRollup {
   }
 
   /**
-   * Translates a selection of table rows to the same selection of rollup rows. Returns undefined if
-   * the rollup's group columns cannot express it.
+   * Converts a filter on the source table's rows into an equivalent filter on the rollup's rows of
+   * aggregates. Returns undefined if the filter needs a column that the rollup does not group by.
    */
   translate(choice: RowChoice): RowChoice | undefined {
     const { by } = this.rollup;
@@ -79,7 +83,10 @@ export class KeptRollup {
       : undefined;
   }
 
-  /** Adds the rows that were inserted since the last call. */
+  /**
+   * Updates the rollup's aggregates with the rows that were inserted into the source table since
+   * the last update.
+   */
   async catchUp(progress: (rows: number) => void): Promise<void> {
     const { time, by, values } = this.rollup;
     const { upTo, since } = await this.#known();
@@ -110,7 +117,10 @@ export class KeptRollup {
     this.filling = false;
   }
 
-  /** Deletes the buckets that ended longer ago than the retention period. */
+  /**
+   * Deletes the aggregates of the time buckets that ended longer ago than the rollup's retention
+   * period. Returns the number of rows deleted.
+   */
   async trim(now: number): Promise<number> {
     const { retentionPeriodMs, name: table } = this.rollup;
     if (retentionPeriodMs === undefined) return 0;
@@ -123,7 +133,8 @@ export class KeptRollup {
   }
 
   /**
-   * Removes the chosen rows from the aggregates. Call it before those rows are deleted.
+   * Removes the source rows that match `choice` from the rollup's aggregates. Call this before
+   * those rows are deleted from the source table.
    * @return the number of rollup rows that were deleted or changed
    */
   async forget(choice: RowChoice): Promise<number> {
@@ -167,7 +178,10 @@ export class KeptRollup {
     return changed;
   }
 
-  /** Computes the aggregates of the chosen rows that the rollup already includes. */
+  /**
+   * Computes the aggregates of the source rows that match `choice`. Rows that have not been added
+   * to the rollup yet are left out.
+   */
   async #tally(
     choice: RowChoice & Pick<IngestScan, "except">,
     from: number,

@@ -2,8 +2,8 @@ import type { Cell, RollupRow } from "../storage/ingest.ts";
 import { type Figures, figuresOf, merged } from "../storage/tables/figures.ts";
 
 /**
- * A map from a group's column values to one value. It caches the last lookup, because the rows of a
- * group usually arrive together.
+ * A map whose key is the list of values in a row's GROUP BY columns. The last lookup is cached,
+ * because the rows of one group usually arrive together.
  */
 export class Groups<T> {
   readonly #all = new Map<string, readonly [group: readonly Cell[], kept: T]>();
@@ -30,8 +30,8 @@ export class Groups<T> {
 }
 
 /**
- * Aggregates with the ids of their first and last rows. The ids break ties between rows with the
- * same time, which a scan returns in any order.
+ * The aggregates of one time bucket, with the ids of its first and last rows. If several rows have
+ * the same time, the ids decide which is first or last, because rows are read in any order.
  */
 type Kept = Figures & { firstId?: number; lastId?: number };
 
@@ -41,7 +41,10 @@ export class Tally {
   size = 0;
   readonly groups = new Groups(() => new Map<number, (Kept | undefined)[]>());
 
-  /** @param grows called before each new bucket is added; it may throw to enforce a limit */
+  /**
+   * @param grows called before a new time bucket is added to a group. It may throw to enforce a
+   *   size limit.
+   */
   constructor(private readonly grows?: (group: readonly Cell[]) => void) {}
 
   addRow(

@@ -1,4 +1,7 @@
-/** Authentication and authorization of requests to the operations listener. */
+/**
+ * Authentication and authorization of requests to the operations listener, the broker's HTTP server
+ * for monitoring and administration.
+ */
 import { Buffer } from "node:buffer";
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
@@ -23,13 +26,14 @@ export interface Caller {
 }
 
 /**
- * The decision to serve or refuse a request. `why` is written to the log and never contains a
- * credential.
+ * The decision to serve or refuse an HTTP request. For a refusal, the field `why` is the reason for
+ * the log and never contains a password.
  */
 export type AccessDecision =
   /**
-   * `operator` is the caller's name if the caller has no scopes, or if the request is for an action
-   * within the caller's scopes.
+   * The request is allowed. `operator` is the user's name if the user may also change the broker's
+   * state with this request. That is the case for a user without path restrictions (scopes), or
+   * whose scopes include the requested action.
    */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
@@ -38,25 +42,30 @@ export type AccessDecision =
     readonly text: string;
     readonly why: string;
     /**
-     * The user name for the log. Undefined if the request has no name, or if the name must not be
-     * logged.
+     * The user name to log with the refusal. Undefined if the request has no user name, or if the
+     * name is unknown and might be a mistyped password.
      */
     readonly user: string | undefined;
   };
 
 const SERVED: AccessDecision = { served: true };
 
-/** The only route for a caller who is authenticated but has no entry in the password file. */
+/**
+ * The only path that a client may read if a certificate or proxy identifies it, but the password
+ * file has no entry for it.
+ */
 const OPEN_TO_NAMED = "/metrics";
 
 /**
- * The routes that every operator may read. The page contains no data; it loads data from other
- * routes, which check their own scopes.
+ * The paths that every user in the password file may read, even a user who is restricted to other
+ * paths. `/` is the web page, which contains no data itself. The page loads its data from other
+ * paths, where the restrictions apply.
  */
 const OPEN_TO_OPERATORS = ["/", "/v1/operations/me"];
 
 /**
- * Identifies the caller and decides whether to serve the request. It is not called for `/health`.
+ * Identifies the user of an HTTP request and decides whether to serve the request. This check is
+ * skipped for `/health`.
  *
  * @param operators the listener's current password file, or undefined if it has none
  */
@@ -128,8 +137,9 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
 }
 
 /**
- * Serves a request without a password only if its Host is an IP address or localhost. This prevents
- * DNS rebinding, in which another site points its own name at this machine.
+ * Decides on a request to a listener that has no password file. The request is served only if its
+ * Host header is an IP address or localhost. This prevents DNS rebinding, in which another website
+ * points its own name at this machine.
  */
 function byHost(head: RequestHead): AccessDecision {
   const host = single(head, "host") ?? "";

@@ -1,6 +1,5 @@
 /**
- * Authorizes and logs every request to the operations listener that changes state or shows
- * payloads.
+ * Authorizes and logs every HTTP request that changes the broker's state or shows message payloads.
  */
 import { type RequestHead, single } from "../listeners/request_head.ts";
 import type { Log } from "../platform/log.ts";
@@ -10,8 +9,8 @@ import type { Clock } from "../platform/clock.ts";
 import type { Caller } from "./access.ts";
 
 /**
- * Repeated views of the same payloads are logged once in this interval, because the page polls
- * every few seconds.
+ * Each time a user views message payloads, the broker logs it. Repeats of the same view are logged
+ * only once in this interval, because the web page polls every few seconds.
  */
 const LOOK_LOGGED_MS = 600_000;
 
@@ -19,33 +18,38 @@ export const PAYLOAD_SCOPE = "/v1/operations/topics";
 
 export class Actions {
   /**
-   * The payload views that were logged since `#looksFrom`, each as JSON of its user, path and
-   * queue.
+   * The views of message payloads that were already logged in the current interval, so that repeats
+   * are not logged again. Each entry is the JSON of the user, path and queue.
    */
   readonly #looks = new Set<string>();
   #looksFrom = 0;
 
-  /** @param on the value of `broker.operations.actions` */
+  /**
+   * @param on true if the configuration allows HTTP requests to change the broker's state and show
+   *   payloads (`broker.operations.actions`)
+   */
   constructor(readonly on: boolean, private readonly log: Log, private readonly clock: Clock) {}
 
   /**
-   * Returns true if the caller may see payloads. This needs the scope of the topics route, so a
-   * scope for queue statistics does not reveal payloads.
+   * Returns true if the user may see message payloads. The configuration must enable this, and the
+   * user must have permission for `/v1/operations/topics`. Permission for queue statistics alone
+   * does not reveal payloads.
    */
   showsPayloads(caller: Caller | undefined): boolean {
     return this.on && caller !== undefined && scopesReach(caller.scopes, PAYLOAD_SCOPE);
   }
 
   /**
-   * Returns the same result as `showsPayloads`, and logs the access. Call it when the response will
-   * contain payloads.
+   * Returns true if the user may see message payloads, and logs that the user has viewed them. Call
+   * this only when the response will contain payloads.
    */
   look(request: HttpRequest, caller: Caller | undefined): boolean {
     return this.on && caller !== undefined && this.lookAs(request, caller);
   }
 
   /**
-   * Checks the caller's scope for payloads and logs the access, whether or not actions are enabled.
+   * Returns true if the user has permission to see message payloads, and logs that the user has
+   * viewed them. This check ignores the setting `broker.operations.actions`.
    */
   lookAs({ path, query }: HttpRequest, caller: Caller): boolean {
     if (!scopesReach(caller.scopes, PAYLOAD_SCOPE)) return false;
@@ -61,9 +65,10 @@ export class Actions {
   }
 
   /**
-   * Runs `work` if the operator is allowed to act, and logs the action with the operator's name.
-   * @param operator undefined for a caller who may only read
-   * @param work may add fields to the log line
+   * Handles an HTTP request that changes the broker's state. Runs `work` and logs the user's name,
+   * or answers 403 if the change is not allowed.
+   * @param operator the user's name, or undefined for a user who may only read
+   * @param work performs the change, and may add fields to the log line
    */
   async run(
     { method, path, head }: HttpRequest,
@@ -99,8 +104,9 @@ export class Actions {
 }
 
 /**
- * Detects a cross-site request. A browser sends its saved password even with a form that another
- * site submits.
+ * Returns true if the request comes from another website (cross-site request forgery). The password
+ * does not prevent this, because a browser also sends its saved password when another site submits
+ * a form.
  */
 function fromAnotherSite(head: RequestHead): boolean {
   if (head.fields.has("sec-fetch-site")) return single(head, "sec-fetch-site") !== "same-origin";

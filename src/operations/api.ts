@@ -19,8 +19,8 @@ type JsonObject = Record<string, unknown>;
 export interface ApiRoute {
   readonly method: string;
   /**
-   * The path below `/api/`. A segment `{name}` matches any value, which `answer` receives under
-   * that name.
+   * The URL path after `/api/`. A segment such as `{name}` matches any value, which the route's
+   * handler receives under that name.
    */
   readonly path: string;
   /** Returns true if the request changes state. By default every method except GET does. */
@@ -110,8 +110,8 @@ function namesIn(levels: readonly string[], path: string): Record<string, string
 }
 
 /**
- * Returns only the fields of `row` that the `columns` parameter names. The name `a.b` keeps all of
- * `a`.
+ * Returns only the fields of `row` that the query parameter `columns` names. For a nested name such
+ * as `a.b`, the whole field `a` is returned.
  */
 function columns(row: object, query: URLSearchParams | undefined): object {
   const wanted = query?.get("columns");

@@ -1,6 +1,6 @@
 /**
- * Finds the problems that the page lists under "Needs attention". The texts name no client, because
- * the overview's scope must not reveal clients.
+ * Finds the problems that the broker's web page lists under "Needs attention". The texts never name
+ * a client, because a user who may read the overview may lack permission to see clients.
  */
 import type { Broker } from "../broker/broker.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
@@ -11,7 +11,10 @@ import { type BrokerStats } from "./stats.ts";
 import { isLosing, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 
-/** The next two thresholds are the same as in the Prometheus alerts in `fixtures/prometheus`. */
+/**
+ * Storage is reported as nearly full above this fraction of its size limit. This threshold and the
+ * next one match the Prometheus alerts in `fixtures/prometheus`.
+ */
 const NEARLY_FULL = 0.85;
 const GROUP_LATE_SECONDS = 300;
 
@@ -29,8 +32,8 @@ export interface Problem {
   readonly kind: string;
   readonly severity: "critical" | "warning";
   /**
-   * The name of the affected channel, queue, group, bridge or provider. Empty if there is none, or
-   * more than one.
+   * The name of the affected channel, queue, consumer group, bridge or storage provider. Empty if
+   * the problem affects none of these, or more than one.
    */
   readonly subject: string;
   readonly text: string;

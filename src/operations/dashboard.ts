@@ -1,6 +1,6 @@
 /**
- * Provides the data of the page: the current stats, which are cached for one second, and their
- * history.
+ * Provides the data for the broker's web page: the current statistics, which are cached for one
+ * second, and their history.
  */
 import type { Broker } from "../broker/broker.ts";
 import { type Plot, plotTotal } from "../broker/counter_table.ts";
@@ -17,15 +17,18 @@ import { TopicsRoute } from "./topics/route.ts";
 
 const FRESH_MS = 1_000;
 
-/** The maximum number of bridges, of groups and of providers that get their own plots. */
+/**
+ * The web page draws a separate chart for at most this many bridges. The same limit applies to
+ * consumer groups and to storage providers.
+ */
 const MOST_PLOTTED = 12;
 
 export interface DashboardDependencies {
   readonly broker: Broker;
   readonly configuration: Configuration;
-  /** The state of AMQP, or undefined if AMQP is not configured. */
+  /** Access to the AMQP queues, connections and counters. Undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
-  /** Returns one row for each bridge. Undefined if no bridge is configured. */
+  /** Returns the status of each bridge to another broker. Undefined if no bridge is configured. */
   readonly bridges?: () => readonly BridgeRow[];
 }
 
@@ -33,14 +36,17 @@ export class Dashboard {
   readonly collector: StatsCollector;
   readonly history: History;
   /**
-   * The topic tree, or undefined if actions are disabled. Nobody may see payloads then, so they are
-   * not copied.
+   * Serves the web page's topic tree, which shows each topic's last payload. Undefined if
+   * `broker.operations.actions` is off, because nobody may see payloads in that case.
    */
   readonly topics: TopicsRoute | undefined;
   readonly #disks: Disks;
   #stats: Promise<BrokerStats> | undefined;
   #collectedAt = 0;
-  /** The earlier stats against which the publish rates of channels are computed. */
+  /**
+   * The previous statistics. Each channel's publish rate is computed from the difference between
+   * these and the current statistics.
+   */
   #before: BrokerStats | undefined;
   #rates = new Map<string, number>();
 
@@ -141,7 +147,10 @@ export class Dashboard {
     };
   }
 
-  /** Returns the count since the start from which the rate of `plot` is computed, over both protocols. */
+  /**
+   * Returns the total of the MQTT and AMQP counters behind one chart of the web page, counted since
+   * the broker started. The chart shows the rate of this total.
+   */
   #total(plot: Plot, { counters, amqpCounters }: BrokerStats): number {
     const { amqp } = this.deps;
     return plotTotal(plot, BROKER_COUNTERS, counters) +

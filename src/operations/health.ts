@@ -2,18 +2,21 @@ import type { Clock } from "../platform/clock.ts";
 import type { Timers } from "../platform/timers.ts";
 import { type HttpResponse, jsonResponse } from "./http/message.ts";
 
-/** The health check fails if it waits longer than this for the publish path. */
+/**
+ * The health check queues itself behind the publishes that have already arrived. The check fails if
+ * it has to wait longer than this.
+ */
 export const HEALTH_MS = 1_000;
 
 const OK = jsonResponse(200, { status: "ok" });
 const UNAVAILABLE = jsonResponse(503, { status: "unavailable" });
 
 /**
- * Checks that publishes are being processed, by waiting in line behind the publishes that have
- * already arrived. It reports only failures that a restart would fix, so it ignores storage,
- * bridges and lag.
+ * Answers `/health`. Checks that publishes are being processed, by waiting in line behind the
+ * publishes that have already arrived. The check reports only failures that a restart would fix, so
+ * it ignores storage, bridges and slow consumers.
  *
- * @param turn resolves when the publish path reaches the caller
+ * @param turn resolves when the publishes that arrived earlier have had their turn
  */
 export async function health(
   turn: () => Promise<void>,

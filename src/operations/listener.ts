@@ -10,15 +10,19 @@ import { HttpConnection } from "./http/connection.ts";
 import { type HttpRequest, type HttpResponse, textResponse } from "./http/message.ts";
 
 /**
- * The maximum number of connections to one listener; a browser opens six and a scraper one. At the
- * limit, the oldest idle connection is closed. If none is idle, the new connection is closed.
+ * The maximum number of HTTP connections to one listener. A browser opens six, and Prometheus opens
+ * one. At the limit, the oldest idle connection is closed to accept a new one. If none is idle, the
+ * new connection is closed.
  */
 export const MOST_CONNECTIONS = 64;
 
 /** How long a TLS handshake may take. */
 const HANDSHAKE_MS = 10_000;
 
-/** Handles one request. `peer` holds the facts that the connection proves about the client. */
+/**
+ * Handles one HTTP request. `peer` describes the client's connection: TCP or Unix socket, and any
+ * verified client certificate.
+ */
 export type RequestHandler = (request: HttpRequest, peer: HttpPeer) => Promise<HttpResponse>;
 
 export interface OperationsListenerOptions {
@@ -27,7 +31,7 @@ export interface OperationsListenerOptions {
   readonly log: Log;
 }
 
-/** One operations listener and its open connections. */
+/** One HTTP listener for monitoring and administration, with its open connections. */
 export class OperationsListener {
   readonly #listener: Listener;
   readonly #handshakes: Handshakes;
@@ -35,8 +39,9 @@ export class OperationsListener {
   readonly #connections = new Set<HttpConnection>();
 
   /**
-   * Reads the certificate files of the listener.
-   * @throws Error with one sentence naming the listener, the key and the file
+   * Creates the listener and reads its TLS certificate files.
+   * @throws Error if a file cannot be used. The message names the listener, the configuration key
+   *   and the file.
    */
   constructor(
     readonly configuration: OperationsListenerConfiguration,
@@ -49,8 +54,8 @@ export class OperationsListener {
   }
 
   /**
-   * Binds the listener's address.
-   * @throws Error with one sentence naming the listener and its address
+   * Binds the listener's socket to its address.
+   * @throws Error if that fails. The message names the listener and the address.
    */
   bind(): void {
     this.#listener.bind();
@@ -115,8 +120,9 @@ export class OperationsListener {
   }
 
   /**
-   * Reads the certificate files again.
-   * @throws Error under the same conditions as `Listener.renew`
+   * Reads the listener's TLS files again for a configuration reload, and returns the new settings
+   * without applying them.
+   * @throws Error if the new files cannot be used
    */
   renew(): Renewal {
     return this.#listener.renew();

@@ -24,13 +24,22 @@ export interface HttpRoute {
   ) => HttpResponse | Promise<HttpResponse>;
   /** If true, the route needs no authentication. */
   readonly open?: true;
-  /** If true, the route's path is one segment and a `/`, and it matches every path below that. */
+  /**
+   * If true, this route handles every path that starts with its prefix. The prefix must be a single
+   * segment, such as `/api/`.
+   */
   readonly deep?: true;
-  /** If true, the route's path ends in `/`, and it matches paths with one or two more segments. */
+  /**
+   * If true, this route handles paths that add one or two segments to its prefix, such as
+   * `ingest/<table>` and `ingest/<table>/last`. The prefix must end in `/`.
+   */
   readonly nested?: true;
 }
 
-/** The routes by path. A path that ends in `/` matches paths with one more segment. */
+/**
+ * The HTTP routes, keyed by path. A key that ends in `/` is a prefix: `queues/` handles
+ * `queues/<name>`.
+ */
 export type HttpRoutes = ReadonlyMap<string, HttpRoute>;
 
 /** The listener on which a request arrived. */

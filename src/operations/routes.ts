@@ -1,4 +1,4 @@
-/** Builds the route table of the operations listener for a running broker. */
+/** Builds the table of HTTP routes for monitoring and administering a running broker. */
 import type { Credentials } from "../auth/credentials.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
@@ -29,21 +29,27 @@ import { actionRoutes } from "./v1/actions.ts";
 
 export interface RouteDependencies extends DashboardDependencies {
   readonly settings: Settings;
-  /** Returns the credentials that were loaded last, at start or by a reload. */
+  /** Returns the current password and ACL files, as loaded at startup or by the latest reload. */
   readonly credentials: () => Credentials;
   readonly version: string;
   /** The monotonic time at which the process started, in milliseconds. */
   readonly startedAt: number;
-  /** The number of broker timers that have fired, and their total delay in milliseconds. */
+  /**
+   * The number of the broker's timers that have fired, and the total time by which they fired late,
+   * in milliseconds.
+   */
   readonly timers: { readonly fired: number; readonly lateMs: number };
   /**
-   * The metrics of optional features (AMQP, ingest, bridges). They follow the core metrics in a
-   * scrape.
+   * The metrics of optional features (AMQP, ingest, bridges). `/metrics` lists them after the core
+   * metrics.
    */
   readonly extensions?: readonly Family<Scrape>[];
   /** The routes below `/api`, which exist only if AMQP is configured. */
   readonly api?: readonly ApiRoute[];
-  /** The ingest tables, or undefined if ingest is not configured. */
+  /**
+   * Access to the ingest tables, the SQL tables that store published messages. Undefined if none is
+   * configured.
+   */
   readonly ingest?: Ingest;
 }
 

@@ -1,4 +1,7 @@
-/** The responses of a broker that must not receive traffic from a load balancer. */
+/**
+ * The HTTP responses of a broker that is on standby or has lost contact with its database. They
+ * tell a load balancer not to send clients to this broker.
+ */
 import type { Provider } from "../storage/contract.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
 import type { HttpRoute, HttpRoutes } from "./router.ts";
@@ -21,8 +24,8 @@ export const STANDBY_ROUTES: HttpRoutes = new Map<string, HttpRoute>([
 ]);
 
 /**
- * Returns a 503 response if a provider has lost contact with its database, because the standby
- * broker may then have taken over. Otherwise returns undefined.
+ * Returns a 503 response for `/health` if a storage provider has lost contact with its database,
+ * because a standby broker may have taken over. Returns undefined if all providers are in contact.
  */
 export function unconfirmed(providers: Iterable<Provider>): HttpResponse | undefined {
   if (![...providers].some((provider) => provider.unconfirmed)) return undefined;

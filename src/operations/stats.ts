@@ -1,5 +1,5 @@
 /**
- * Collects the stats: a copy of all values that a scrape and the page show. This file formats
+ * Collects a snapshot of the statistics that `/metrics` and the web page show. This file formats
  * nothing and never waits for a disk.
  */
 import type { Broker } from "../broker/broker.ts";
@@ -47,12 +47,15 @@ export interface AppendStats extends ChannelStatsBase {
   readonly floor: number;
   readonly bytes: number;
   /**
-   * The number of readers with a stored position. The next field is the lowest of their positions,
-   * or 0 if there is none.
+   * The number of the channel's readers that have a stored read offset. `lowestPosition` is the
+   * lowest of those offsets, or 0 if there are no such readers.
    */
   readonly consumers: number;
   readonly lowestPosition: number;
-  /** The name of the slowest reader, if retention has deleted records that it has not read. */
+  /**
+   * The name of the channel's slowest reader, if retention has deleted messages that this reader
+   * had not read yet. Undefined if no reader has lost messages.
+   */
   readonly passedReader: string | undefined;
   readonly positionsLost: number;
 }
@@ -76,12 +79,15 @@ export interface QueueStats extends ChannelStatsBase {
   readonly redelivered: number;
   readonly deadLettered: number;
   /**
-   * The number of dead letters that no operator has retried or purged, including those of earlier
-   * runs.
+   * The number of the queue's dead letters that no operator has retried or purged, including those
+   * from before the last restart.
    */
   readonly unresolvedDeadLetters: number;
   readonly expired: number;
-  /** The number of expired jobs that no worker held when they expired. */
+  /**
+   * The number of the queue's messages that expired while they were waiting, and not while a
+   * consumer was processing them.
+   */
   readonly expiredWaiting: number;
   readonly retainIgnored: number;
 }
@@ -91,16 +97,19 @@ export type ChannelStats = AppendStats | LatestStats | QueueStats;
 export interface ProviderStats {
   readonly name: string;
   readonly type: "memory" | "sqlite" | "postgresql";
-  /** The provider's `max_bytes`, or undefined if it has no limit. */
+  /** The storage provider's size limit in bytes, or undefined if it has no limit. */
   readonly maxBytes: number | undefined;
   readonly statistics: ProviderStatistics;
 }
 
 export interface BrokerStats {
-  /** The monotonic time at which collection began, in milliseconds. */
+  /** The monotonic time at which the collection of these statistics began, in milliseconds. */
   readonly takenAt: number;
   readonly sessions: SessionTotals;
-  /** For each channel, the number of sessions that subscribe to it with a partition slice. */
+  /**
+   * For each channel, the number of sessions that subscribe to only some of its partitions. A
+   * message's partition is derived from its topic.
+   */
   readonly partitioned: ReadonlyMap<string, number>;
   readonly counters: CountersCopy;
   /** The counters of AMQP, or undefined if AMQP is not configured. */
@@ -171,7 +180,7 @@ export class StatsCollector {
     return counts;
   }
 
-  /** Returns the stats of each provider, sorted by name. */
+  /** Returns the statistics of each storage provider, sorted by name. */
   providers(): ProviderStats[] {
     const { providers } = this.configuration.storage;
     return [...this.broker.providers.values()]
@@ -186,8 +195,8 @@ export class StatsCollector {
 }
 
 /**
- * Returns the number of messages that are in flight or queued for a session. Unread records of
- * channels are not counted.
+ * Returns the number of messages that are in flight or queued for a session. Messages that the
+ * session has yet to read from a stored channel are not counted.
  */
 export function queuedFor(session: Session): number {
   return session.outbox.window.size + liveQueues.of(session)!.length +
@@ -195,8 +204,8 @@ export function queuedFor(session: Session): number {
 }
 
 /**
- * Computes the totals over all sessions. It also appends the sessions that use partition slices to
- * `slicing`.
+ * Computes the totals over all sessions. Also appends to `slicing` each session that has a
+ * subscription limited to some partitions of the topics.
  */
 function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals {
   let v5 = 0;
@@ -227,8 +236,9 @@ function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals 
 }
 
 /**
- * Returns the names of the channels that a session subscribes to with a partition slice. `reached`
- * caches the channels of each filter.
+ * Returns the names of the channels in which a session subscribes to only some partitions of the
+ * topics.
+ * @param reached a cache of the channel names that each topic filter overlaps
  */
 function reachedBySlices(
   session: Session,

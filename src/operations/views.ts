@@ -1,23 +1,30 @@
 /**
- * The interfaces through which the operations listener reads AMQP, bridges and queues without
- * importing their code.
+ * The interfaces through which the HTTP API and the web page read the state of AMQP, bridges and
+ * queues, without importing their code.
  */
 import type { CounterTable, CounterValues } from "../broker/counter_table.ts";
 
-/** A job, a dead letter or a message of an AMQP queue. */
+/**
+ * A message as the web page lists it. It comes from one of saguin's own work queues, from the dead
+ * letters of such a queue, or from an AMQP queue.
+ */
 export interface WaitingMessage {
   readonly id: number;
   readonly topic: string;
-  /** The state of a job, or the reason why a message became a dead letter. */
+  /**
+   * The delivery state of a queued message, such as "waiting". For a dead letter, the reason why it
+   * was dead-lettered.
+   */
   readonly state: string;
   /**
-   * The worker that holds the job, or the AMQP queue that dead-lettered the message. Otherwise
-   * empty.
+   * The consumer that is processing the message, or the AMQP queue that dead-lettered the message.
+   * Empty if neither applies.
    */
   readonly by: string;
   readonly attempts: number;
   /**
-   * The Unix time in milliseconds at which the job was published or the message was dead-lettered.
+   * The Unix time in milliseconds at which the message was published or, for a dead letter, was
+   * dead-lettered.
    */
   readonly atMs: number | undefined;
   readonly payload: Uint8Array;
@@ -25,8 +32,9 @@ export interface WaitingMessage {
 }
 
 /**
- * Acts on the message with the id `only`, or on all messages, and reports progress through `done`.
- * Returns a reason if some messages were skipped.
+ * An operation such as purge or retry on a queue's message with the id `only`, or on all its
+ * messages if `only` is undefined. It calls `done` with the number of messages handled, and returns
+ * a reason if some were skipped.
  */
 export type QueueAction = (
   only: number | undefined,
@@ -36,8 +44,9 @@ export type QueueAction = (
 export interface Messages {
   readonly total: number;
   /**
-   * Yields the messages in batches, in delivery order. The caller stops reading after `most`
-   * messages.
+   * Yields the queue's messages in batches, in delivery order.
+   * @param only the id of a single message to yield, or undefined for all
+   * @param most the number of messages after which the caller will stop reading
    */
   batches(only: number | undefined, most: number): AsyncIterable<readonly WaitingMessage[]>;
   readonly purge: QueueAction;
@@ -53,13 +62,16 @@ export interface AmqpQueueRow {
   readonly consumers: number;
   readonly dropped: number;
   /**
-   * The number of messages that the queue did not get since the start, because it was full or a
-   * binding was suspended.
+   * The number of messages that were not added to this queue since the broker started. The queue
+   * was full, or the user who created a binding had lost the permission for it.
    */
   readonly missed: number;
 }
 
-/** A binding that routes nothing because its user lacks the permission. */
+/**
+ * An AMQP binding that currently routes no messages, because the user who created it no longer has
+ * the permission.
+ */
 export interface SuspendedBindingRow {
   /** A key that identifies this row in the list. */
   readonly id: string;
@@ -77,7 +89,10 @@ export interface AmqpView {
     copy(): CounterValues;
   };
   readonly counterTable: CounterTable;
-  /** Returns the reason why publishers are blocked, or undefined if they are not. */
+  /**
+   * Returns the reason why AMQP publishers are currently blocked, or undefined if they are not
+   * blocked.
+   */
   alarm(): string | undefined;
   queues(): Iterable<AmqpQueueRow>;
   suspendedBindings(): Iterable<SuspendedBindingRow>;

@@ -2,14 +2,14 @@ import { decode } from "cborg";
 import { jsonText } from "./json_text.ts";
 
 /**
- * The size limit of a CBOR bignum. The cost of converting one to decimal grows faster than its
- * length.
+ * The size limit of a CBOR bignum. A limit is needed because the time to convert a bignum to
+ * decimal grows faster than its length.
  */
 const LONGEST_BIGNUM_BYTES = 64;
 
 /**
- * Decoders for the number tags of RFC 8949, section 3.4. Any other tag, such as a date, is ignored
- * and its content is used.
+ * Decoders for the CBOR tags of bignums and decimal fractions (RFC 8949, section 3.4). For any
+ * other tag, such as a date, the tagged value is used as it is.
  */
 const NUMBERS: Readonly<Record<string, (content: never) => unknown>> = {
   2: bignum,

@@ -1,6 +1,6 @@
 /**
- * Converts payloads in other formats to JSON before they are stored. A decoder's library is loaded
- * only if a route needs it.
+ * Converts CBOR, Sparkplug, text and binary payloads to JSON before they are stored in a SQL table.
+ * A format's library is loaded only if the configuration uses that format.
  */
 import type { IngestRoute } from "../../config/configuration.ts";
 import type { IngestStore } from "../../storage/ingest.ts";
@@ -13,12 +13,16 @@ import type { Sparkplug } from "./sparkplug.ts";
  */
 export type PayloadDecoder = (payload: Uint8Array, topic: string) => string;
 
-/** The largest payload that is parsed on the event loop. */
+/**
+ * The size limit of a payload that is parsed on the main thread. Parsing a larger payload would
+ * block the event loop for too long.
+ */
 export const LONGEST_READ_BYTES = 1024 * 1024;
 
 export class Decoders {
   /**
-   * One decoder shared by all routes, because birth and data messages may go to different tables.
+   * The single Sparkplug decoder, which all tables share. It needs the birth messages to decode the
+   * data messages, and the two kinds may be stored in different tables.
    */
   #sparkplug: Sparkplug | undefined;
 

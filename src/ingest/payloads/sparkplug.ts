@@ -6,7 +6,10 @@ import type { IngestStore } from "../../storage/ingest.ts";
 import { jsonText } from "./json_text.ts";
 import { decodePayload, type SparkplugMetric, type Valued } from "./sparkplug_schema.ts";
 
-/** The approximate memory limit for remembered birth messages. Above it, the oldest are evicted. */
+/**
+ * The approximate memory limit for the cached Sparkplug birth messages, which define the metric
+ * names. Above this limit, the oldest are evicted.
+ */
 const REMEMBERED_BYTES = 64 * 1024 * 1024;
 const BYTES_OF_AN_ENTRY = 150;
 
@@ -41,8 +44,9 @@ export class Sparkplug {
   #bytes = 0;
 
   /**
-   * Loads the newest birth messages from a table. Nodes behind a bridge do not resend them when
-   * this broker restarts.
+   * Loads each device's newest Sparkplug birth message from a table at startup, to decode later
+   * data messages. A device that is connected through a bridge does not resend its birth message
+   * when this broker restarts.
    */
   async recall(store: IngestStore, table: number): Promise<void> {
     const scan = store.scan({

@@ -5,8 +5,8 @@
 import protobuf from "protobufjs";
 
 /**
- * Declares the six scalar value fields, numbered from `first`. Three message types have them under
- * different numbers.
+ * Returns the protobuf declarations of the six scalar value fields, numbered from `first`. Three
+ * Sparkplug message types have these same fields with different field numbers.
  */
 function scalars(first: number): string {
   return ["uint32 int", "uint64 long", "float single", "double real", "bool flag", "string text"]

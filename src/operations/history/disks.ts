@@ -8,8 +8,8 @@ export interface Disk {
 }
 
 /**
- * Caches the free space on the disks of the providers. A call never waits for a disk: it returns
- * the previous result and starts a refresh.
+ * Caches the free space on the disk of each storage provider. A call never waits for a disk: it
+ * returns the previous result and starts a refresh.
  */
 export class Disks {
   readonly #known = new Map<string, Disk>();
@@ -18,8 +18,8 @@ export class Disks {
   constructor(private readonly configuration: Configuration) {}
 
   /**
-   * Returns the last known size and free space of a provider's disk. Returns undefined if the
-   * provider has no local folder, or if no check has succeeded.
+   * Returns the last known size and free space of the disk that a storage provider uses. Returns
+   * undefined if the provider has no local folder, or if no measurement has succeeded.
    */
   of(provider: string): Disk | undefined {
     const folder = this.folderOf(provider);

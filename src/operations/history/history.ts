@@ -1,7 +1,7 @@
 /**
- * Keeps one sample a minute for the last 24 hours, for the plots of the page. Every 15 minutes the
- * new samples are stored as one small value, so a day costs 96 writes and a crash loses at most 15
- * minutes.
+ * Keeps one sample of the broker's statistics per minute for the last 24 hours, for the charts of
+ * the web page. Every 15 minutes the new samples are stored together as one small chunk. A day
+ * therefore costs 96 writes, and a crash loses at most 15 minutes.
  */
 import type { Context } from "../../broker/context.ts";
 import { adjustForClockStep, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
@@ -15,18 +15,21 @@ const DAY_MS = 86_400_000;
 const SAMPLES_A_WRITE = 15;
 
 /**
- * The maximum number of stored chunks. Age alone is not enough: every stop adds a chunk, and with a
- * wrong clock none would expire.
+ * The maximum number of stored chunks of samples; older chunks are deleted. Deleting by age is not
+ * enough, because every shutdown adds a chunk, and with a wrong clock no chunk would expire.
  */
 const MOST_PIECES = 400;
 
 /**
- * The maximum number of series in one response; the newest are kept. A limit is needed because
- * clients choose the names of groups.
+ * The maximum number of time series in one response; the newest are kept. A limit is needed because
+ * each consumer group has a series, and clients can create any number of groups.
  */
 const MOST_SERIES = 80;
 
-/** The values at one moment. The history converts the counters into rates per second. */
+/**
+ * The broker's statistics at one moment. For the charts, the counters are converted into rates per
+ * second.
+ */
 export interface HistorySample {
   /** The monotonic time of the sample, in milliseconds. */
   readonly takenAt: number;
@@ -40,8 +43,9 @@ interface Sample {
 }
 
 /**
- * The samples of one chunk, by series. Each time is an age relative to the timestamp of the stored
- * record, because that timestamp is corrected when the clock is set.
+ * A chunk of samples as it is stored: one array of values for each time series. Each sample's time
+ * is stored as its age relative to the chunk's timestamp. Only that one timestamp then needs
+ * correcting when the system clock jumps.
  */
 interface Columns {
   readonly agesMs: readonly number[];
@@ -76,8 +80,8 @@ export class History {
   }
 
   /**
-   * Takes a last sample and passes the unwritten samples to the provider, which stores them before
-   * it closes.
+   * Takes a last sample and passes all unsaved samples to the storage provider, which writes them
+   * before it closes.
    */
   async stop(): Promise<void> {
     this.#stopped = true;
@@ -144,7 +148,10 @@ export class History {
     piece.stored = { topic, offset: row.offset };
   }
 
-  /** Loads the stored history, once. If that fails, the plots show only the current run. */
+  /**
+   * Loads the stored samples, on the first call only. If loading fails, the charts show only the
+   * time since the broker started.
+   */
   #load(): Promise<void> {
     return this.#loaded ??= this.#readPieces().then(
       (pieces) => void this.#pieces.unshift(...pieces),
@@ -182,8 +189,9 @@ export class History {
   }
 
   /**
-   * Returns the history as ascending Unix times in milliseconds and, for each series, a value or
-   * null at each time. The last point is the present.
+   * Returns the samples of the last `hours` hours for the charts. The result has a list of
+   * ascending Unix times in milliseconds and, for each time series, a value or null at each time.
+   * The last point is the present.
    */
   async body(hours: number, wanted: (series: string) => boolean) {
     const present = this.#sample(await this.read());

@@ -23,14 +23,17 @@ const FIRST_HEAD_BYTES = 1_024;
 export const IDLE_MS = 75_000;
 /** How long the request line and headers may take to arrive, counted from their first byte. */
 export const HEAD_MS = 10_000;
-/** The timeout for producing a response. The same timeout applies again to writing it. */
+/**
+ * The timeout for producing an HTTP response. Writing the response to the socket has a separate
+ * timeout of the same length.
+ */
 export const ANSWER_MS = 30_000;
 
 const LONGEST_BODY_BYTES = 4 * 1024 * 1024;
 
 /**
- * The maximum amount of an unused request body that is read and discarded, so that a TCP reset does
- * not destroy the response.
+ * The maximum number of bytes of an unused request body that are read and discarded before the
+ * socket is closed. Closing with unread input sends a TCP reset, which can destroy the response.
  */
 const UNREAD_BODY_BYTES = 64 * 1024;
 const UNREAD_BODY_MS = 1_000;
@@ -39,7 +42,10 @@ export interface HttpOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly answer: (request: HttpRequest) => Promise<HttpResponse>;
-  /** Called with the error when `answer` throws. The client gets a 500 response without details. */
+  /**
+   * Called with the error when the request handler throws. The client gets a 500 response without
+   * details.
+   */
   readonly failed: (error: unknown) => void;
 }
 
@@ -60,7 +66,7 @@ export class HttpConnection {
     return this.#idle;
   }
 
-  /** Closes the connection at once, which makes `run` return. */
+  /** Closes the connection at once, even in the middle of a request. */
   cut(): void {
     this.link.close();
   }

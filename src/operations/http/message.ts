@@ -1,7 +1,7 @@
 import type { BadRequest, RequestHead } from "../../listeners/request_head.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 
-/** An HTTP request to the operations listener. */
+/** An HTTP request to the broker's monitoring and administration server. */
 export interface HttpRequest {
   readonly method: string;
   /** The path as the client sent it, still percent-encoded and without the query string. */

@@ -1,4 +1,7 @@
-/** The parts of the HTTP/1.1 message format (RFC 9112) that the operations listener needs. */
+/**
+ * Validates HTTP/1.1 requests and encodes responses (RFC 9112). Only the features that the broker's
+ * monitoring server needs are implemented.
+ */
 import { type BadRequest, listed, type RequestHead, single } from "../../listeners/request_head.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
 

@@ -1,4 +1,4 @@
-/** Builds the page's lists of sessions and readers, and detects slow clients. */
+/** Builds the web page's lists of sessions and of channel readers, and detects slow clients. */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import { adjustForClockStep, toMilliseconds } from "../../platform/clock.ts";
@@ -12,8 +12,8 @@ import type { Session } from "../../broker/session/session.ts";
 export const FAR_BEHIND = 1_000;
 
 /**
- * Returns true if a connected client has too many queued messages, or if they fill more than a
- * quarter of its session queue.
+ * Returns true if a connected client is too slow. That means it has more than 1,000 pending
+ * messages, or they fill more than a quarter of its queue's size limit.
  */
 export function isClogged(session: Session, { context }: Broker): boolean {
   return session.link !== undefined &&
@@ -22,8 +22,8 @@ export function isClogged(session: Session, { context }: Broker): boolean {
 }
 
 /**
- * Yields the position of each reader of a channel. It uses the position in memory if there is one,
- * and otherwise the stored position.
+ * Yields each reader of a channel with the offset that it has read up to. The current offset in
+ * memory is used if there is one, and the stored offset if not.
  */
 function* positionsIn({ store, consumers }: AppendChannel, { sessions }: Broker) {
   for (const [session, { position, paused }] of consumers) {

@@ -10,25 +10,29 @@ const PAGE_ROWS = 100;
 const LARGEST_PAGE = 500;
 const LONGEST_FILTER = 1_024;
 
-/** The number of rows that are processed between two reads of the clock. */
+/** The number of rows to process before checking whether it is time to yield to the event loop. */
 const ROWS_A_STEP = 256;
 
 /**
- * For pages that end within this many rows, rows that sort after the page are discarded while the
- * list is read. The limit exists because discarding needs a sort that blocks the event loop.
+ * To save memory, a sorted list discards rows that come after the requested page while it is still
+ * being read. This is done only if the page ends within this many rows, because discarding needs a
+ * sort that blocks the event loop.
  */
 export const DEEPEST_SORT = 10_000;
 
 type ListRow = Readonly<Record<string, unknown>>;
 
 export interface Shape {
-  /** The fields that the `filter` parameter searches. They can also be used for sorting. */
+  /**
+   * The names of the text fields of a row. The query parameter `filter` searches these fields, and
+   * the list can be sorted by them.
+   */
   readonly texts: readonly string[];
-  /** The other fields that can be used for sorting. */
+  /** The names of the non-text fields of a row by which the list can be sorted. */
   readonly figures: readonly string[];
   /**
-   * The default sort order, which also breaks ties. A leading `-` sorts a field in descending
-   * order.
+   * The fields by which the list is sorted by default. They also break ties in a requested sort
+   * order. A leading `-` means descending order.
    */
   readonly order: readonly string[];
 }
@@ -76,7 +80,10 @@ export class Listing<T extends object = object> {
    */
   #last: T | undefined;
 
-  /** @throws HttpError if a query parameter is invalid */
+  /**
+   * Reads the query parameters `page`, `page_size`, `filter` and `sort`.
+   * @throws HttpError if a parameter is invalid
+   */
   constructor(
     query: URLSearchParams,
     private readonly shape: Shape,
@@ -120,7 +127,8 @@ export class Listing<T extends object = object> {
   }
 
   /**
-   * Returns true if every word of the filter occurs in one of the row's text fields or in `more`.
+   * Returns true if every word of the user's search text occurs in one of the row's text fields or
+   * in the additional text `more`.
    */
   matches(row: object, more = ""): boolean {
     return this.#words.every((word) =>
@@ -129,7 +137,10 @@ export class Listing<T extends object = object> {
     );
   }
 
-  /** Adds a row that matches the filter. */
+  /**
+   * Counts a row that matches the user's search, and keeps the row if it may belong on the
+   * requested page.
+   */
   keep(row: T): void {
     this.matched++;
     if (!this.sorts) {
@@ -141,7 +152,10 @@ export class Listing<T extends object = object> {
     }
   }
 
-  /** Compares two rows. A row that lacks the field comes last in both sort directions. */
+  /**
+   * Compares two rows by the list's sort fields. A row that lacks a sort field comes last, in both
+   * ascending and descending order.
+   */
   readonly #compare = (first: T, second: T): number => {
     for (const { field, sign } of this.#order) {
       const a = (first as ListRow)[field] ?? null;
@@ -184,7 +198,10 @@ export class Listing<T extends object = object> {
   }
 }
 
-/** Answers a list request for rows that are in memory or are computed from memory. */
+/**
+ * Answers an HTTP request for a list with one filtered and sorted page of `rows`. The rows must
+ * come from memory, not from storage.
+ */
 export async function list(
   query: URLSearchParams,
   shape: Shape,

@@ -1,4 +1,7 @@
-/** Lists jobs, dead letters and the messages of AMQP queues in one common format. */
+/**
+ * Lists the messages in saguin's own work queues, their dead letters and the messages in AMQP
+ * queues, in one common format for the web page.
+ */
 import { Buffer } from "node:buffer";
 import type { QueueChannel } from "../../broker/channels/queue.ts";
 import { adjustForClockStep, type Clock, toMilliseconds } from "../../platform/clock.ts";
@@ -17,14 +20,14 @@ const SHAPE = {
 };
 
 /**
- * The number of bytes of a payload that are searched, and that are shown when one message is
- * requested by id.
+ * A search examines at most this many bytes of each payload. A request for a single message also
+ * shows at most this many bytes.
  */
 const WHOLE_BYTES = 1024 * 1024;
 
 /**
- * After this time a search returns its partial result, before the listener's response timeout
- * closes the connection.
+ * A search through messages stops after this time and returns what it has found. A longer search
+ * would reach the HTTP response timeout, which closes the connection.
  */
 const SEARCH_MS = 20_000;
 
@@ -109,8 +112,8 @@ function contentOf({ topic, payload, messageId, headers, properties }: Message) 
 }
 
 /**
- * Yields the jobs that are in the queue now, in batches. If `only` is given, yields just the job at
- * that offset.
+ * Yields the messages that are now in a work queue, in batches. If `only` is given, yields just the
+ * message at that offset.
  */
 async function* stored({ store }: QueueChannel, clock: Clock, only?: number): AsyncIterable<Job[]> {
   const pace = new Pace(clock);

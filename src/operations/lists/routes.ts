@@ -1,6 +1,7 @@
 /**
- * The routes from which the page loads its data. Each path is below the route that shows the same
- * data, so one scope covers both.
+ * The HTTP routes from which the web page loads its data. Each path extends the API path that shows
+ * the same data, as `sessions/list` extends `sessions`. A user's permission for the API path
+ * therefore includes the page's path.
  */
 import { ACTION_NAMES, ACTIONS, scopesReach } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
@@ -21,7 +22,8 @@ import { deadLettersOf, jobsOf, listMessages } from "./messages.ts";
 type PageHandlers = Record<string, HttpRoute["answer"]>;
 
 /**
- * Returns the handlers of the page's routes, by path below `/v1/operations/`.
+ * Returns the handlers of the HTTP routes that the web page uses, keyed by the path after
+ * `/v1/operations/`.
  * @param startedAt the monotonic start time of the process, in milliseconds
  */
 export function pageAnswers(
@@ -81,7 +83,10 @@ export function pageAnswers(
   };
 }
 
-/** Answers `queues/<name>?list=` with the jobs or the dead letters of a queue. */
+/**
+ * Answers `queues/<name>?list=jobs` with the messages in a work queue, and `?list=dead-letters`
+ * with its dead letters.
+ */
 export function queueList(
   { deps }: Dashboard,
   gate: Actions,

@@ -1,4 +1,4 @@
-/** Lists the metrics of the broker's core in the order of a scrape. */
+/** Lists the broker's core Prometheus metrics, in the order in which `/metrics` shows them. */
 import { BROKER_COUNTERS } from "../../broker/counters.ts";
 import { withCounters } from "./counter_families.ts";
 import { CHANNEL_FAMILIES, QUEUE_FAMILIES } from "./channel_families.ts";
@@ -10,7 +10,10 @@ import { BROKER_FAMILIES, SESSION_FAMILIES } from "./session_families.ts";
 import { TRAFFIC_FAMILIES } from "./traffic_families.ts";
 import { GROUP_FAMILIES } from "./group_families.ts";
 
-/** The metrics that are not rows of the counter table. */
+/**
+ * The metrics that are computed from the broker's state. The plain event counters are defined
+ * separately.
+ */
 const COMPUTED: readonly Family<Scrape>[] = [
   ...BROKER_FAMILIES,
   ...SESSION_FAMILIES,
@@ -26,7 +29,10 @@ const COMPUTED: readonly Family<Scrape>[] = [
   WORKERS_FAMILY,
 ];
 
-/** All metrics of the broker's core. A released name is permanent. */
+/**
+ * All Prometheus metrics of the broker's core. A metric's name must never change once it has been
+ * released.
+ */
 export const CATALOGUE: readonly Family<Scrape>[] = withCounters(
   COMPUTED,
   BROKER_COUNTERS,

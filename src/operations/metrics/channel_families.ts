@@ -1,4 +1,4 @@
-/** The metrics of append, latest and queue channels. */
+/** The Prometheus metrics of the three channel types: `append`, `latest` and `queue`. */
 import type { AppendStats, ChannelStats, LatestStats, QueueStats } from "../stats.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape, Type } from "./family.ts";

@@ -1,12 +1,13 @@
-/** Turns the rows of a counter table into metric families. */
+/** Creates Prometheus metrics from a table of counter definitions. */
 import type { CounterTable, CounterValues } from "../../broker/counter_table.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape } from "./family.ts";
 
 /**
- * Returns `families` together with one family for each row of `table` that names a metric. A row follows
- * the metric that its `after` names, or else the row above it.
- * @throws Error if `after` names no metric
+ * Returns the Prometheus metrics in `families`, plus one metric for each counter in `table` that
+ * has a metric name. Each new metric is placed after the metric named in the counter's `after`
+ * field, or else after the previous counter.
+ * @throws Error if `after` names an unknown metric
  */
 export function withCounters(
   families: readonly Family<Scrape>[],

@@ -3,8 +3,8 @@
 export const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /**
- * Adds one sample to the current family. The label values must be in the order of the family's
- * `labels`.
+ * Adds one sample to the Prometheus metric that is being written. The label values must be in the
+ * same order as the metric's label names.
  */
 export type Add = (value: number, ...labels: readonly string[]) => void;
 
@@ -14,11 +14,17 @@ export interface Family<From> {
   readonly type: "counter" | "gauge";
   readonly labels: readonly string[];
   readonly help: string;
-  /** Calls `add` for each sample. A family without samples is left out of the scrape. */
+  /**
+   * Calls `add` for each sample of the metric. A metric without samples is left out of the
+   * `/metrics` response.
+   */
   readonly samples: (from: From, add: Add) => void;
 }
 
-/** Returns the text of one family, or the empty string if it has no samples. */
+/**
+ * Returns one metric in the Prometheus text format, or the empty string if the metric has no
+ * samples.
+ */
 export function familyText<From>(family: Family<From>, from: From): string {
   const { name, type, labels, help } = family;
   let lines = "";

@@ -1,6 +1,6 @@
 /**
- * The metrics of consumer groups that read append channels. Groups on other topics have no series,
- * because they exist only as long as their clients do.
+ * The Prometheus metrics of consumer groups (shared subscriptions) that read `append` channels.
+ * Groups on ordinary topics have no metrics, because such a group disappears with its clients.
  */
 import type { GroupRow } from "../v1/groups.ts";
 import type { Family } from "./exposition.ts";

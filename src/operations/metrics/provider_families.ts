@@ -86,7 +86,10 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
   ),
 ];
 
-/** The number of worker threads of each provider. In a scrape it follows the runtime metrics. */
+/**
+ * The metric for the number of worker threads of each storage provider. It is defined separately
+ * because `/metrics` lists it after the runtime metrics.
+ */
 export const WORKERS_FAMILY: Family<Scrape> = perProvider(
   "saguin_runtime_workers",
   "gauge",

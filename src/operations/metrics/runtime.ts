@@ -1,4 +1,7 @@
-/** Metrics of the JavaScript runtime and the process. They are read only during a scrape. */
+/**
+ * Metrics of the JavaScript runtime and the process. They are measured only when `/metrics` is
+ * requested.
+ */
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
 import type { Family } from "./exposition.ts";
@@ -13,14 +16,23 @@ export interface RuntimeFigures {
   /** CPU time of all threads of the process, in seconds. */
   readonly cpuUser: number;
   readonly cpuSystem: number;
-  /** The time that this scrape waited for its first event-loop turn, in seconds. */
+  /**
+   * The event-loop lag in seconds: how long this `/metrics` request waited for the next turn of the
+   * event loop.
+   */
   readonly lag: number;
-  /** The number of timers that have fired. The next field is their total delay in seconds. */
+  /**
+   * The number of the broker's timers that have fired since startup. `timersLate` is the total time
+   * by which they fired late, in seconds.
+   */
   readonly timersFired: number;
   readonly timersLate: number;
 }
 
-/** Reads the memory and CPU usage of the process. The caller measures `lagMs` and `timers`. */
+/**
+ * Returns the memory and CPU usage of the process, together with the event-loop lag and timer
+ * delays that the caller has measured.
+ */
 export function readRuntime(
   lagMs: number,
   timers: { readonly fired: number; readonly lateMs: number },
@@ -54,8 +66,8 @@ function one(
 }
 
 /**
- * The runtime metrics. The heap values cover only the main thread; the heaps of storage workers
- * appear only in the resident size.
+ * The Prometheus metrics of the JavaScript runtime. The heap metrics describe only the main thread.
+ * The memory of storage worker threads appears only in the process's resident size.
  */
 export const RUNTIME_FAMILIES: readonly Family<RuntimeFigures>[] = [
   one(

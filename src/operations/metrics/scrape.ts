@@ -9,7 +9,10 @@ import { CONTENT_TYPE, type Family, familyText } from "./exposition.ts";
 import type { Scrape } from "./family.ts";
 import { readRuntime } from "./runtime.ts";
 
-/** The number of bytes that are compressed in one step, which takes about half a millisecond. */
+/**
+ * The number of response bytes that gzip compresses before it may yield to the event loop. This
+ * amount takes about half a millisecond.
+ */
 const ZIPPED_AT_ONCE = 64 * 1024;
 
 export interface ScrapeOptions {
@@ -19,7 +22,10 @@ export interface ScrapeOptions {
   readonly clock: Clock;
   /** The monotonic time at which the process started, in milliseconds. */
   readonly startedAt: number;
-  /** The number of broker timers that have fired, and their total delay in milliseconds. */
+  /**
+   * The number of the broker's timers that have fired, and the total time by which they fired late,
+   * in milliseconds.
+   */
   readonly timers: { readonly fired: number; readonly lateMs: number };
   /** Waits for one turn of the event loop. */
   readonly turn: () => Promise<void>;
@@ -28,8 +34,9 @@ export interface ScrapeOptions {
 }
 
 /**
- * Answers `/metrics`. The response is computed on request, at most once per interval, and cached
- * for all clients. A request that arrives during a computation waits for its result.
+ * Answers `/metrics`. The response is computed on request, at most once per `min_scrape_interval`,
+ * and cached for all clients. A request that arrives while the response is being computed waits for
+ * that response.
  */
 export class Scrapes {
   #latest: HttpResponse | undefined;

@@ -1,4 +1,7 @@
-/** The gauges of the process and its sessions. The counters are rows of `BROKER_COUNTERS`. */
+/**
+ * The Prometheus gauges of the broker process and its MQTT sessions. The event counters are defined
+ * elsewhere, in `BROKER_COUNTERS`.
+ */
 import type { Family } from "./exposition.ts";
 import { type Scrape, single } from "./family.ts";
 

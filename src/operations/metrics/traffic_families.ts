@@ -1,4 +1,7 @@
-/** The traffic metrics that are computed from several counters. The others are rows of `BROKER_COUNTERS`. */
+/**
+ * The Prometheus metrics of message traffic that combine several of the broker's counters. Metrics
+ * that show a single counter are defined with that counter.
+ */
 import type { Family } from "./exposition.ts";
 import { type Scrape, single } from "./family.ts";
 

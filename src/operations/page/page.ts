@@ -24,8 +24,8 @@ import screen from "./style.css" with { type: "text" };
 import phone from "./phone.css" with { type: "text" };
 
 /**
- * The page's modules joined into one script. Each module may use the exports of the modules before
- * it.
+ * The web page's JavaScript modules, joined into one script. Each module may use the exports of the
+ * modules listed before it.
  */
 const script = [
   dom,
@@ -49,8 +49,8 @@ function withoutModule(text: string): string {
 }
 
 /**
- * Builds the response for the page. It can be reused for every request, because the page contains
- * no data.
+ * Builds the HTTP response with the broker's web page. The response can be reused for every
+ * request, because the page loads its data separately.
  */
 export function pageResponse(): HttpResponse {
   // The replacements are functions, because `replace` would interpret `$` patterns in a string.

@@ -54,9 +54,9 @@ export async function answerResponse(
 }
 
 /**
- * Formats one CSV cell. A leading apostrophe stops a spreadsheet from running text as a formula. A
- * spreadsheet that splits at semicolons or tabs ignores quotes in the middle of a line, so text
- * after those characters is escaped too.
+ * Formats one CSV cell. Text that a spreadsheet would run as a formula gets a leading apostrophe.
+ * Such text also gets an apostrophe after a semicolon, tab or line break, because some spreadsheets
+ * start a new cell there despite the quotes.
  */
 function csvCell(cell: Cell): string {
   if (typeof cell !== "string") return String(cell ?? "");

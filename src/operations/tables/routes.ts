@@ -1,4 +1,7 @@
-/** The routes that read ingest tables, and the routes that delete the stored data of a device. */
+/**
+ * The HTTP routes that read ingest tables (the SQL tables that store published messages), and the
+ * routes that delete the stored data of a device.
+ */
 import { unescape } from "node:querystring";
 import type { Broker } from "../../broker/broker.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
@@ -26,7 +29,9 @@ import type { TopicsRoute } from "../topics/route.ts";
 const ANSWER_WITHIN_MS = 20_000;
 
 export class TableRoutes {
-  /** @param ingest undefined if ingest is not configured */
+  /**
+   * @param ingest the SQL tables that store published messages, or undefined if none is configured
+   */
   constructor(
     private readonly broker: Broker,
     private readonly ingest: Ingest | undefined,

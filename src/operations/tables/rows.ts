@@ -56,8 +56,9 @@ export function readQuery(
 }
 
 /**
- * Adds conditions that exclude text from `>` and `>=` comparisons on numeric columns. Such a column
- * can hold text, and SQLite sorts text above every number.
+ * Keeps text values from matching `>` and `>=` conditions on numeric columns, by adding a condition
+ * for each such column. A numeric column can hold text, and SQLite treats any text as greater than
+ * every number.
  */
 function bound(conditions: IngestCondition[], types: ReadonlyMap<string, ColumnType>): void {
   const open = new Set<string>();
@@ -74,8 +75,8 @@ function placeOf(text: string): IngestPlace {
 }
 
 /**
- * Builds the JSON response. Stored documents are inserted as text, because parsing them would round
- * large numbers.
+ * Builds the JSON response with a table's rows. The stored JSON payloads are copied into the
+ * response as text, because parsing them would round large numbers.
  */
 export function rowsResponse(table: string, { rows, next }: IngestAnswer): HttpResponse {
   const list = rows.map(rowOf).join(",");
@@ -100,8 +101,8 @@ function rowOf({ id, topic, receivedAt, messageId, doc, isJson }: IngestedRow): 
 }
 
 /**
- * Formats a time as ISO 8601 with milliseconds, the precision of a row. Returns the number itself
- * if it is outside the range of `Date`.
+ * Formats a Unix time as ISO 8601 with milliseconds. Returns the number unchanged if it is outside
+ * the range of `Date`.
  */
 function momentText(ms: number): string | number {
   const date = new Date(ms);

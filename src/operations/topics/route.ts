@@ -19,13 +19,16 @@ const SHAPE = {
 };
 
 /**
- * The number of stored values in one read. It is also the number of newest records that are read
- * from each append channel.
+ * The number of stored messages that are read at a time to fill the topic tree. From each `append`
+ * channel, only this many of the newest messages are read.
  */
 const BATCH = 128;
 const BATCH_BYTES = 256 * 1024;
 
-/** How long the first request waits for the stored values to load. */
+/**
+ * The first request for the topic tree starts loading the stored messages, and waits this long for
+ * them before it answers.
+ */
 const PATIENCE_MS = 50;
 
 /** The statistics of a topic, summed with those of all topics below it. */
@@ -52,7 +55,10 @@ export class TopicsRoute {
   readonly #seen: SeenTopics;
   #stored: "unread" | "reading" | "read" | Error = "unread";
 
-  /** Starts recording every accepted publish. */
+  /**
+   * Creates the route and starts recording the topic and payload of every accepted publish, for the
+   * topic tree.
+   */
   constructor(private readonly broker: Broker) {
     broker.publisher.onPublish = this.#seen = new SeenTopics(broker.context);
   }
@@ -80,7 +86,10 @@ export class TopicsRoute {
     }));
   }
 
-  /** Removes the topics that match `filter`, after an operator has deleted their data. */
+  /**
+   * Removes the topics that match `filter` from the topic tree. Called after an operator has
+   * deleted the stored data of those topics.
+   */
   forget(filter: string): Promise<void> {
     return this.#seen.drop(({ topic }) => matches(filter, topic));
   }
@@ -111,8 +120,8 @@ export class TopicsRoute {
   }
 
   /**
-   * Starts loading the stored messages at the first request. If loading fails, one request gets the
-   * error and the next one retries.
+   * Starts loading the stored messages into the topic tree, unless that has already begun. If
+   * loading has failed, this call throws the error and the next call tries again.
    */
   async #beginReading(): Promise<void> {
     const state = this.#stored;

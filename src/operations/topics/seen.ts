@@ -4,30 +4,36 @@ import { visitAll } from "../lists/listing.ts";
 import { PREVIEW_BYTES } from "../lists/payload.ts";
 
 /**
- * The memory limit of the topic list, which is needed because clients create the topics. It holds
- * about 150,000 topics with short payloads.
+ * The memory limit for the list of topics that the web page shows. A limit is needed because
+ * clients can create any number of topics. About 150,000 topics with short payloads fit.
  */
 const MOST_BYTES = 64 * 1024 * 1024;
 /** The estimated memory overhead of one topic, in bytes. */
 const TOPIC_BYTES = 320;
 
-/** When the list is full, topics without a message for this many seconds are evicted. */
+/**
+ * When the list of topics reaches its memory limit, topics without a message for this many seconds
+ * are evicted.
+ */
 const SILENT_SECONDS = 600;
 
 const NO_BYTES = new Uint8Array(0);
 
 export class SeenTopic {
   /**
-   * The monotonic time of the topic's last message, in seconds. For a message of an earlier run it
-   * is before the start of the process.
+   * The monotonic time of the topic's last message, in seconds. For a message that was stored
+   * before the broker started, the time lies before the start of the process.
    */
   at = -(2 ** 30);
-  /** The full length of the last payload. `buffer` holds as much of that payload as fits. */
+  /**
+   * The full length in bytes of the topic's last payload. Only the beginning of a long payload is
+   * kept in memory.
+   */
   bytes = 0;
   buffer = NO_BYTES;
   /**
-   * The next three fields count messages since the start, in the minute that contains `at`, and in
-   * the minute before that.
+   * The number of messages on this topic since the broker started. `inMinute` counts those in the
+   * minute of the last message, and `inMinuteBefore` those in the minute before.
    */
   messages = 0;
   inMinute = 0;
@@ -53,7 +59,10 @@ export class SeenTopic {
  */
 export class SeenTopics {
   readonly topics = new Map<string, SeenTopic>();
-  /** True once a topic was left out because the list was full. */
+  /**
+   * True once a topic could not be recorded because the list of topics had reached its memory
+   * limit.
+   */
   overflowed = false;
   #charged = 0;
   #now = -1;
@@ -65,8 +74,8 @@ export class SeenTopics {
   ) {}
 
   /**
-   * The monotonic time in seconds, cached for 250 ms. The timer that clears the cache runs only
-   * after a read.
+   * The monotonic time in seconds. The value is cached for 250 ms, so that most publishes do not
+   * read the clock. No timer runs while nobody asks for the time.
    */
   get now(): number {
     if (this.#now < 0) {
@@ -94,8 +103,8 @@ export class SeenTopics {
   }
 
   /**
-   * Records a message that was loaded from storage, unless the topic has had a publish in this run.
-   * Returns false if the list is full.
+   * Records a message that was loaded from storage as the last message of its topic, unless the
+   * topic has had a publish since startup. Returns false if the list of topics is full.
    */
   stored(topic: string, payload: Uint8Array, ageSeconds: number): boolean {
     const seen = this.topics.get(topic) ?? this.#admit(topic);

@@ -3,8 +3,8 @@ import { EVERYTHING_ALLOWED_BODY, explain, explanationBody } from "../../auth/ac
 import { type HttpResponse, jsonResponse, textResponse } from "../http/message.ts";
 
 /**
- * Answers `acl?user=&client_id=&listener=` with the rights of a user and the line of the ACL file
- * that grants each.
+ * Answers `acl?user=&client_id=&listener=` with a user's permissions, and the line of the ACL file
+ * that grants each permission.
  */
 export function acl(inForce: Acl | undefined, query: URLSearchParams): HttpResponse {
   const user = query.get("user");

@@ -17,8 +17,9 @@ import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
 
 /**
- * An action that takes longer than this is answered with 202 and continues in the background.
- * Otherwise the listener would close the connection, and a browser would send the request again.
+ * An administrative action that takes longer than this is answered with 202 and continues in the
+ * background. Without that answer the connection would time out, and a browser would send the
+ * request again.
  */
 const ANSWER_WITHIN_MS = 20_000;
 
@@ -85,8 +86,9 @@ function textIn(body: Body, key: string): string {
 }
 
 /**
- * Builds an action on the single object that the body's `keys` identify. `act` returns false if the
- * object does not exist.
+ * Builds an administrative action on a single object, such as a client or a session. The fields
+ * `keys` of the request body identify the object. `act` performs the action, and returns false if
+ * the object does not exist.
  */
 function onOne(
   what: string,
@@ -105,8 +107,9 @@ function onOne(
 }
 
 /**
- * Builds an action on one message of a queue, or on all of them. The body must say `"all": true`
- * explicitly, so that a forgotten id does not empty the queue.
+ * Builds an administrative action, such as purge or retry, on one message of a queue or on all its
+ * messages. The request body must contain either an `id` or `"all": true`, so that a forgotten id
+ * does not empty the queue.
  */
 function onMessages(queueActionOf: (queue: string) => QueueAction): Action {
   return {
@@ -165,8 +168,9 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
 }
 
 /**
- * Deletes the stored position of a reader, and returns false if there is none. Refuses an active
- * reader, because it would store its position again.
+ * Deletes the stored read offset of a channel's reader (a client, a consumer group or a bridge).
+ * Returns false if there is no such offset. Throws for a reader that is still active, because that
+ * reader would store its offset again.
  */
 async function forgetReader(
   { broker, bridges }: DashboardDependencies,

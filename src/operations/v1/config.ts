@@ -1,6 +1,6 @@
 /**
- * The `config` route, which shows the configuration as resolved at start. It never shows the
- * contents of the files that the configuration names.
+ * The HTTP route `config`, which shows the configuration that the broker loaded at startup. The
+ * route never shows the contents of files that the configuration refers to, such as password files.
  */
 import { asJson } from "../../config/kinds.ts";
 import type { Block, Settings } from "../../config/settings.ts";
@@ -22,8 +22,8 @@ const SECTIONS: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 /**
- * Answers the `config` route. The tree is built once, so neither a later edit of the file nor a
- * reload changes it.
+ * Answers the HTTP route `config` with the configuration as it was at startup. Neither a later edit
+ * of the file nor a reload changes the answer.
  */
 export class ConfigRoute {
   readonly #whole: Tree;
@@ -57,7 +57,10 @@ function at(tree: Tree, path: readonly string[]): unknown {
   return found;
 }
 
-/** Adds the default MQTT listener, which the broker opens if the file configures none. */
+/**
+ * Adds the default MQTT listener to the displayed configuration if the file configures no listener,
+ * because the broker opens the default in that case.
+ */
 function withDefaultListener(tree: Tree): Tree {
   if (Object.keys(at(tree, ["broker", "mqtt", "listen"]) as Tree).length > 0) return tree;
   const broker = at(tree, ["broker"]) as Tree;

@@ -5,8 +5,8 @@ import { MOST_ROWS, timestamp } from "./rows.ts";
 import type { Channel } from "../../broker/channels/channel.ts";
 
 /**
- * Answers the `consumers` route: every append channel with its stored reader positions, lowest
- * position first.
+ * Answers the HTTP route `consumers`. For each `append` channel, it lists the readers and their
+ * stored read offsets, slowest reader first.
  */
 export async function consumers(channels: readonly Channel[]): Promise<HttpResponse> {
   const rows = [];

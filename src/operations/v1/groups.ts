@@ -3,14 +3,15 @@ import type { ShareGroup } from "../../broker/share/group.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 
 /**
- * The maximum number of groups in the route and in each metric. A limit is needed because clients
- * create the groups.
+ * The maximum number of consumer groups that the `groups` response and each Prometheus metric list.
+ * A limit is needed because clients can create any number of groups.
  */
 const MOST_GROUPS = 1_000;
 
 /**
- * The state of one consumer group in one append channel. A row without a channel describes the
- * group's backlog of messages that belong to no channel.
+ * The state of one consumer group (a shared subscription) in one `append` channel. If `channel` is
+ * null, the row describes the group's pending messages on ordinary topics, which belong to no
+ * channel.
  */
 export interface GroupRow {
   /** The ShareName of `$share/<ShareName>/<filter>`. */

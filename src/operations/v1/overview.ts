@@ -12,7 +12,7 @@ import type { ChannelStats, ProviderStats, SessionTotals, StatsCollector } from 
 import { MOST_ROWS } from "./rows.ts";
 import type { AmqpView } from "../views.ts";
 
-/** How long a body is cached. Many clients may poll this route every few seconds. */
+/** How long the overview response is cached. Many clients may poll it every few seconds. */
 const INTERVAL_MS = 1_000;
 
 export interface OverviewOptions {
@@ -22,9 +22,9 @@ export interface OverviewOptions {
   readonly clock: Clock;
   /** The monotonic time at which the process started, in milliseconds. */
   readonly startedAt: number;
-  /** The state of AMQP, or undefined if AMQP is not configured. */
+  /** Access to the AMQP queues, connections and counters. Undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
-  /** Returns one row for each bridge. Undefined if no bridge is configured. */
+  /** Returns the status of each bridge to another broker. Undefined if no bridge is configured. */
   readonly bridges?: () => readonly object[];
 }
 
@@ -113,7 +113,10 @@ function sessionsBody(totals: SessionTotals) {
   };
 }
 
-/** Returns the `totals` object of the overview, which counts since the broker started. */
+/**
+ * Returns the `totals` object of the overview response: connections, messages and bytes, counted
+ * since the broker started.
+ */
 export function totalsBody(counters: CountersCopy) {
   return {
     connections: counters.connections,
@@ -132,8 +135,8 @@ export function totalsBody(counters: CountersCopy) {
 }
 
 /**
- * Returns the backlog of a channel: the number of jobs in a queue, or the number of records that
- * the slowest reader of an append channel has not read.
+ * Returns the backlog of a channel. For a queue this is the number of its messages. For an `append`
+ * channel it is the number of messages that the slowest reader has not read.
  */
 export function owed(channel: ChannelStats): number {
   if (channel.type === "queue") return channel.depth;

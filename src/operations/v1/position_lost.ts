@@ -4,8 +4,8 @@ import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
 /**
- * Answers the `position-lost` route: the readers that lost records to retention, largest loss
- * first.
+ * Answers the HTTP route `position-lost`. It lists the readers whose unread messages were deleted
+ * by retention, largest loss first.
  */
 export function positionLost(losses: PositionLosses): HttpResponse {
   const most = new FirstFew<PositionLoss>(MOST_ROWS, (a, b) => b.recordsMissed - a.recordsMissed);

@@ -31,8 +31,9 @@ const noExchange = (column: string) =>
   `NOT ${column} ^@ 'amq.' AND ${none(`amqp_exchange WHERE name = ${column}`)}`;
 
 /**
- * One consistency check. It reports each row of `table` (alias `t`) that meets `condition`. If
- * `wrong` is given, it reports only the rows for which `wrong` also returns true.
+ * The definition of one consistency check. The check reports each row of `table` (SQL alias `t`)
+ * that meets the SQL `condition`. The optional function `wrong` narrows those rows further in
+ * JavaScript.
  */
 type FaultQuery = readonly [
   table: string,
@@ -154,8 +155,8 @@ const FAULTS: readonly FaultQuery[] = [
 ];
 
 /**
- * Checks a schema and reports the problems found. It works on a replica too, and while a broker
- * uses the schema.
+ * Checks the broker's tables in a PostgreSQL schema for consistency, and reports the problems
+ * found. The check also works on a replica, and while a broker is using the schema.
  * @throws StorageFailure
  */
 export async function checkPostgresql(target: Target, report: CheckReport): Promise<CheckedCounts> {
@@ -282,8 +283,9 @@ async function checkChannel(
 }
 
 /**
- * Checks that the segment index contains these records. The newest segments of a channel may not be
- * stored yet, which is not an error.
+ * Checks that a channel's topic and time index contains each of the given messages. The index is
+ * stored in segments, one per range of offsets. The newest segments may not be stored yet, which is
+ * not an error.
  */
 async function checkSegments(
   runner: Runner,

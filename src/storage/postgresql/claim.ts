@@ -6,8 +6,9 @@ import { rowsOf, type Runner } from "./statement.ts";
 export const LOOK_EVERY_MS = 100;
 
 /**
- * The lease of a migration. A migration sends no heartbeats, so its lease must never expire. Its
- * lock is released when its connection closes.
+ * The lease time that a data migration uses while it owns the schema. A broker renews its lease
+ * with heartbeats, but a migration sends none, so its lease must never expire. The migration's lock
+ * is released when its connection closes.
  */
 export const ENDLESS_LEASE_MS = 2 ** 31 - 1;
 
@@ -16,15 +17,22 @@ export const TRY_LOCK = `pg_try_advisory_lock(${Lock.Owner}, ${THIS_SCHEMA}::int
 export interface LockWaitOptions {
   readonly signal?: AbortSignal;
   /**
-   * True if the server was unreachable. The owner lost its lock in that outage, so it gets one
-   * lease period to take the lock again.
+   * True if the PostgreSQL server was unreachable just before. The active broker lost its lock in
+   * that outage, so this broker waits one lease period to let the active broker take the lock
+   * again.
    */
   readonly afterOutage?: boolean;
-  /** Called on every heartbeat of the current owner. Throw to stop waiting for the lock. */
+  /**
+   * Called each time that the broker which holds the schema's lock is seen to be alive. Throw to
+   * stop waiting for the lock.
+   */
   alive(holder: string): void;
 }
 
-/** Options that fail instead of waiting when the current owner is alive. */
+/**
+ * Options for taking the schema's lock that throw an error, instead of waiting, if another running
+ * broker holds the lock.
+ */
 export const AT_ONCE: LockWaitOptions = {
   alive(holder) {
     throw new Error(
@@ -34,8 +42,9 @@ export const AT_ONCE: LockWaitOptions = {
 };
 
 /**
- * Takes the owner lock when it is free, or when its holder has sent no heartbeat for one lease
- * period. The period is measured in this process, so the clocks of two machines are never compared.
+ * Waits for and takes the advisory lock that allows one broker to write to the schema. If the
+ * lock's holder has sent no heartbeat for one lease period, the holder's connection is terminated.
+ * The period is measured in this process, so the clocks of two machines are never compared.
  */
 export async function takeLock(
   session: Runner,
@@ -71,8 +80,9 @@ export async function takeLock(
 }
 
 /**
- * Takes the next owner number, after which no earlier owner can write. The number is at least the
- * server's time in milliseconds, so it is not reused after a backup is restored.
+ * Stores and returns a new owner number, a fencing token that every write transaction checks. After
+ * this, a broker with an earlier number can no longer write. The number is at least the server's
+ * time in milliseconds, so it is not reused after a backup is restored.
  */
 export async function takeNumber(
   session: Runner,

@@ -9,7 +9,10 @@ export const OLDEST_SERVER = 14;
 const CONNECT_SECONDS = 3;
 const READ_ONLY = "25006";
 
-/** The servers, credentials and schema of a provider's tables. */
+/**
+ * The PostgreSQL servers to connect to, the credentials, and the schema that contains the broker's
+ * tables.
+ */
 export interface Target {
   readonly url: PostgresqlUrl;
   readonly passwordFile: string | undefined;
@@ -22,8 +25,8 @@ export interface ConnectionOptions {
   /** The connection is closed if the server does not answer within this many milliseconds. */
   silenceMs?: number;
   /**
-   * Whether to prepare statements. Set it to false if there is no limit to the number of different
-   * SQL texts.
+   * Whether to use prepared statements. Set this to false if the SQL text varies with each query,
+   * because every prepared statement stays in memory.
    */
   readonly prepare?: boolean;
 }
@@ -32,8 +35,8 @@ export interface ConnectionOptions {
 export class ConnectionLost extends Error {}
 
 /**
- * No server accepts writes. `lasting` is true if a retry will not help, for example after a wrong
- * password.
+ * Thrown when none of the configured PostgreSQL servers accepts writes. `lasting` is true if a
+ * retry will not help, for example after a wrong password.
  */
 export class NoPrimary extends Error {
   constructor(message: string, readonly lasting: boolean) {
@@ -51,8 +54,8 @@ export function placeOf({ url, schema }: Target): string {
 }
 
 /**
- * One session on one server. It never reconnects, because locks and settings are lost when a
- * session ends.
+ * One connection to one PostgreSQL server. It never reconnects by itself, because a new connection
+ * would lack the locks and settings of the old one.
  */
 export class PostgresqlConnection implements Runner {
   readonly #pool: postgres.Sql;
@@ -165,9 +168,9 @@ export class PostgresqlConnection implements Runner {
 }
 
 /**
- * Connects to the first server that accepts writes. With `anyRole`, a read-only server is accepted
- * too.
- * @param suspect a server to try last
+ * Connects to the first configured server that accepts writes. If `options.anyRole` is true, a
+ * read-only server is accepted too.
+ * @param suspect a server that has just failed, which is tried last
  * @throws NoPrimary with the reason why each server cannot be used
  */
 export async function findServer(

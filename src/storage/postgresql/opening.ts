@@ -7,8 +7,8 @@ import { COUNTERS_SQL } from "./writes/writer.ts";
 const GIVEN = `${unnest(1, ["text", "text"])} WITH ORDINALITY AS given (name, kind, place)`;
 
 /**
- * Reads or creates each store's row in the `channels` table. The cost does not depend on how many
- * messages are stored.
+ * Reads each configured channel's row in the `channels` table at startup, and creates the missing
+ * rows. The cost does not depend on how many messages are stored.
  */
 export async function openStores(
   transactions: PostgresqlTransactions,

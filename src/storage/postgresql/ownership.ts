@@ -15,7 +15,10 @@ import { rowsOf, type Runner } from "./statement.ts";
 
 const LONGEST_PAUSE_MS = 500;
 
-/** The response timeout at startup. Creating the tables can take longer than a short lease. */
+/**
+ * The timeout for the server's responses at startup. Later the timeout is the lease time, which can
+ * be too short for creating the tables.
+ */
 const SILENCE_AT_START_MS = 10_000;
 
 export interface OwnershipOptions extends Target {
@@ -29,23 +32,31 @@ export interface OwnershipOptions extends Target {
 }
 
 /**
- * The database session that holds the owner lock and renews the lease. Only this class searches for
- * the primary server. The provider's other connections use the same server and are closed when this
- * session is lost.
+ * Keeps this broker the only writer (the owner) of a PostgreSQL schema. One connection holds an
+ * advisory lock and renews the broker's lease with heartbeats.
  *
- * ```
- * claim --> held --connection lost--> seeking --another number, or an earlier mark--> ended
- *             ^-------same number--------+
- * ```
+ * If that connection is lost, the broker's other connections are closed, and this class searches
+ * for the primary server again. The broker continues if it is still the owner and no commit is
+ * missing. Ownership ends if another broker has taken over, or if the server has lost committed
+ * transactions.
+ *
+ * Only this class searches for the primary server. The other connections use the server that it
+ * found.
  */
 export class Ownership {
-  /** The number of the last transaction that is known to have committed. */
+  /**
+   * The sequence number of this broker's last write transaction that is known to have committed.
+   */
   mark = 0;
   /**
-   * The reason why this broker may no longer write. It is undefined while the broker is the owner.
+   * The reason why this broker may no longer write to the schema, such as a takeover by another
+   * broker. Undefined while this broker may write.
    */
   ended: Error | undefined;
-  /** Called when this broker loses ownership of the provider. */
+  /**
+   * Called when this broker loses the right to write to the schema, for example because another
+   * broker has taken over.
+   */
   onLost: (why: Error) => void = () => {};
   #outage: { readonly since: number; why: string } | undefined;
   #renewedAt = performance.now();
@@ -63,9 +74,10 @@ export class Ownership {
   }
 
   /**
-   * Connects, creates the tables if they are missing, and takes ownership of the schema.
-   * @param checks statements that fail if the server is unsuitable; they run before waiting for the
-   *   lock
+   * Connects, creates the tables if they are missing, and makes this broker the only writer of the
+   * schema.
+   * @param checks SQL statements that fail if the server is unsuitable. They run before the wait
+   *   for the schema's lock.
    */
   static async claim(
     options: OwnershipOptions,
@@ -92,7 +104,10 @@ export class Ownership {
     }
   }
 
-  /** True if the lease has expired, so that another broker may be the owner by now. */
+  /**
+   * True if this broker has not renewed its lease on the schema in time, so that another broker may
+   * have taken over.
+   */
   get lapsed(): boolean {
     return this.ended !== undefined || performance.now() - this.#renewedAt > this.options.leaseMs;
   }
@@ -102,9 +117,10 @@ export class Ownership {
   }
 
   /**
-   * Opens another connection to the primary server. It retries until `waitMs` after `since`, or
-   * after the start of the outage if that is earlier. If `since` is `Infinity`, it retries for as
-   * long as this broker owns the provider.
+   * Opens another connection to the primary server, with retries. The retries end when the
+   * configured wait time has passed since the time `since`, or since the start of the outage if
+   * that is earlier. If `since` is `Infinity`, the retries continue for as long as this broker owns
+   * the schema.
    */
   async connect(options: ConnectionOptions, since: number): Promise<PostgresqlConnection> {
     for (;; await sleep(LOOK_EVERY_MS)) {
@@ -140,9 +156,9 @@ export class Ownership {
   }
 
   /**
-   * Checks that this broker is still the owner and that no commit was lost. Returns the stored
-   * transaction number (the mark).
-   * @throws Error if the check fails, which also ends the ownership
+   * Checks that no other broker has taken over the schema, and that the server has not lost a
+   * committed transaction. Returns the sequence number of the last committed transaction.
+   * @throws Error if the check fails, after which this broker may no longer write
    */
   async verify(session: Runner): Promise<number> {
     const known = this.mark;
@@ -169,8 +185,8 @@ export class Ownership {
   }
 
   /**
-   * Closes every connection. Closing the last one releases the lock, so a standby broker can take
-   * over at once.
+   * Closes every connection to the server. Closing the last connection releases the schema's lock,
+   * so a standby broker can take over at once.
    */
   async release(): Promise<void> {
     this.ended ??= new Error("is closed");

@@ -33,8 +33,8 @@ import { countUsage, USED } from "./usage.ts";
 import { PostgresqlWriter } from "./writes/writer.ts";
 
 /**
- * Limits of one group commit. They are higher than for SQLite, because a transaction costs a round
- * trip and usually a disk flush.
+ * The maximum numbers of publishes (`entries`) and of other writes in one transaction. They are
+ * higher than for SQLite, because a transaction costs a round trip and usually a disk flush.
  */
 const GROUP_SIZES = { entries: 1024, writes: 64 };
 
@@ -59,14 +59,17 @@ const BY_INDEX = {
 export interface PostgresqlProviderOptions
   extends OwnershipOptions, Omit<PostgresqlProviderConfiguration, "type" | "place"> {
   /**
-   * The part of `maxBytes` that publishes may not use. It is the size of one record of maximum
-   * size.
+   * The part of the storage size limit that publishes may not use, so that other writes still
+   * succeed when storage is full. It equals the size of the largest possible message.
    */
   readonly reserveBytes: number;
   readonly timers: Timers;
   readonly amqp?: boolean;
   readonly ingest?: readonly IngestTable[];
-  /** Called when this broker loses ownership of the provider. The broker then stops. */
+  /**
+   * Called when this broker may no longer write to the schema, for example because another broker
+   * has taken over. The broker then stops.
+   */
   readonly onFatal: (failure: StorageFailure) => void;
 }
 
@@ -87,12 +90,14 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   #bytesOnDisk = 0;
   #measuring: Timer | undefined;
   /**
-   * True while the running transaction has waited longer than `waitMs` for the server's response.
+   * True while the running transaction has waited for the server's response for longer than the
+   * configured wait time.
    */
   #stalled = false;
   /**
-   * The deferred callback that reports the commit of the last group. It runs before the next result
-   * is reported, at the latest.
+   * The postponed callback that acknowledges the last committed batch of writes. Under load it is
+   * postponed so that the next batch is sent first. It always runs before the next batch is
+   * acknowledged.
    */
   #telling: (() => void) | undefined;
   #stopping = false;
@@ -226,8 +231,9 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /**
-   * Runs a commit callback. Under load the callback is deferred until the next group is sent, so
-   * the server works while this group is acknowledged.
+   * Runs `tell`, which acknowledges a committed batch of writes. Under load, `tell` is postponed
+   * until the next batch has been sent, so that the server works while the broker sends the
+   * acknowledgements.
    */
   #afterSending(tell: () => void): void {
     if (this.opened().writes.waiting.entries < BUSY_ENTRIES) return tell();
@@ -242,8 +248,9 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /**
-   * Connects the write queue to the writer. While a transaction is stalled, the writes queued
-   * behind it are refused.
+   * Returns the adapter through which the queue of pending writes passes its batches to `writer`.
+   * If the server does not answer a transaction within the configured wait time, the writes queued
+   * behind that transaction are refused.
    */
   #writeLink(writer: PostgresqlWriter, transactions: PostgresqlTransactions): Link<WriteRequest> {
     const { timers, waitMs } = this.options;
@@ -324,7 +331,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /**
-   * Closes the provider.
+   * Closes the storage provider.
    * @throws StorageFailure if pending writes were abandoned because the database did not answer
    */
   async close(): Promise<void> {

@@ -11,23 +11,23 @@ export const SCHEMA_VERSION = 1;
 export const Lock = { Creation: 0x73616700, Owner: 0x73616701, Writer: 0x73616702 } as const;
 
 /**
- * The type of a text key. Keys compare bytewise, because topic ranges rely on that order and a
- * system upgrade cannot change it.
+ * The SQL type of a text column in a primary key. The "C" collation compares bytes. Queries for
+ * ranges of topics rely on that order, and an operating system upgrade cannot change it.
  */
 const KEY = 'text COLLATE "C" NOT NULL';
 
 /**
- * The columns of a message. `size` is the number of bytes that count against the channel's limits.
- * It is stored so that a removal need not parse the headers.
+ * The SQL definitions of a message's columns. `size` is the number of bytes that count against the
+ * channel's limits. It is stored so that deleting a message does not require parsing its headers.
  */
 const MESSAGE = `topic ${KEY}, message_id text NOT NULL, timestamp bigint NOT NULL, headers text,
   props text, payload bytea NOT NULL, retain smallint NOT NULL, bridge text, client text COLLATE "C",
   qos smallint NOT NULL, size integer NOT NULL`;
 
 /**
- * Vacuum settings for tables whose rows are appended at one end and deleted at the other. With the
- * defaults, a fifth of the table would be dead before a vacuum starts. The vacuum would also block
- * all publishes while it truncates pages that are needed again at once.
+ * Vacuum settings for tables in which new rows are appended and the oldest are deleted. With the
+ * defaults, a fifth of the rows would be dead before a vacuum starts. The default vacuum would also
+ * block all publishes while it truncates pages that are needed again at once.
  */
 export const FLOWING = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
   autovacuum_vacuum_cost_limit = 2000, vacuum_truncate = false, toast.vacuum_truncate = false`;
@@ -40,17 +40,21 @@ const REWRITTEN = `fillfactor = 70, ${FLOWING}`;
 
 type TableDefinition = readonly [columns: string, key: string, settings: string];
 
-/** The tables that hold a provider's data. A migration copies these tables. */
+/**
+ * The tables that hold the broker's data, such as messages and sessions. A migration to other
+ * storage copies these tables.
+ */
 export const TABLES: Readonly<Record<string, TableDefinition>> = {
-  // `entries` and the `bytes` of a queue are stored so that a broker that takes over need not count
-  // rows.
+  // One row of counters for each channel. A queue's number of messages and size are stored too, so
+  // that a standby broker need not count rows when it takes over.
   channels: [
     `name ${KEY}, kind text NOT NULL, next bigint NOT NULL DEFAULT 1, floor bigint NOT NULL DEFAULT 1,
     bytes bigint NOT NULL DEFAULT 0, entries bigint NOT NULL DEFAULT 0`,
     "name",
     REWRITTEN,
   ],
-  // Lookups by topic and time use `saguin_segments`, so a publish updates only one index.
+  // The messages of `append` channels. The table has only its primary key index, so a publish
+  // updates one index. Lookups by topic and time use the table `saguin_segments`.
   records: [
     `channel ${KEY}, "offset" bigint, ${MESSAGE}, group_copy smallint NOT NULL, only_for text`,
     'channel, "offset"',
@@ -125,7 +129,8 @@ export const TABLES: Readonly<Record<string, TableDefinition>> = {
     "exchange, destination, rkey, args",
     FLOWING,
   ],
-  // `queue_id` has no foreign key, because that would cost a query for each message.
+  // The messages in AMQP queues. `queue_id` has no foreign key, because checking it would cost a
+  // query for each message.
   amqp_msg: [
     `queue_id bigint, seq bigint, exchange text NOT NULL, rkey text NOT NULL, props bytea NOT NULL,
     body bytea NOT NULL, priority smallint NOT NULL, ttl_ms bigint, enqueued_at bigint NOT NULL,
@@ -144,18 +149,18 @@ const HOUSEKEEPING: Readonly<Record<string, TableDefinition>> = {
     "version",
     FLOWING,
   ],
-  // One row with the number of the owner, which alone may write, and the number of its last
-  // transaction.
+  // One row that identifies the only broker that may write (`owner`), and the sequence number of
+  // that broker's last transaction (`mark`).
   saguin_owner: ["owner bigint, mark bigint NOT NULL", "owner", REWRITTEN],
-  // One row for the lease. It is separate from `saguin_owner` so that a slow transaction does not
-  // block the heartbeat.
+  // One row for the heartbeat of the active broker. It is separate from the row that each
+  // transaction updates, so that a slow transaction does not block the heartbeat.
   saguin_lease: [
     "owner bigint, beat bigint NOT NULL, lease_ms integer NOT NULL, holder text NOT NULL",
     "owner",
     REWRITTEN,
   ],
-  // The columns that the broker has added to ingest tables. In rows with an id up to `unfilled`,
-  // the column is not filled yet.
+  // The columns that the broker has added to ingest tables. A new column is filled in the
+  // background, and rows with an id up to `unfilled` do not have their value yet.
   saguin_columns: [
     `of_table ${KEY}, name ${KEY}, definition text NOT NULL, unfilled bigint NOT NULL`,
     "of_table, name",
@@ -172,11 +177,12 @@ const HOUSEKEEPING: Readonly<Record<string, TableDefinition>> = {
 };
 
 const REST = [
-  // Used to check whether a shared group has another member.
+  // An index for checking whether a shared subscription has another member.
   "CREATE INDEX saguin_group_members ON saguin_subscriptions (filter) WHERE filter ^@ '$share/'",
-  // A seek by time scans this index instead of the rows, which hold kilobytes of hashes.
+  // An index for finding messages by time. It lets the search skip the rows of `saguin_segments`,
+  // which hold kilobytes of topic hashes each.
   "CREATE INDEX saguin_segments_in_order ON saguin_segments (channel, segment, newest)",
-  // Hashes do not compress.
+  // Turns off compression for the column `levels`, which holds topic hashes that do not compress.
   "ALTER TABLE saguin_segments ALTER levels SET STORAGE EXTERNAL",
   `CREATE FUNCTION saguin_raise(code text, sentence text) RETURNS integer LANGUAGE plpgsql
     AS 'BEGIN RAISE USING ERRCODE = code, MESSAGE = sentence; END'`,

@@ -29,7 +29,7 @@ export async function rowsOf(runner: Runner, ...statement: Statement): Promise<R
 }
 
 /**
- * Yields the rows of a SELECT in batches of `size`. It uses a cursor, so the caller must have a
+ * Yields the rows of a SELECT in batches of `size`. It uses a SQL cursor, so the caller must have a
  * transaction open.
  */
 export async function* piecesOf(
@@ -80,9 +80,12 @@ export function unnest(first: number, types: readonly string[]): string {
 }
 
 /**
- * Returns an SQL condition that looks up one row of `table` for each element of the arrays. `test`
- * refers to the elements as `one` and `two`. This replaces `= ANY` on the second column of a key,
- * which scans the whole channel if the plan was made for an empty table.
+ * Returns an SQL condition that selects rows of `table` by a list of keys, with one index lookup
+ * per key. `arrays` are the SQL arrays of keys, and the SQL in `test` refers to their elements as
+ * `one` and `two`.
+ *
+ * A plain `= ANY` on the second column of a primary key is avoided. It would scan all of a
+ * channel's rows if its plan was made while the table was empty.
  */
 export function keyed(table: string, test: string, ...arrays: string[]): string {
   const names = ["one", "two"].slice(0, arrays.length);

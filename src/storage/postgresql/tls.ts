@@ -18,9 +18,9 @@ class TlsDeclined extends Error {
 }
 
 /**
- * Returns a function that connects to the server, or undefined if TLS is not used. As in libpq,
- * `verify-ca` does not check the host name. The weaker modes verify the chain if `sslrootcert` is
- * given, and otherwise verify nothing.
+ * Returns a function that opens a TLS connection to the server, or undefined if TLS is not used.
+ * The URL's `sslmode` works as in libpq: `verify-ca` checks the certificate chain but not the host
+ * name. `prefer` and `require` check the chain only if `sslrootcert` is given.
  */
 export function tlsConnector(
   { host, port }: ServerAddress,

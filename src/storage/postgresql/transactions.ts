@@ -14,8 +14,8 @@ import { Raised, type Rows, rowsOf, type Runner, type Statement } from "./statem
 type Acknowledge = PostgresqlProviderConfiguration["acknowledge"];
 
 /**
- * SQL that raises an error if no synchronous standby is configured. Otherwise the server would
- * silently commit without replication.
+ * SQL that raises an error if the server has no synchronous standby configured. Without this check,
+ * the server would silently commit without the replication that the broker promises.
  */
 export const HAS_STANDBY = `CASE WHEN current_setting('synchronous_standby_names') = '' THEN
   saguin_raise('55000', 'acknowledge is replicated, and the server has no synchronous standby; '
@@ -25,12 +25,15 @@ const FENCE = `UPDATE saguin_owner SET mark = CASE WHEN owner = $1 AND mark = $2
   ELSE saguin_raise('${Raised.Fenced}', 'the owner has changed') END`;
 
 /**
- * Runs transactions one at a time on the single writing connection. Each transaction checks the
- * owner number and stores its own sequence number (the mark). After a lost connection, the stored
- * mark shows whether the transaction committed.
+ * Runs write transactions one at a time on a single connection. Each transaction checks that no
+ * other broker has taken over, and stores its own sequence number. After a lost connection, the
+ * stored number shows whether the last transaction committed.
  */
 export class PostgresqlTransactions implements Runner {
-  /** The last error that occurred while checking whether a transaction committed. */
+  /**
+   * After a lost connection, the broker keeps checking whether its last transaction committed. This
+   * is the latest error from that check.
+   */
   unsettled: unknown;
   #connection: PostgresqlConnection | undefined;
   readonly #fence: string;
@@ -47,8 +50,8 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs reads between two transactions. There is no other writer, so the results are still valid
-   * in the next transaction.
+   * Runs read statements on the writing connection, between two write transactions. Nobody else
+   * writes, so the results are still valid in the next transaction.
    */
   run(statements: readonly Statement[]): Promise<Rows[]> {
     return this.#attempt((connection) => connection.run(statements));
@@ -83,8 +86,8 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Works like `send`, but without a statement timeout. It is for schema changes at startup, which
-   * can take a long time.
+   * Runs `writes` and then `reads` as one transaction without a statement timeout, and returns the
+   * rows of `reads`. This is for schema changes at startup, which can take a long time.
    */
   async atLength(writes: readonly Statement[], reads: readonly Statement[]): Promise<Rows[]> {
     if (writes.length === 0) return this.run(reads);
@@ -104,8 +107,9 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs `work`, and retries after a lost connection until `waitMs` has passed. If it throws,
-   * nothing was stored, unless the cause is that ownership ended.
+   * Runs `work` on the writing connection. After a lost connection, reconnects and retries until
+   * the configured wait time has passed. If this method throws, nothing was stored, except when the
+   * broker has lost the right to write: then the outcome is unknown.
    */
   async #attempt<T>(work: (connection: PostgresqlConnection) => Promise<T>): Promise<T> {
     const { ownership } = this;
@@ -142,8 +146,9 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs statements that commit, and checks that the commit was replicated if that is required. If
-   * the wait for the standby is cancelled, the server reports success with only a warning.
+   * Runs statements that end in a commit. If replication is required, throws when the commit may
+   * not have reached the standby server. PostgreSQL reports a cancelled wait for the standby as a
+   * success with a warning, so any warning counts as a failure.
    */
   async #durably(
     connection: PostgresqlConnection,
@@ -157,8 +162,9 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Finds out whether transaction number `mark` committed. It retries without a time limit, because
-   * until then the write can be neither acknowledged nor refused.
+   * Finds out, after a lost connection, whether the transaction with the sequence number `mark`
+   * committed. Returns the rows of `reads` if it did, and undefined if not. Retries without a time
+   * limit, because the write can be neither acknowledged nor refused while its outcome is unknown.
    */
   async #settle(mark: number, reads: readonly Statement[]): Promise<Rows[] | undefined> {
     const { ownership } = this;
@@ -183,9 +189,9 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Opens a new writing connection and terminates the previous session, in which a COMMIT may still
-   * be running.
-   * @return the number of the last committed transaction
+   * Opens a new writing connection, and terminates the previous one on the server, where a COMMIT
+   * may still be running.
+   * @return the sequence number of the last committed transaction
    */
   async #connect(since: number): Promise<number> {
     const { ownership } = this;

@@ -1,7 +1,7 @@
 /**
- * Measures the storage that counts against `max_bytes`. Table files do not shrink when rows are
- * deleted, so triggers add up the row sizes instead. The triggers exist only while the provider has
- * a limit.
+ * Measures how much storage counts against the configured size limit, `max_bytes`. PostgreSQL's
+ * files do not shrink when rows are deleted, so triggers add up the row sizes instead. The triggers
+ * exist only while a limit is configured.
  */
 import { columnTypes, TABLES, THIS_SCHEMA } from "./schema.ts";
 import { demand, Raised, rowsOf, type Runner, type Statement } from "./statement.ts";
@@ -28,8 +28,9 @@ const EVENTS = {
 };
 
 /**
- * Returns the statements that install usage triggers on the broker's tables and the given ingest
- * tables. If `bounded` is false, they remove all usage triggers.
+ * Returns the statements that install the triggers which count the stored bytes, on the broker's
+ * own tables and the tables in `ingest`. If `bounded` is false, the storage has no size limit, and
+ * the statements remove those triggers.
  */
 export async function countUsage(
   runner: Runner,

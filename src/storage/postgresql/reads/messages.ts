@@ -1,4 +1,4 @@
-/** Builds the SELECT statements that return `MessageRow`s. */
+/** Builds the SELECT statements that read stored messages. */
 import {
   FLAGS_SQL,
   messageColumns,
@@ -25,7 +25,10 @@ export function page(table: string, columns: string, condition: string, key = '"
     ) AS page WHERE place = 1 OR bytes <= $3::float8 ORDER BY ${key}`;
 }
 
-/** Returns the last row of a page if more rows follow it, and otherwise undefined. */
+/**
+ * Takes one page of a SELECT's rows, and returns the page's last row if more rows follow. Returns
+ * undefined if this is the final page.
+ */
 export function cutAt(rows: ResultRow[]): ResultRow | undefined {
   return rows.at(-1)?.at(-1) ? rows.at(-1) : undefined;
 }

@@ -34,8 +34,9 @@ const JOB = `${MESSAGE}, attempts, first_delivered, last_delivered`;
 const POSITIONS = 'SELECT reader, "offset", expiry, last_seen, beyond, channel FROM positions';
 
 const SQL = {
-  // Reads a channel's floor (its lowest retained offset). It runs after the records are read. The
-  // floor only rises, so a concurrent removal is always detected.
+  // Selects the oldest offset that a channel still stores (its floor). This query runs after the
+  // messages are read. The floor only rises, so the result always shows whether messages were
+  // deleted during the read.
   floor: "SELECT floor FROM channels WHERE name = $1",
   window: page("records", RECORD, STRETCH),
   chosen: page(
@@ -76,9 +77,9 @@ const SQL = {
 };
 
 /**
- * Executes all reads of a PostgreSQL provider. Logs and queues are read only up to the `next`
- * offset that the broker knows. Later rows may be visible before they are as durable as the
- * `acknowledge` setting promises.
+ * Executes all reads of a PostgreSQL storage provider. Channels and queues are read only up to the
+ * last offset whose commit the server has confirmed. Later rows may already be visible, but not yet
+ * as durable as the `acknowledge` setting promises.
  */
 export class PostgresqlReads {
   constructor(
@@ -193,8 +194,9 @@ export class PostgresqlReads {
   }
 
   /**
-   * Executes as many of `reads` as the work limit allows, in order. Their records are fetched in
-   * one round trip.
+   * Executes several reads of one channel, each for the messages that match some topic filters. The
+   * reads run in order until a work limit is reached, and the rest are left out. All messages are
+   * fetched in one round trip.
    */
   async #matching(
     runner: Runner,

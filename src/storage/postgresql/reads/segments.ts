@@ -10,11 +10,14 @@ import { rowsOf, type Runner, type Statement } from "../statement.ts";
 import type { PostgresqlTransactions } from "../transactions.ts";
 
 const CACHED_BYTES = 16 * 1024 * 1024;
-/** The most segments that one query fetches, and that one transaction stores for a channel. */
+/**
+ * The maximum number of index segments that one query fetches, or that one transaction stores for a
+ * channel. A segment indexes the messages in a fixed range of offsets.
+ */
 const AT_ONCE = 32;
 /**
- * The work limit of one read, so that it does not block the event loop. One unit is a search of one
- * segment for one filter.
+ * The work limit of one filtered read, so that the read does not block the event loop. One unit of
+ * work is searching one segment of the message index for one topic filter.
  */
 export const WORK_A_READ = 1024;
 
@@ -26,29 +29,35 @@ interface Growing {
 }
 
 /**
- * The topic and time index of the append channels. It uses the same segment format as the SQLite
- * provider.
+ * Indexes the messages of `append` channels by topic and time. The index consists of segments, each
+ * for a fixed range of offsets, in the same format as for SQLite storage.
  */
 export class PostgresqlSegments {
   /**
-   * Cached segments, keyed by segment number and store. The one that was read first is evicted
-   * first.
+   * The cached segments of the message index, keyed by segment number and channel. The segment that
+   * was loaded first is evicted first.
    */
   readonly #cache = new Map<string, { readonly segment: Segment; readonly bytes: number }>();
   #cachedBytes = 0;
   /**
-   * For each store, the newest segments that were started since the broker started. They can be
-   * stored without reading their topics from the database.
+   * For each channel, the newest index segments, which are built in memory as messages are written.
+   * Such a segment can be stored without reading its messages back from the database.
    */
   readonly #growing = new Map<number, Growing[]>();
 
-  /** @param unsealed for each store, the number of the first segment that is not stored yet */
+  /**
+   * @param unsealed for each channel, the number of the first segment of its message index that is
+   *   not stored in the database yet
+   */
   constructor(
     private readonly states: readonly ChannelState[],
     private readonly unsealed: number[],
   ) {}
 
-  /** Adds committed records to the index. `first` is the offset of the first record. */
+  /**
+   * Adds newly committed messages to a channel's topic and time index. `first` is the offset of the
+   * first message.
+   */
   add(store: number, first: Offset, rows: readonly Pick<RowFields, "topic" | "timestamp">[]): void {
     if (!isSegmented(this.states[store])) return;
     const growing = this.#growing.get(store) ?? [];
@@ -67,8 +76,8 @@ export class PostgresqlSegments {
   }
 
   /**
-   * Discards a store's unfinished segments, because the timestamps of its records are being
-   * changed.
+   * Discards the index segments that are being built in memory for a channel. Called when the
+   * timestamps of the channel's messages are corrected after a jump of the system clock.
    */
   restamp(store: number): void {
     this.#growing.delete(store);
@@ -83,8 +92,9 @@ export class PostgresqlSegments {
   }
 
   /**
-   * Returns the statements that store completed segments. They are added to the next transaction,
-   * so they need no commit of their own.
+   * Returns the statements that store the finished segments of the channels' message indexes. A
+   * segment is finished when all messages in its range of offsets exist. The caller adds the
+   * statements to its next transaction, which saves a commit.
    */
   async seal(
     runner: Runner,
@@ -114,7 +124,10 @@ export class PostgresqlSegments {
     };
   }
 
-  /** Builds and stores the segments that are missing after a migration. */
+  /**
+   * Builds and stores the missing parts of the topic and time index of messages, for example after
+   * a migration from other storage.
+   */
   async catchUp(transactions: PostgresqlTransactions): Promise<void> {
     for (;;) {
       const { statements, committed } = await this.seal(transactions, [...this.states.keys()]);
@@ -125,8 +138,8 @@ export class PostgresqlSegments {
   }
 
   /**
-   * Returns the offsets whose topics may match the filters, and the offset at which to continue the
-   * search.
+   * Searches a channel's index for messages whose topics may match the topic filters. Returns their
+   * offsets, and the offset at which to continue the search.
    */
   async candidates(
     runner: Runner,
@@ -153,8 +166,9 @@ export class PostgresqlSegments {
   }
 
   /**
-   * Searches for the first record with a timestamp at or after `time`, starting at offset `from`.
-   * One call searches only the first segment that may hold such a record.
+   * Searches for the first message with a timestamp at or after `time`, starting at offset `from`.
+   * One call searches only one index segment (a fixed range of offsets): the first that may contain
+   * such a message.
    */
   async firstAtOrAfter(
     runner: Runner,
@@ -220,16 +234,18 @@ export class PostgresqlSegments {
 }
 
 /**
- * Returns true if a store has a segment index. The broadcast log needs none, because it is read
- * only by offset.
+ * Returns true if a channel's messages are indexed by topic and time, which is the case for
+ * `append` channels. The internal log of messages for persistent sessions needs no index, because
+ * it is read only by offset.
  */
 function isSegmented({ kind, channel }: ChannelState): boolean {
   return kind === "append" && channel !== BROADCAST_LOG;
 }
 
 /**
- * Reads the records below `end` that are missing from a segment, and adds them.
- * @return the newest timestamp of those records
+ * Reads the messages below the offset `end` that an index segment still lacks, and adds them to the
+ * segment.
+ * @return the newest timestamp among the added messages
  */
 async function fill(
   runner: Runner,

@@ -5,21 +5,25 @@ import { type RemovalCutoffs, ValueSummary } from "../../index/value_summary.ts"
 import { rowsOf, type Runner } from "../statement.ts";
 
 /**
- * SQL for the time at which a row's Message Expiry Interval ends. The pattern cannot match inside a
- * JSON string, because quotes are escaped there.
+ * SQL for the time at which a message's Message Expiry Interval ends. A regular expression finds
+ * the interval in the JSON column `props`. It cannot match inside a JSON string by mistake, because
+ * quotes are escaped there.
  */
 export const EXPIRY =
   `timestamp + 1000000000 * substring(props FROM '[{,]"messageExpiry":([0-9]+)')::bigint`;
 
 /**
- * Caches the oldest timestamps of each latest store, so that a retention sweep with nothing to
- * delete needs no query. An index on the timestamps would instead create vacuum work for every new
- * value.
+ * Caches the oldest timestamps of each channel that keeps the latest value per topic. The periodic
+ * check for expired values then needs no query while nothing has expired. A database index on the
+ * timestamps would instead create vacuum work for every new value.
  */
 export class ValueAges {
   readonly #summaries = new Map<number, { readonly summary: ValueSummary; whole: boolean }>();
 
-  /** Updates the cached timestamps with values that were just committed. */
+  /**
+   * Updates a channel's cached oldest timestamps and earliest expiry time with the values that were
+   * just committed.
+   */
   add(store: number, rows: readonly Pick<Unpacker, "timestamp" | "payload" | "props">[]): void {
     const known = this.#summaries.get(store);
     if (known === undefined) return;

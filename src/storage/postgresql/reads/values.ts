@@ -1,4 +1,7 @@
-/** Scans topic ranges of a latest store. */
+/**
+ * Reads the latest value of each topic in given ranges of topics, for `latest` channels and
+ * retained messages.
+ */
 import { matches } from "../../../topics/filter.ts";
 import type { DueAnswer, Read, ValuesAnswer, ValueScanStep } from "../../database/messages.ts";
 import { TOPIC_COLUMN } from "../../database/packing.ts";
@@ -10,8 +13,8 @@ import { EXPIRY } from "./value_ages.ts";
 const SCAN_BYTES = 1024 * 1024;
 
 /**
- * The most wildcards for which a filter becomes a LIKE pattern. With more, the pattern could cost
- * the server more than it saves.
+ * A topic filter is converted to a LIKE pattern only if it has fewer `+` wildcards than this. With
+ * more wildcards, the pattern could cost the server more than it saves.
  */
 const MOST_WILDCARDS = 8;
 

@@ -1,6 +1,7 @@
 /**
- * Computes the column values of an ingest table in the broker. Generated columns are not used,
- * because adding one rewrites the table under a lock, and a payload could make its expression fail.
+ * Extracts the column values of an ingest table from each message, in the broker and not in SQL.
+ * PostgreSQL's generated columns are not used, because adding one rewrites the table under a lock.
+ * A bad payload could also make a generated column's expression fail.
  */
 import {
   type Column,
@@ -26,7 +27,8 @@ export const SQL_TYPES: Readonly<Record<ColumnType, string>> = {
 
 /**
  * The longest text stored in an indexed column, in bytes. PostgreSQL refuses index entries above
- * about 2,700 bytes. A longer text is stored only in the JSON document.
+ * about 2,700 bytes. For a longer text the column is NULL, and the text stays in the stored JSON
+ * payload.
  */
 export const LONGEST_INDEXED = 512;
 
@@ -40,14 +42,14 @@ export function storable<T>(cell: T, indexed = false): T | string | null {
 }
 
 /**
- * The limit on the total bytes of text in a rollup's group key. It leaves space in the index entry
- * for the numbers and the time bucket.
+ * The limit on the total bytes of text in the GROUP BY columns of a table of aggregates. PostgreSQL
+ * limits an index entry to about 2,700 bytes, and the numeric columns and the time need the rest.
  */
 const LONGEST_GROUP = 2_304;
 
 /**
- * Returns the values of the `by` columns in a form that fits a rollup's index. Texts that do not
- * fit become NULL.
+ * Returns the values of the GROUP BY columns `by` in a form that fits into one PostgreSQL index
+ * entry. Texts that do not fit become NULL.
  */
 export function storableGroup<T>(
   by: readonly string[],

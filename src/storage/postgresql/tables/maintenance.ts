@@ -27,9 +27,11 @@ const REPORT_EVERY_MS = 500;
  * configuration.
  */
 export class TableMaintenance {
-  /** The columns that are not filled yet in rows with an id up to `#upTo`. */
+  /**
+   * The names of newly added columns whose values have not yet been computed for all existing rows.
+   */
   unfilled: readonly string[] = [];
-  /** The indexes that are in use. */
+  /** The table's indexes that are completely built, so that queries can use them. */
   indexes: TableIndex[] = [];
   #upTo = 0;
   #building: Promise<void> | undefined;
@@ -80,8 +82,8 @@ export class TableMaintenance {
   }
 
   /**
-   * Plans an update that fills the new columns in one batch of rows, newest first. The plan's
-   * result is an `IndexProgress`.
+   * Returns the statements that compute the values of newly added columns for one batch of existing
+   * rows, newest rows first. Running the returned plan gives the progress of the whole task.
    */
   async fill(runner: Runner): Promise<Plan> {
     const { table, unfilled, lowestId, highestId } = this;
@@ -126,8 +128,9 @@ export class TableMaintenance {
   }
 
   /**
-   * Builds the missing index on the `builder` connection without blocking publishes, and returns
-   * the progress. Call it again until the index is done.
+   * Builds one missing index without blocking publishes, and returns the progress. Call this again
+   * until the index is done. The connection `builder` runs CREATE INDEX CONCURRENTLY, and
+   * `onlooker` reads the progress.
    */
   async build(builder: Runner, onlooker: Runner): Promise<IndexProgress> {
     const index = this.missingIndex!;

@@ -9,8 +9,8 @@ import type { Statement } from "../statement.ts";
 import { PostgresqlWhere } from "./where.ts";
 
 /**
- * The limit on the total size of the documents in one query result. It limits the query's memory
- * use.
+ * The limit on the total size of the JSON payloads in one query result. It limits the query's
+ * memory use.
  */
 const MOST_BYTES = 4 * 1024 * 1024;
 

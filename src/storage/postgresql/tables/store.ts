@@ -27,7 +27,10 @@ const ROWS_A_PIECE = 2_000;
  */
 const CONNECTIONS = 4;
 
-/** The broker's interface to the ingest tables of a PostgreSQL provider. */
+/**
+ * Reads and maintains the ingest tables (the SQL tables that store published messages as rows) in a
+ * PostgreSQL database.
+ */
 export class PostgresqlIngest implements IngestStore, Runner {
   readonly tables: readonly IngestTable[];
   readonly #idle: PostgresqlReader[];
@@ -149,8 +152,8 @@ export class PostgresqlIngest implements IngestStore, Runner {
   }
 
   /**
-   * Throws if one of the columns is still being filled. A query or rollup over partly filled rows
-   * would give a wrong result.
+   * Throws if one of `columns` was added recently and its values are still being computed for the
+   * existing rows. A query on such a column would give a wrong result.
    */
   #demandFilled({ table, unfilled }: TableMaintenance, columns: readonly unknown[]): void {
     const column = unfilled.find((name) => columns.includes(name));

@@ -16,11 +16,15 @@ import { PostgresqlWhere } from "./where.ts";
 
 const TRIM_ROWS = 1000;
 
-/** Builds the statements for all writes to ingest tables and their rollups. */
+/**
+ * Builds the statements for all writes to ingest tables, which store published messages, and to
+ * their rollups (tables of aggregates).
+ */
 export class TableWrites {
   /**
-   * For each clock epoch (the time between two clock steps), the highest row id of each table
-   * before that epoch began.
+   * The highest row id of each table at the start of each epoch, which is the time between two
+   * jumps of the system clock. These ids show which rows need their timestamps corrected after a
+   * jump.
    */
   readonly #beforeEpoch = new Map<bigint, number[]>();
   readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
@@ -40,7 +44,10 @@ export class TableWrites {
     );
   }
 
-  /** Plans a write to an ingest table. Returns undefined for any other kind of write. */
+  /**
+   * Returns the SQL statements for a write to an ingest table. Returns undefined if `write` is not
+   * for an ingest table.
+   */
   async plan(write: Write): Promise<Plan | undefined> {
     switch (write.op) {
       case "trimIngested": {
@@ -81,8 +88,9 @@ export class TableWrites {
   }
 
   /**
-   * Returns the highest row id of each table before `epoch` began. Timestamps in milliseconds do
-   * not encode their epoch, so the row id identifies it.
+   * Returns the highest row id of each table before `epoch` began. An epoch is the time between two
+   * jumps of the system clock. A row's timestamp does not show its epoch, so row ids are used
+   * instead.
    */
   async #before(epoch: bigint): Promise<number[]> {
     if (!this.#beforeEpoch.has(epoch)) {

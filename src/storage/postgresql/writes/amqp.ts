@@ -58,7 +58,7 @@ export function deleteCopies(queue: number, seqs: readonly number[]): Statement 
 }
 
 /**
- * Plans one write to the AMQP tables.
+ * Returns the SQL statements for one write to the AMQP tables.
  * @param hasRoom returns statements that fail unless the given number of bytes is free
  */
 export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement[]): Plan {

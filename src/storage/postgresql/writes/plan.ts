@@ -1,14 +1,14 @@
 import type { Rows, Statement } from "../statement.ts";
 
 /**
- * The SQL statements of one write. They need no round trip between them, so several writes can be
- * sent as one batch.
+ * The SQL statements of one storage write. No statement needs the result of another, so the
+ * statements of several writes can be sent in one round trip.
  */
 export interface Plan {
   readonly statements: readonly Statement[];
   /** Computes the write's return value from the results of its statements. */
   value?(results: Rows[]): unknown;
-  /** The indexes of the stores whose counters the write changes. */
+  /** The indexes of the channels whose counters (offsets and size) this write changes. */
   readonly stores?: readonly number[];
 }
 
@@ -16,12 +16,17 @@ export function plan(...statements: Statement[]): Plan {
   return { statements };
 }
 
-/** Returns a plan whose result is the number of rows that the statement changed. */
+/**
+ * Wraps one SQL statement as a write whose result is the number of rows that the statement changed.
+ */
 export function counting(...statement: Statement): Plan {
   return { statements: [statement], value: ([{ count }]) => count };
 }
 
-/** Returns a list with the statement, or an empty list if there are no items. */
+/**
+ * Returns `[statement]`, or an empty list if `items` is empty. This skips a statement that would
+ * have nothing to do.
+ */
 export function forAny(items: readonly unknown[], ...statement: Statement): Statement[] {
   return items.length === 0 ? [] : [statement];
 }

@@ -54,8 +54,9 @@ const VALUES =
   bridge, client, flags >> 1 & 3, size`;
 
 /**
- * SQL that expands the parameter arrays to rows. `$1` is the channel, `$2` to `$14` come from
- * `messageValues`, and `$15` has one extra number for each row.
+ * SQL that turns parameter arrays, one per column, into rows, one per message. `$1` is the channel,
+ * `$2` holds all payloads, and `$3` to `$14` are the other columns. `$15` has one more number for
+ * each row, whose meaning depends on the statement.
  */
 const GIVEN = `${
   unnest(3, [
@@ -98,7 +99,10 @@ function messageValues(rows: readonly PackedRow[]): Value[] {
   ];
 }
 
-/** SQL that allocates offsets. It locks the channel's row, so concurrent writers are serialised. */
+/**
+ * Returns the SQL that allocates the next offsets of a channel for new messages. It locks the
+ * channel's row, so concurrent writers are serialised.
+ */
 const take = (more = "", condition = "") =>
   `WITH taken AS (UPDATE channels SET next = next + $16, bytes = bytes + $17 ${more}
     WHERE name = $1 ${condition} RETURNING next - $16 - 1 AS base)`;
@@ -156,8 +160,8 @@ export function appendRecords(channel: string, rows: readonly PackedRow[]): Stat
 }
 
 /**
- * Returns a statement that appends a dead letter if its job still exists. The statement returns the
- * new offset.
+ * Returns a statement that appends a message to a dead-letter channel, but only if the original
+ * message is still in its queue. The statement returns the dead letter's offset.
  */
 export function appendDeadLetter(
   channel: string,
@@ -170,11 +174,17 @@ export function appendDeadLetter(
 
 export interface PublishPlan {
   readonly statements: Statement[];
-  /** For each store, the rows that get the newly allocated offsets, in offset order. */
+  /**
+   * For each channel, the published messages that will get new offsets in that channel, in offset
+   * order.
+   */
   readonly takers: Map<number, readonly PackedRow[]>;
 }
 
-/** Builds the statements for all rows except those for ingest tables. */
+/**
+ * Builds the SQL statements that store a batch of publishes in channels and AMQP queues. Rows for
+ * ingest tables are handled separately.
+ */
 export async function planPublishes(
   rows: readonly PackedRow[],
   states: readonly ChannelState[],
@@ -214,8 +224,9 @@ export async function planPublishes(
 }
 
 /**
- * Adds the statements for a latest store and returns the rows that get an offset. Only the last row
- * of each topic is written. A deletion gets an offset only if the topic has a value.
+ * Adds to `statements` the SQL that stores the latest value of each topic, and returns the messages
+ * that get an offset. If a topic has several messages in `rows`, only the last is written. An empty
+ * message (a deletion) gets an offset only if the topic has a value.
  */
 async function planValues(
   channel: string,

@@ -1,7 +1,7 @@
 /**
  * Deletes stored messages in small batches, so that publishes can run between the batches. Every
- * scan of a log starts at its floor (the lowest retained offset), because below the floor the index
- * is full of dead rows that wait for the vacuum.
+ * scan starts at the channel's floor, the oldest offset that is still stored. Below that offset,
+ * the index is full of dead rows that wait for the vacuum.
  */
 import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
@@ -27,8 +27,8 @@ const COUNTED = {
 };
 
 /**
- * Plans the deletion of the rows that meet `condition`, in which `$1` is the channel. The plan's
- * result is a `Removed`.
+ * Returns the statements that delete a channel's messages which meet the SQL `condition`, in which
+ * `$1` is the channel's name. Their result is the number of messages and bytes deleted.
  */
 function removal(
   { channel, kind, index }: ChannelState,
@@ -78,16 +78,16 @@ export function erase({ channel, index }: ChannelState, offsets: readonly Offset
 }
 
 /**
- * SQL that selects the oldest records of a log that meet a condition. `earlier` is the total size
- * of the selected records before each one.
+ * Returns the SQL that selects a channel's oldest messages which meet `condition`. In each row, the
+ * column `earlier` is the total size of the selected messages before that row.
  */
 const oldest = (condition: string) =>
   `(SELECT ctid AS place, "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier
     FROM records WHERE ${FROM_FLOOR} AND ${condition} ORDER BY "offset" LIMIT ${TRIM_ROWS}) AS oldest`;
 
 /**
- * Plans the deletion of a log's oldest records, up to the first one that is within the age and size
- * limits.
+ * Returns the statements that delete a channel's oldest messages for retention. The deletion stops
+ * at the first message that is within the age and size limits.
  */
 export function trim(log: ChannelState, before: bigint, maxBytes: number | undefined): Plan {
   const stays =
@@ -107,8 +107,9 @@ export function trim(log: ChannelState, before: bigint, maxBytes: number | undef
 }
 
 /**
- * Plans the eviction of the oldest messages from the broadcast log, to free space for another
- * write. Messages in flight to a session are kept. The plan's result is the evicted offsets.
+ * Returns the statements that free `bytes` in full storage, by deleting the oldest messages that
+ * wait for persistent sessions. Messages in flight to a client are kept. The result is the offsets
+ * of the deleted messages.
  */
 export function makeRoom(log: ChannelState, bytes: number): Plan {
   const spare = oldest(

@@ -9,8 +9,8 @@ import type { Plan } from "./plan.ts";
 const LOG = `channel = '${BROADCAST_LOG}'`;
 
 /**
- * `OFFSET 0` keeps these subqueries as index lookups, even if the planner has no statistics for the
- * tables.
+ * Returns a subquery for a session's stored read position. `OFFSET 0` makes the planner use an
+ * index lookup, even if it has no statistics for the tables.
  */
 const cursor = (columns: string) =>
   `(SELECT ${columns} FROM positions WHERE ${LOG} AND reader = 'mqtt:' || t.client OFFSET 0)`;
@@ -18,8 +18,8 @@ const noSession = (client: string) =>
   `NOT EXISTS (SELECT FROM sessions WHERE client = ${client} OFFSET 0)`;
 
 /**
- * Plans the loading of all stored sessions. It first repairs incomplete state left by a crash or by
- * another provider.
+ * Returns the statements that load all stored sessions at startup. They first delete inconsistent
+ * rows that a crash or a move from other storage left behind.
  */
 export function planLoad(now: bigint): Plan {
   return {

@@ -9,8 +9,9 @@ import type { Plan } from "./plan.ts";
 const PAGES_A_PIECE = 64;
 
 /**
- * Marks the final batch, which scans the whole table, because rows can move between pages during
- * the earlier batches.
+ * A special page number that marks the final batch of a timestamp correction. The earlier batches
+ * each update a range of table pages. The final batch scans the whole table, because rows can move
+ * between pages meanwhile.
  */
 const LAST_PIECE = -1;
 

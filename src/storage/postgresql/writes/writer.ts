@@ -25,12 +25,15 @@ import { makeRoom } from "./removals.ts";
 import { planWrite } from "./writes.ts";
 
 /**
- * The bytes to evict from the broadcast log when a write other than a publish needs space. Such
- * writes are small.
+ * The bytes of old undelivered messages to delete when a write other than a publish reaches the
+ * storage size limit. Such writes are small, so a fixed amount is enough.
  */
 const ROOM_FOR_WRITES = 64 * 1024;
 
-/** Selects the `Counters` of some stores. `$1` holds their indexes and `$2` their names. */
+/**
+ * Selects the counters (next offset, oldest offset, size and number of entries) of some channels.
+ * `$1` holds the channels' indexes and `$2` their names.
+ */
 export const COUNTERS_SQL =
   `SELECT ($1::int[])[array_position($2::text[], name)], next, floor, bytes, entries
   FROM channels WHERE name = ANY($2)`;
@@ -47,16 +50,26 @@ export interface WriterDependencies {
 }
 
 /**
- * Executes the batches of a provider's write queue, one at a time. Each batch is one transaction.
- * If one row makes it fail, the batch is split in halves until that row is found.
+ * Executes batches of writes on PostgreSQL, one batch at a time. Each batch is one transaction. If
+ * one bad row fails the transaction, the batch is split in halves and retried until that row is
+ * found.
  */
 export class PostgresqlWriter {
-  /** The store counters that the current batch's transactions returned, in commit order. */
+  /**
+   * The channel counters (offsets and sizes) that the transactions of the current batch have
+   * returned, in commit order.
+   */
   #counters: number[] = [];
-  /** The offsets that the current batch has evicted from the broadcast log to free space. */
+  /**
+   * The offsets of the messages that the current batch has deleted to make space in full storage.
+   * They are the oldest messages that were waiting for persistent sessions.
+   */
   #evicted: Offset[] | undefined;
 
-  /** @param used the bytes that count against `max_bytes`, as of the last transaction */
+  /**
+   * @param used the stored bytes that count against the storage size limit, as of the last
+   *   transaction
+   */
   constructor(private readonly deps: WriterDependencies, public used: number) {}
 
   async publish(pack: Pack): Promise<PublishAnswer> {
@@ -155,8 +168,8 @@ export class PostgresqlWriter {
   }
 
   /**
-   * Evicts messages from the broadcast log to free `bytes`. Returns false if nothing could be
-   * evicted.
+   * Frees `bytes` in full storage, by deleting the oldest messages that wait for persistent
+   * sessions. Returns false if no message could be deleted.
    */
   async #makeRoom(bytes: number): Promise<boolean> {
     const log = this.deps.states.find(({ channel }) => channel === BROADCAST_LOG);
@@ -176,8 +189,9 @@ export class PostgresqlWriter {
   }
 
   /**
-   * Returns the statement that enforces `max_bytes`. A write that does not increase usage passes
-   * even if the provider is over its limit.
+   * Returns the statement that fails a transaction if storage exceeds its size limit, or no
+   * statement if there is no limit. A transaction that does not increase the usage passes even if
+   * storage is already over the limit.
    */
   #bound(reserve: boolean, more = 0): Statement[] {
     const { maxBytes, reserveBytes } = this.deps;

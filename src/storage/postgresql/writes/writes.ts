@@ -16,7 +16,7 @@ const ATTEMPT = `UPDATE queue_items SET attempts = $3, last_delivered = $4,
   first_delivered = coalesce(nullif(first_delivered, 0), $4) WHERE channel = $1 AND "offset" = $2`;
 
 /**
- * Plans any write other than a publish.
+ * Returns the SQL statements for any write other than a publish.
  * @param hasRoom returns statements that fail unless the given number of bytes is free
  */
 export function planWrite(
