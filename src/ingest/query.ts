@@ -1,4 +1,7 @@
-/** The types of a query on an ingest table and of its result. */
+/**
+ * The types of a query and its result. Queries read ingest tables, the SQL tables that store
+ * published messages.
+ */
 import type { Zone } from "../platform/buckets.ts";
 import type { Cell, RowChoice } from "../storage/ingest.ts";
 

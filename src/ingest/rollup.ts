@@ -46,7 +46,8 @@ export class KeptRollup {
   }
 
   /**
-   * Runs `read` while writes to the rollup are blocked. Several readers can run at the same time.
+   * Runs `read` while updates of the rollup (a table of aggregates) are blocked. Several reads can
+   * run at the same time.
    */
   async reading<T>(read: (state: RollupState) => Promise<T>): Promise<T> {
     const { promise, resolve } = Promise.withResolvers<void>();

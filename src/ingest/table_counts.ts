@@ -5,7 +5,10 @@ import { columnValue, foundAt } from "../storage/tables/column_values.ts";
 import { documentOf } from "../storage/tables/document.ts";
 import { LONGEST_READ_BYTES } from "./payloads/decoders.ts";
 
-/** The counters of one ingest table since the broker started. */
+/**
+ * Counts the messages stored in one SQL table since the broker started, and the values that did not
+ * fit their column's type.
+ */
 export class TableCounts {
   readonly name: string;
   /** The number of accepted publishes that were stored in the table. */

@@ -3,10 +3,11 @@ import type { Configuration, MqttListenerConfiguration } from "../../config/conf
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 
 /**
- * Answers the `users` route with the user names that may connect over MQTT, from the password files
- * as last loaded. It never lists operators, password hashes or certificate holders.
+ * Answers the HTTP route `users` with the user names that may connect over MQTT, from the password
+ * files as last loaded. The answer never includes password hashes, users of the HTTP API, or
+ * clients that log in by certificate alone.
  *
- * @param access the current access settings of each MQTT listener, by listener name
+ * @param access the current login settings of each MQTT listener, by listener name
  */
 export function users(
   { mqtt }: Configuration,

@@ -33,7 +33,10 @@ export interface OpenWriter {
   readonly publishWaits: SharedArrayBuffer;
   /** Whether the AMQP tables are kept in this file. */
   readonly amqp?: boolean;
-  /** The ingest tables to keep in this file, if any. */
+  /**
+   * The ingest tables (SQL tables that store published messages as rows) to keep in this database,
+   * if any.
+   */
   readonly ingest?: readonly IngestTable[];
 }
 
@@ -51,7 +54,10 @@ export interface Checkpoint {
   readonly ask: "checkpoint";
 }
 
-/** Asks the writer to measure the free disk space again and adjust its limits. */
+/**
+ * Asks the writer thread to measure the free disk space again, and to adjust the size limits of the
+ * database to that space.
+ */
 export interface MeasureDisk {
   readonly ask: "measureDisk";
 }

@@ -106,8 +106,8 @@ export class Mailbox {
   }
 
   /**
-   * Passes the writer's reply to the event loop. Returns false if the reply must be sent with
-   * `postMessage`.
+   * Passes the writer thread's reply to the main thread through shared memory. Returns false if the
+   * reply must be sent with `postMessage` instead.
    */
   reply({ offsets, failures, counters, sizes, evicted }: PublishAnswer): boolean {
     if (offsets === undefined || failures !== undefined || evicted !== undefined) return false;

@@ -117,8 +117,8 @@ export async function storedIndexes(runner: Runner, table: string): Promise<Tabl
 }
 
 /**
- * Returns the names of the schema's ingest tables. They are recognised by their fixed first
- * columns.
+ * Returns the names of the schema's ingest tables, which store published messages. Such a table is
+ * recognised by the names of its first columns, which are always the same.
  */
 export async function ingestTablesIn(runner: Runner): Promise<string[]> {
   const rows = await rowsOf(

@@ -22,8 +22,8 @@ import type { TableMaintenance } from "./maintenance.ts";
 const ROWS_A_PIECE = 2_000;
 
 /**
- * The number of connections for ingest queries. They are opened on demand and are not used for
- * message delivery.
+ * The number of connections for queries on the SQL tables of published messages. These connections
+ * are opened on demand and are not used for message delivery.
  */
 const CONNECTIONS = 4;
 

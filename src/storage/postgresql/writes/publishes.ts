@@ -17,7 +17,7 @@ import { deleteCopies, insertCopies } from "./amqp.ts";
 import { forAny } from "./plan.ts";
 
 export interface PackedRow extends RowFields {
-  /** The index of this row in its batch. */
+  /** The index of this row in its batch of publishes. */
   readonly place: number;
 }
 

@@ -108,9 +108,9 @@ interface OpenSqlite extends OpenDatabase {
 }
 
 /**
- * A storage provider backed by one SQLite file. It has one writer thread, some reader threads and
- * one checkpoint thread. The write queue, the counters and the store objects live on the event
- * loop.
+ * A storage provider backed by one SQLite file. SQLite runs on worker threads: one for writes, some
+ * for reads and one for checkpoints. The main thread only queues requests and keeps the channels'
+ * counters.
  */
 export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";

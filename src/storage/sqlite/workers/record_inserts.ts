@@ -18,8 +18,8 @@ const AT_MOST_COMMON = COLUMNS.indexOf("offset");
 const ROWS_AT_ONCE = 32;
 
 /**
- * Inserts several records with one statement. Calls into SQLite and bound values are much of the
- * cost, so values that all rows share are bound only once.
+ * Inserts several messages with one multi-row INSERT. Much of an insert's cost is in calling SQLite
+ * and binding values, so a value that all rows share is bound only once.
  */
 export class RecordInserts {
   /**

@@ -53,7 +53,10 @@ export class SqliteTransactions {
    */
   committing = false;
 
-  /** @param bound the page limits that result from `max_bytes`, or undefined if it is not set */
+  /**
+   * @param bound the configured size limit of the database (`max_bytes`) as page counts, or
+   *   undefined if there is no limit
+   */
   constructor(
     private readonly database: DatabaseSync,
     bound: Ceiling | undefined,
@@ -98,7 +101,8 @@ export class SqliteTransactions {
   }
 
   /**
-   * Rolls back a failed transaction, unless SQLite has already done so, and resets the page limit.
+   * Rolls back a failed transaction, unless SQLite has already done so. Also resets
+   * `max_page_count`, which the transaction may have raised.
    */
   rollback(): void {
     this.committing = false;
@@ -124,8 +128,8 @@ export class SqliteTransactions {
   }
 
   /**
-   * Sets the page limits that the free disk space allows, or lifts them if `limits` is undefined.
-   * Call it between transactions.
+   * Limits the database's page count to what a nearly full disk allows. Without `limits`, removes
+   * that restriction. Call this between transactions.
    */
   limitByDisk(limits = NO_DISK_LIMITS): void {
     const { none, half, all } = this.#disk;

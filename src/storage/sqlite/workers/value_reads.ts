@@ -12,7 +12,10 @@ import {
 } from "../../database/packing.ts";
 import { arraysOf } from "./connection.ts";
 
-/** The maximum payload bytes that one step of a scan returns. */
+/**
+ * The maximum total payload size that one read of latest values returns. A larger result is read in
+ * several steps.
+ */
 const SCAN_BYTES = 1024 * 1024;
 
 /**
@@ -94,7 +97,7 @@ export class ValueReads {
   }
 
   /**
-   * Runs one step of a scan over topic ranges.
+   * Reads a limited number of rows from a list of topic ranges, as one step of a longer scan.
    * @param readRange reads one range, and returns the topic to continue from if it stops early
    * @return the ranges that remain to be read
    */

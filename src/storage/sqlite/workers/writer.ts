@@ -108,8 +108,8 @@ interface WriteFault {
 }
 
 /**
- * Handles the requests of the only thread that writes to a provider's SQLite file. It runs one
- * request at a time to completion, and the event loop decides their order.
+ * Handles the requests of the only thread that writes to a SQLite database. Requests run one at a
+ * time, in the order in which the main thread sends them.
  */
 export class SqliteWriter {
   #filePath = "";

@@ -175,8 +175,8 @@ export class Writes {
   }
 
   /**
-   * Moves a job from its queue to the dead-letter channel atomically. Returns the new offset, or
-   * undefined if the job is gone.
+   * Moves a message from its queue to the dead-letter channel atomically. Returns the dead letter's
+   * offset, or undefined if the message is no longer in the queue.
    */
   #deadLetter(write: Extract<Write, { op: "deadLetter" }>): Offset | undefined {
     if (!this.#removeJob(this.channels.at(write.store), write.offset)) return undefined;
