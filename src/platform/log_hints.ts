@@ -174,14 +174,6 @@ export const LOG_HINTS: ReadonlyMap<string, string> = new Map([
   ],
   ["hung up a client on request", "An operator disconnected this client."],
   [
-    "the proxy could not verify a client's certificate, which therefore names nobody",
-    "The proxy did not verify the client certificate, so it gives no user name.",
-  ],
-  [
-    "the proxy vouches for a client",
-    "The proxy verified the client certificate and passed its name on.",
-  ],
-  [
     "stored times follow the clock",
     "Stored timestamps were corrected after the system time changed.",
   ],
