@@ -105,7 +105,7 @@ class Team {
   stored(): Uint8Array {
     using database = openDatabase(this.broker.database, { readOnly: true });
     const { offset, acknowledgedRanges } = database.prepare(
-      "SELECT offset, beyond FROM positions WHERE reader = ?",
+      "SELECT offset, beyond AS acknowledgedRanges FROM positions WHERE reader = ?",
     )
       .get(`group:${this.name}/log/#`) as { offset: number; acknowledgedRanges: string | null };
     let at = offset - 1;

@@ -4,7 +4,9 @@ import { Metrics } from "../support/metrics.ts";
 import { AMQP_CATALOGUE, BRIDGE_CATALOGUE, CATALOGUE, INGEST_CATALOGUE } from "./catalogue.ts";
 import { aDay, MARK, PAYLOAD } from "./day.ts";
 
-const ALL = [...CATALOGUE, ...AMQP_CATALOGUE, ...INGEST_CATALOGUE];
+/** The scripted day has no memory provider. */
+const ALL = [...CATALOGUE, ...AMQP_CATALOGUE, ...INGEST_CATALOGUE]
+  .filter(([name]) => name !== "saguin_provider_estimated_memory_bytes");
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 
@@ -70,6 +72,7 @@ Deno.test("05 9 a scripted day: every metric, its type, its labels, and nothing 
       "qos2_abandoned_total",
       "deliveries_refused_total",
       "deliveries_dropped_total",
+      "deliveries_evicted_total",
       "deliveries_expired_total",
       "shares_drained_total",
       "latest_superseded_total",

@@ -39,7 +39,7 @@ Deno.test("05 12.2 a packet over max_message_size is logged once with client, to
   await broker.stop();
   const lines = broker.lines.filter((line) => line.includes("too large"));
   assert.equal(lines.length, 2);
-  assert.match(lines[0], /client=camera .*max_message_size \(1024\)" topic=listener\/picture/);
+  assert.match(lines[0], /client=camera .*max_message_size \(1024\)" topic=door\/picture/);
   assert.match(lines[1], / times=2$/);
 });
 

@@ -59,7 +59,7 @@ Deno.test("B10 an AMQP request keeps what MQTT can carry, and is answered at its
       nul: "\0",
       tag: ["a", true],
       site: "hall",
-      acknowledgedRanges: "the limit",
+      beyond: "the limit",
     },
   };
   await worker.call(amqp.publish(1, "amq.topic", "down.ask", "?", { properties }), "ack");

@@ -287,7 +287,7 @@ Deno.test("S164 positions that a start would drop are carried", () =>
         offset: 1n,
         expiry: 0n,
         last_seen: 1n,
-        acknowledgedRanges: null,
+        beyond: null,
       }],
     );
   }));
