@@ -18,43 +18,43 @@ export const BRIDGE_KEYS = [
     field: false,
     kind: { of: "text", fault: peerFault },
     required: true,
-    doc: "The peer's address as `scheme://host:port`. The scheme is `tcp`, `tls`, `ws` or `wss`. " +
-      "With `ws` and `wss`, a path may follow.",
+    doc: "The remote broker's address as `scheme://host:port`. The scheme is `tcp`, `tls`, " +
+      "`ws` or `wss`. With `ws` and `wss`, a URL path may follow the port.",
   },
   {
     path: "bridges.*.client_id",
     kind: text,
     required: true,
-    doc:
-      "The client id that the bridge uses at the peer. It identifies the bridge's session there.",
+    doc: "The client id that the bridge uses at the remote broker. The client id identifies " +
+      "the bridge's session on the remote broker.",
   },
   {
     path: "bridges.*.user",
     kind: text,
-    doc: "The user name that the bridge uses at the peer.",
+    doc: "The user name that the bridge uses at the remote broker.",
   },
   {
     path: "bridges.*.password_file",
     kind: file,
-    doc: "A file that contains only the password of `user`.",
+    doc: "A file that contains only the password for the bridge's `user` at the remote broker.",
   },
   {
     path: "bridges.*.local_user",
     kind: text,
     default: { says: "no ACL check" },
-    doc:
-      "Messages from the peer are checked against `acl_file` as if this user had published them.",
+    doc: "The local user whose permissions in `acl_file` apply to the messages that the bridge " +
+      "receives from the remote broker.",
   },
   {
     path: "bridges.*.ca_file",
     kind: file,
     default: { says: "the system's CA certificates" },
-    doc: "The CA certificates that are used to verify the peer's certificate.",
+    doc: "The CA certificates that are used to verify the remote broker's certificate.",
   },
   {
     path: "bridges.*.cert_file",
     kind: file,
-    doc: "The client certificate that the bridge presents to the peer.",
+    doc: "The client certificate that the bridge presents to the remote broker.",
   },
   { path: "bridges.*.key_file", kind: file, doc: "The private key of `cert_file`." },
   {
@@ -62,22 +62,23 @@ export const BRIDGE_KEYS = [
     field: false,
     kind: word("a protocol version", "auto", "5", "3.1.1"),
     default: "auto",
-    doc: "The MQTT version. `auto` tries MQTT 5, and falls back to 3.1.1 if the peer does not " +
-      "support it.",
+    doc: "The MQTT version that the bridge uses. `auto` tries MQTT 5, and falls back to 3.1.1 " +
+      "if the remote broker does not support MQTT 5.",
   },
   {
     path: "bridges.*.max_qos",
     field: false,
     kind: count(1, 2),
     default: "2",
-    doc: "The highest QoS that the bridge uses. Set 1 for a peer that disconnects on QoS 2.",
+    doc: "The highest QoS that the bridge uses. Set `max_qos: 1` if the remote broker " +
+      "disconnects clients that use QoS 2.",
   },
   {
     path: "bridges.*.keep_alive",
     kind: seconds("1s", "65535s"),
     default: "60s",
-    doc:
-      "The bridge sends a ping after this much idle time, and waits the same time for the reply.",
+    doc: "The idle time after which the bridge sends a ping. The bridge also waits up to " +
+      "`keep_alive` for the reply to a ping.",
   },
   {
     path: "bridges.*.connect_timeout",
@@ -89,33 +90,37 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.retry_min",
     kind: milliseconds("10ms", "1d"),
     default: "1s",
-    doc: "The delay after the first failed connection attempt. It doubles after each further " +
-      "failure.",
+    doc: "The delay after the first failed connection attempt. The delay doubles after each " +
+      "further failure.",
   },
   {
     path: "bridges.*.retry_max",
     kind: milliseconds("10ms", "1d"),
     default: "30s",
-    doc: "The maximum delay between connection attempts. It applies even if `retry_min` is longer.",
+    doc: "The maximum delay between connection attempts. `retry_max` applies even if " +
+      "`retry_min` is longer.",
   },
   {
     path: "bridges.*.status_topic",
     kind: { of: "text", fault: statusTopicFault },
-    doc: "A topic at the peer where the bridge keeps the retained message `online` or `offline`.",
+    doc: "A topic on the remote broker where the bridge keeps the retained message `online` or " +
+      "`offline`.",
   },
   {
     path: "bridges.*.keep",
     field: false,
     kind: keep,
     default: "none",
-    doc: "The default `keep` for the bridge's outbound rules.",
+    doc: "The size of the disk buffer for each outbound rule that has no `keep` of its own. " +
+      "The buffer holds messages on topics that belong to no channel until the bridge can " +
+      "send them.",
   },
   {
     path: "bridges.*.session_expiry",
     kind: seconds("1s", "4294967294s"),
     default: "30d",
     why: "the other broker must be able to forget the session",
-    doc: "How long the peer keeps the bridge's session while the connection is down.",
+    doc: "How long the remote broker keeps the bridge's session while the connection is down.",
   },
   {
     path: "bridges.*.receive_maximum",
@@ -123,22 +128,23 @@ export const BRIDGE_KEYS = [
     default: "256",
     why: "nothing would cross, or MQTT could not count it",
     doc: "The maximum number of messages in flight in each direction. After a crash, at most " +
-      "this many are sent again.",
+      "`receive_maximum` messages are sent again.",
   },
   {
     path: "bridges.*.inflight_per_topic",
     kind: count(1, 65_535),
     default: "1",
-    doc: "How many messages of one topic may be in flight at once. Above 1, later messages can " +
-      "overtake one that is refused and retried.",
+    doc: "How many messages of one topic may be in flight at once. With a value above 1, later " +
+      "messages can overtake a message that the remote broker refused and the bridge " +
+      "retries.",
   },
   {
     path: "bridges.*.ack_interval",
     kind: milliseconds("1ms", "1s"),
     default: "5ms",
     why: "a longer wait would stall the other broker, and no timer is shorter",
-    doc: "The maximum time that the bridge delays an acknowledgement to send it together with " +
-      "others.",
+    doc: "The maximum time that the bridge delays an acknowledgement in order to send several " +
+      "acknowledgements together.",
   },
   {
     path: "bridges.*.topics",
@@ -150,26 +156,28 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.topics.filter",
     kind: filter,
     required: true,
-    doc: "The topics to forward, as they are named at the source broker.",
+    doc: "The topics to forward, as they are named on the broker that the messages come from.",
   },
   {
     path: "bridges.*.topics.topic",
     kind: text,
-    doc: "The topic at the destination. `$1`, `$2` and so on stand for the levels that `+` " +
-      "matched, and `$#` for the levels that `#` matched.",
+    doc: "The topic under which a forwarded message is published on the destination broker. " +
+      "`$1`, `$2` and so on stand for the levels that `+` matched, and `$#` for the levels " +
+      "that `#` matched.",
   },
   {
     path: "bridges.*.topics.direction",
     kind: word("a direction", "in", "out", "both"),
     required: true,
-    doc: "`in` forwards from the peer to this broker, and `out` from this broker to the peer.",
+    doc: "`in` forwards messages from the remote broker to the local broker, `out` forwards " +
+      "them to the remote broker, and `both` does both.",
   },
   {
     path: "bridges.*.topics.keep",
     kind: keep,
     default: { says: "the bridge's keep" },
-    doc: "The size of the disk buffer for outbound messages on topics that belong to no channel. " +
-      "When it is full, the oldest messages are dropped.",
+    doc: "The size of the disk buffer for outbound messages on topics that belong to no " +
+      "channel. When the buffer is full, the oldest messages are dropped.",
   },
 ] as const satisfies readonly Key[];
 

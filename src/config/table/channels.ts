@@ -49,50 +49,52 @@ export const CHANNEL_KEYS: readonly Key[] = [
     path: "channels.*.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "The provider that stores the channel. A queue's dead letters are stored there too.",
+    doc: "The storage provider that holds the channel. A queue channel's dead letters are " +
+      "stored in the same provider as the queue.",
   },
   {
     path: "channels.*.start",
     kind: word("a starting point", "floor", "tail"),
     default: "floor",
     only: APPEND,
-    doc: "Where a new subscriber starts. `floor` starts at the oldest stored record. `tail` " +
-      "delivers only new records.",
+    doc: "Where a new subscriber starts to read the channel. `floor` starts at the oldest " +
+      "stored record. `tail` delivers only new records.",
   },
   {
     path: "channels.*.retention_period",
     kind: seconds("1s", undefined, KEEP),
     default: DEFAULT_PERIOD,
     only: ["append", "latest"],
-    doc: "The age at which records and values are deleted.",
+    doc: "The age at which the channel's stored messages are deleted.",
   },
   {
     path: "channels.*.retention_bytes",
     kind: size("1", undefined, KEEP),
     default: DEFAULT_BYTES,
     only: APPEND,
-    doc: "When the channel grows past this size, its oldest records are deleted.",
+    doc: "The channel size above which the broker deletes the channel's oldest records.",
   },
   {
     path: "channels.*.max_bytes",
     kind: size("1"),
     only: ["append", "queue"],
-    doc: "When the channel reaches this size, publishes are refused. By default only the " +
-      "provider's `max_bytes` applies.",
+    doc: "The channel size at which the broker refuses further publishes to the channel. By " +
+      "default only the storage provider's `max_bytes` applies.",
   },
   {
     path: "channels.*.deletion_retention_period",
     kind: seconds("1s", undefined, "as long as the channel"),
     default: "1d",
     only: LATEST,
-    doc: "How long the channel remembers that a value was deleted.",
+    doc: "How long the channel remembers that a topic's value was deleted.",
   },
   {
     path: "channels.*.visibility_timeout",
     kind: seconds(),
     default: "30s",
     only: QUEUE,
-    doc: "How long a worker has to finish a job. After that, the job is offered again.",
+    doc: "How long a worker has to finish a job. If the worker does not finish in time, the " +
+      "broker delivers the job again.",
   },
   {
     path: "channels.*.job_expires_after",
@@ -106,18 +108,18 @@ export const CHANNEL_KEYS: readonly Key[] = [
     path: "channels.*.retry.max_attempts",
     kind: count(1),
     default: "5",
-    doc: "After this many attempts, a job moves to the dead-letter channel.",
+    doc: "The number of failed attempts after which a job moves to the dead-letter channel.",
   },
   {
     path: "channels.*.retry.backoff",
     kind: word("a backoff", "none", "linear", "exponential"),
     default: { says: "none" },
-    doc: "How the delay between attempts grows. Set this key together with `backoff_base`.",
+    doc: "How the delay between attempts grows. Set `backoff` together with `backoff_base`.",
   },
   {
     path: "channels.*.retry.backoff_base",
     kind: seconds(),
-    doc: "The delay after the first failed attempt.",
+    doc: "The delay before a job is retried after its first failed attempt.",
   },
   {
     path: "channels.*.dlq_retention_period",

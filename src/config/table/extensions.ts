@@ -11,7 +11,7 @@ export const EXTENSION_KEYS = [
   {
     path: "broker.amqp",
     kind: optionalBlock,
-    doc: "Enables AMQP 0-9-1. Without this block, the broker does not listen for AMQP.",
+    doc: "Enables AMQP 0-9-1. Without an `amqp` block, the broker does not listen for AMQP.",
   },
   { path: "broker.amqp.listen", kind: block, doc: "The AMQP listeners." },
   {
@@ -24,7 +24,8 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "The provider that stores durable AMQP queues. Its type must be sqlite or postgresql.",
+    doc: "The storage provider that holds durable AMQP queues. The provider's type must be " +
+      "sqlite or postgresql.",
   },
   {
     path: "broker.amqp.vhost",
@@ -63,15 +64,15 @@ export const EXTENSION_KEYS = [
       says: "limits.max_message_size if you set it, otherwise 64MiB",
       of: (_near, _root, _name, written) => written("broker.limits.max_message_size") ?? "64MiB",
     },
-    doc: "The maximum size of an AMQP message body. The provider's `max_bytes` applies if it is " +
-      "smaller.",
+    doc: "The maximum size of an AMQP message body. If the storage provider's `max_bytes` is " +
+      "smaller, `max_bytes` limits the message size instead.",
   },
   {
     path: "broker.amqp.max_ready",
     kind: count(1),
     default: "2000000",
-    doc: "The maximum number of ready messages in one AMQP queue. Further publishes are refused, " +
-      "and no queued message is dropped.",
+    doc: "The maximum number of ready messages in one AMQP queue. When a queue is at the " +
+      "limit, the broker refuses further publishes and drops no queued message.",
   },
   {
     path: "broker.amqp.max_ready_bytes",
@@ -88,8 +89,8 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.max_unacked",
     kind: count(1),
     default: "65535",
-    doc: "The maximum number of unacknowledged deliveries per AMQP channel. It also applies with " +
-      "prefetch 0.",
+    doc: "The maximum number of unacknowledged deliveries per AMQP channel. The limit also " +
+      "applies to a consumer with prefetch 0 (unlimited).",
   },
   {
     path: "broker.amqp.max_objects",
@@ -107,7 +108,8 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.outbound_high_water",
     kind: size("1"),
     default: "1MiB",
-    doc: "Deliveries to a connection pause while this many bytes wait to be sent to it.",
+    doc: "The number of unsent bytes at which the broker pauses deliveries to an AMQP " +
+      "connection.",
   },
   {
     path: "broker.amqp.crossing",
@@ -119,8 +121,9 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.when_full",
     kind: word("a way to treat a full queue", "refuse", "skip"),
     default: "refuse",
-    doc: "What happens to an MQTT message that is routed to a full durable queue. `refuse` " +
-      "refuses the publish. `skip` accepts it, and only that queue misses the message.",
+    doc: "What happens to an MQTT message that is routed to a full durable queue. With " +
+      "`refuse`, the broker refuses the publish. With `skip`, the broker accepts the " +
+      "publish, and only the full queue misses the message.",
   },
   {
     path: "broker.amqp.requeue_counts_attempt",
@@ -133,32 +136,35 @@ export const EXTENSION_KEYS = [
   {
     path: "ingest",
     kind: optionalBlock,
-    doc: "Copies published messages into SQL tables. Without this block, nothing is copied.",
+    doc: "Copies published messages into SQL tables. Without an `ingest` block, no messages " +
+      "are copied into tables.",
   },
   {
     path: "ingest.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "The provider whose database holds the tables. Its type must be sqlite or postgresql.",
+    doc: "The storage provider whose database holds the ingest tables. The provider's type " +
+      "must be sqlite or postgresql.",
   },
   {
     path: "ingest.include_amqp",
     kind: flag,
     default: "false",
-    doc: "Whether AMQP messages that are routed to MQTT topics are also copied.",
+    doc: "Whether AMQP messages that are routed to MQTT topics are also copied into the ingest " +
+      "tables.",
   },
   {
     path: "ingest.routes",
     kind: { of: "rows", short: routeInShort },
     required: true,
-    doc: "The routes. Each one copies the messages of some topics into a table. The short form " +
-      "of a route is `filter:table`.",
+    doc: "The list of ingest routes. Each route copies the messages of some topics into a " +
+      "table. The short form of a route is `filter:table`.",
   },
   {
     path: "ingest.routes.filter",
     kind: filter,
     required: true,
-    doc: "The topics whose messages are copied.",
+    doc: "The topics whose messages are copied into the table.",
   },
   {
     path: "ingest.routes.table",
@@ -181,22 +187,24 @@ export const EXTENSION_KEYS = [
   {
     path: "ingest.routes.columns",
     kind: { of: "columns" },
-    doc: "The payload keys that become columns, with their types. Use dots for nested keys.",
+    doc: "The JSON keys of the payload that become table columns, with their SQL types. Write " +
+      "a nested JSON key with dots, such as `pos.lat`.",
   },
   {
     path: "ingest.routes.levels",
     kind: { of: "levels" },
-    doc: "The topic levels that become TEXT columns. The first level is 1.",
+    doc: "The topic levels that become TEXT columns. Topic levels are numbered from 1.",
   },
   {
     path: "ingest.routes.index",
     kind: { of: "indexes" },
-    doc: "The indexes of the table. Each one is a column or a list of columns.",
+    doc: "The indexes of the table. Each index is a column or a list of columns.",
   },
   {
     path: "ingest.routes.unique",
     kind: { of: "texts" },
-    doc: "A message is not copied if a stored row has the same values in all of these columns.",
+    doc: "The columns that identify a duplicate. A message is not copied if a stored row has " +
+      "the same values in all `unique` columns.",
   },
   {
     path: "ingest.routes.rollups",
@@ -220,18 +228,18 @@ export const EXTENSION_KEYS = [
     path: "ingest.routes.rollups.time_zone",
     kind: { of: "text", fault: zoneFault },
     default: "UTC",
-    doc: "The time zone that decides where buckets begin.",
+    doc: "The time zone that decides when the rollup's time buckets, such as days, begin.",
   },
   {
     path: "ingest.routes.rollups.time",
     kind: text,
     default: { says: "the first TIMESTAMP column, or _received_at" },
-    doc: "The time column that assigns a row to its bucket.",
+    doc: "The time column that decides which time bucket of the rollup a row belongs to.",
   },
   {
     path: "ingest.routes.rollups.by",
     kind: { of: "texts" },
-    doc: "The columns to group by.",
+    doc: "The columns by which the rollup groups rows, as in SQL's GROUP BY.",
   },
   {
     path: "ingest.routes.rollups.values",
@@ -243,7 +251,8 @@ export const EXTENSION_KEYS = [
     path: "ingest.routes.rollups.retention_period",
     kind: seconds("1s", undefined, "keep everything"),
     default: "none",
-    doc: "How long a bucket is kept, counted from the bucket's end.",
+    doc: "How long the rollup keeps the aggregates of a time bucket, counted from the bucket's " +
+      "end.",
   },
 ] as const satisfies readonly Key[];
 

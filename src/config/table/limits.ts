@@ -35,8 +35,8 @@ export const LIMIT_KEYS = [
     path: "broker.limits.max_message_size",
     kind: size("1", LARGEST_PACKET),
     default: "1MiB",
-    doc: "The maximum size of an incoming MQTT packet. MQTT 5 clients receive it as Maximum " +
-      "Packet Size.",
+    doc: "The maximum size of an incoming MQTT packet. The broker announces the size limit to " +
+      "MQTT 5 clients as Maximum Packet Size.",
   },
   {
     path: "broker.limits.max_topic_length",
@@ -86,34 +86,35 @@ export const LIMIT_KEYS = [
     kind: seconds("1s", "4294967294s"),
     default: "30d",
     why: "a session whose client never returns has to end",
-    doc: "The longest time that a session is kept after its client disconnects. A client that " +
-      "asks for more gets this value.",
+    doc: "The longest time that a session is kept after its client disconnects. The broker " +
+      "lowers a longer Session Expiry Interval to `max_session_expiry`.",
   },
   {
     path: "broker.limits.max_keepalive",
     kind: seconds("1s", "65535s", "no ceiling"),
     default: "none",
     why: "MQTT's keep alive ends at 65535 seconds",
-    doc: "The maximum Keep Alive. A client that asks for more gets this value.",
+    doc: "The maximum Keep Alive. If a client asks for a longer Keep Alive, the broker uses " +
+      "`max_keepalive` instead.",
   },
   {
     path: "broker.limits.publish_rate",
     kind: count(1),
-    doc: "The maximum number of messages per second from one client. The broker slows a faster " +
-      "client down. By default there is no limit.",
+    doc: "The maximum number of messages per second from one client. The broker slows down a " +
+      "client that publishes faster than the limit. By default there is no limit.",
   },
   {
     path: "broker.limits.publish_bytes",
     kind: size("1"),
-    doc: "The maximum number of published bytes per second from one client. The broker slows a " +
-      "faster client down. By default there is no limit.",
+    doc: "The maximum number of published bytes per second from one client. The broker slows " +
+      "down a client that publishes faster than the limit. By default there is no limit.",
   },
   {
     path: "broker.limits.write_timeout",
     kind: milliseconds("1ms", undefined, "no deadline"),
     default: "5s",
-    doc: "The broker disconnects a client that reads nothing and acknowledges nothing for this " +
-      "long while data waits for it.",
+    doc: "How long a client with waiting data may read nothing and acknowledge nothing before " +
+      "the broker disconnects the client.",
   },
   {
     path: "broker.limits.slowest_reader",
@@ -125,17 +126,19 @@ export const LIMIT_KEYS = [
         return typeof timeoutMs === "number" && timeoutMs < 5_000 ? "none" : "4KiB";
       },
     },
-    doc: "The slowest read speed to allow for, in bytes per second. The broker cannot see a " +
-      "client read from the system's socket buffers. It waits as long as that takes at this " +
-      "speed before `write_timeout` starts.",
+    doc: "The slowest speed at which a healthy client is expected to read, in bytes per " +
+      "second. The broker cannot observe a client's progress through data that is already " +
+      "in the operating system's socket buffers. Before `write_timeout` starts, the broker " +
+      "allows the time that a client needs to read the socket buffers at the " +
+      "`slowest_reader` speed.",
   },
   {
     path: "broker.limits.connect_timeout",
     kind: seconds(),
     default: "10s",
     why: "a socket that never connects must not hold a place",
-    doc: "The time that a new connection has to send a complete CONNECT packet. It includes the " +
-      "TLS and WebSocket handshakes.",
+    doc: "The time that a new connection has to send a complete CONNECT packet. The timeout " +
+      "includes the TLS and WebSocket handshakes.",
   },
   {
     path: "broker.limits.max_connect_size",
@@ -150,8 +153,8 @@ export const LIMIT_KEYS = [
     path: "broker.limits.max_connect_rate",
     kind: count(1, undefined, "no bound"),
     default: "500",
-    doc: "The maximum number of new connections per second on each MQTT listener. Further " +
-      "connections wait.",
+    doc: "The maximum number of new connections per second on each MQTT listener. Connections " +
+      "above the rate limit wait until the broker accepts them.",
   },
   {
     path: "broker.limits.session_queue_bytes",
@@ -161,8 +164,9 @@ export const LIMIT_KEYS = [
       of: against(Math.max, "1MiB"),
     },
     why: "what a session is owed has to end somewhere",
-    doc: "The maximum size of the messages queued for a session or shared group that is offline " +
-      "or not reading. The oldest message is dropped first.",
+    doc: "The maximum size of the messages queued for a session or shared subscription that is " +
+      "offline or not reading. When the queue is full, the broker drops the oldest message " +
+      "first.",
   },
   {
     path: "broker.limits.burst_bytes",
@@ -173,6 +177,6 @@ export const LIMIT_KEYS = [
     },
     why: "a reader that is slower than its publishers would fill the memory",
     doc: "Extra queue space, above `session_queue_bytes`, for subscribers that are reading but " +
-      "fall behind. All of them share it.",
+      "fall behind. All subscribers share one `burst_bytes` allowance.",
   },
 ] as const satisfies readonly Key[];

@@ -22,7 +22,7 @@ function tcpKeys(listener: string): readonly Key[] {
     {
       path: `${listener}.tls`,
       kind: optionalBlock,
-      doc: "Enables TLS. Without this block, the listener is not encrypted.",
+      doc: "Enables TLS. Without a `tls` block, the listener is not encrypted.",
     },
     {
       path: `${listener}.tls.cert_file`,
@@ -46,8 +46,8 @@ function tcpKeys(listener: string): readonly Key[] {
     {
       path: `${listener}.tls.client_ca_file`,
       kind: file,
-      doc: "The CA certificates that are used to verify client certificates. Without this key, " +
-        "clients are not asked for one.",
+      doc: "The CA certificates that are used to verify client certificates. Without " +
+        "`client_ca_file`, the broker does not ask clients for a certificate.",
     },
     {
       path: `${listener}.tls.crl_file`,
@@ -95,8 +95,8 @@ function nameKey(listener: string): Key {
     path: `${listener}.name`,
     kind: { of: "text", fault: nameFault },
     default: { says: "the kind of listener, such as tcp" },
-    doc: "The listener's name in logs and HTTP routes. It is required if there are several " +
-      "listeners of one kind.",
+    doc: "The listener's name in logs and in the HTTP API. A name is required if there are " +
+      "several listeners of one kind.",
   };
 }
 
@@ -106,13 +106,17 @@ function passwordKey(listener: string, doc: string): Key {
 
 function mqttKeys(listener: string): readonly Key[] {
   return [
-    passwordKey(listener, "The listener's password file. It replaces `broker.mqtt.password_file`."),
+    passwordKey(
+      listener,
+      "The listener's own password file, used instead of `broker.mqtt.password_file`.",
+    ),
     {
       path: `${listener}.user_from_certificate`,
       kind: flag,
       default: { says: "true" },
-      doc: "Whether the name in a client certificate is used as the user name. If false, the " +
-        "client logs in with a user name and password as well.",
+      doc: "Whether the name in a client certificate is used as the user name. If " +
+        "`user_from_certificate` is false, a client with a certificate must also send a user " +
+        "name and password.",
     },
     {
       path: `${listener}.allow_anonymous`,
@@ -126,7 +130,7 @@ function mqttKeys(listener: string): readonly Key[] {
 }
 
 const OPERATOR_FILE =
-  "The listener's password file. It replaces `broker.operations.password_file`.";
+  "The listener's own password file, used instead of `broker.operations.password_file`.";
 
 /**
  * Returns an error message if a listener name is invalid. The name appears in log lines, and in
@@ -168,8 +172,8 @@ export const LISTENER_KEYS = [
     path: "broker.mqtt.listen.ws.same_origin",
     kind: flag,
     default: { says: "true, unless allowed_origins names a page on the listener's own port" },
-    doc: "Whether web pages from the listener's own host and port may connect. If this is false " +
-      "and `allowed_origins` is empty, every page may connect.",
+    doc: "Whether web pages from the listener's own host and port may connect. If " +
+      "`same_origin` is false and `allowed_origins` is empty, every page may connect.",
   },
   {
     path: "broker.mqtt.listen.ws.allowed_origins",
@@ -189,8 +193,8 @@ export const LISTENER_KEYS = [
   {
     path: "broker.operations",
     kind: optionalBlock,
-    doc: "Enables the HTTP server for the web page, health checks, metrics and the API. Without " +
-      "this block, there is no HTTP server.",
+    doc: "Enables the HTTP server for the web page, health checks, metrics and the API. " +
+      "Without an `operations` block, the broker runs no HTTP server.",
   },
   {
     path: "broker.operations.listen",
@@ -218,22 +222,23 @@ export const LISTENER_KEYS = [
     path: "broker.operations.password_file",
     field: false,
     kind: file,
-    doc: "The operators' password file for all HTTP listeners that do not have their own.",
+    doc: "The password file for the users of the HTTP server (operators). An HTTP listener " +
+      "with its own `password_file` uses that file instead.",
   },
   {
     path: "broker.operations.actions",
     kind: flag,
     default: "false",
-    doc: "Whether operators may make changes over HTTP, such as disconnecting a client. This " +
-      "requires a `password_file`.",
+    doc: "Whether operators may make changes over HTTP, such as disconnecting a client. " +
+      "Enabling `actions` requires a `password_file`.",
   },
   {
     path: "broker.operations.min_scrape_interval",
     kind: seconds("60s"),
     default: "60s",
     why: "the metrics are gathered at most once a minute",
-    doc: "The minimum time between two collections of the metrics. An earlier request gets the " +
-      "previous result.",
+    doc: "The minimum time between two collections of the metrics. A `/metrics` request within " +
+      "the interval gets the previously collected values.",
   },
 ] as const satisfies readonly Key[];
 

@@ -13,13 +13,14 @@ export const PROCESS_KEYS = [
     field: "brokerId",
     kind: text,
     required: true,
-    doc: "The name of this broker. It appears in every log line and in the metrics.",
+    doc: "The name of this broker. The broker's name appears in every log line and in the " +
+      "metrics.",
   },
   {
     path: "broker.log_level",
     kind: word("a log level", "debug", "info", "warn", "error"),
     default: "info",
-    doc: "The lowest level that is logged.",
+    doc: "The lowest severity of the messages that the broker logs.",
   },
   {
     path: "broker.pid_file",
@@ -54,8 +55,8 @@ export const PROCESS_KEYS = [
   {
     path: "broker.mqtt.acl_file",
     kind: file,
-    doc: "The file that defines roles and assigns them to users. Without it, every connected " +
-      "client may do everything.",
+    doc: "The file that defines roles and assigns them to users. Without an ACL file, every " +
+      "connected client may do everything.",
   },
   {
     path: "broker.mqtt.sys_interval",

@@ -37,7 +37,7 @@ export const STORAGE_KEYS = [
     path: "broker.storage.default",
     kind: provider,
     required: true,
-    doc: "The provider that is used wherever no `storage` key names another.",
+    doc: "The storage provider for all data that has no `storage` key of its own.",
   },
   {
     path: "broker.storage.default_retention_period",
@@ -79,8 +79,8 @@ export const STORAGE_KEYS = [
     path: "broker.storage.providers.*.file_mode",
     kind: { of: "mode" },
     only: SQLITE,
-    doc: "The permissions that the broker sets on the database at each start. Without this key, " +
-      "a new file gets 0600.",
+    doc: "The permissions that the broker sets on the database at each start. Without " +
+      "`file_mode`, a new database file gets 0600.",
   },
   {
     path: "broker.storage.providers.*.file_group",
@@ -93,8 +93,8 @@ export const STORAGE_KEYS = [
     kind: seconds("5s", "1h"),
     default: "60s",
     only: SQLITE,
-    doc: "How long publishes wait while another program holds the database's write lock. After " +
-      "that they are refused.",
+    doc: "How long publishes wait while another program holds the database's write lock. The " +
+      "broker refuses a publish that has waited longer.",
   },
   {
     path: "broker.storage.providers.*.snapshot_dir",
@@ -107,8 +107,9 @@ export const STORAGE_KEYS = [
   {
     path: "broker.storage.providers.*.max_bytes",
     kind: size("1"),
-    doc: "The maximum size of the provider's data. Publishes are refused a little below it, so " +
-      "that the broker still has space for the writes that free data.",
+    doc: "The maximum size of the provider's data. The broker refuses publishes a little below " +
+      "`max_bytes`, to keep space for the writes that lead to deleting data, such as job " +
+      "acknowledgements.",
   },
   {
     path: "broker.storage.providers.*.acknowledge",
@@ -118,25 +119,27 @@ export const STORAGE_KEYS = [
       of: (near) => near("type") === "postgresql" ? "synced" : "committed",
     },
     only: [...SQLITE, ...POSTGRESQL],
-    doc: "When the broker acknowledges a message. `committed`: after the database commit. " +
-      "`synced`: after the commit is flushed to disk. `replicated` (PostgreSQL only): after " +
-      "it is also on a standby server's disk.",
+    doc: "When the broker acknowledges a message. With `committed`, the broker acknowledges " +
+      "after the database commit. With `synced`, the broker acknowledges after the commit " +
+      "is flushed to disk. With `replicated` (PostgreSQL only), the broker acknowledges " +
+      "after the commit is also on a standby server's disk.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_interval",
     field: false,
     kind: milliseconds("1ms", "1s", "one transaction for each publish"),
     only: SQLITE,
-    doc: "How long a transaction waits for more messages before it commits. By default it " +
-      "commits at once, and messages that arrive during a commit form the next transaction.",
+    doc: "How long a transaction waits for more messages before it commits. By default a " +
+      "transaction commits at once, and messages that arrive during a commit form the next " +
+      "transaction.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_max_records",
     field: false,
     kind: count(2),
     only: SQLITE,
-    doc: "A transaction commits early when it has this many records. Set this key together with " +
-      "`publish_commit_interval`.",
+    doc: "The number of messages at which a transaction commits without waiting for more. Set " +
+      "`publish_commit_max_records` together with `publish_commit_interval`.",
   },
   {
     path: "broker.storage.providers.*.read_connections",
@@ -178,30 +181,32 @@ export const STORAGE_KEYS = [
     path: "broker.storage.providers.*.password_file",
     kind: file,
     only: POSTGRESQL,
-    doc: "A file that holds the password of the user in `url`. The broker reads it for each new " +
-      "connection.",
+    doc: "A file that holds the password of the user in `url`. The broker reads the password " +
+      "file again for each new database connection.",
   },
   {
     path: "broker.storage.providers.*.schema",
     kind: { of: "text", fault: schemaNameFault },
     default: DEFAULT_SCHEMA,
     only: POSTGRESQL,
-    doc: "The schema for the provider's tables. The broker creates it if it does not exist.",
+    doc: "The schema for the provider's tables. The broker creates the schema if the schema " +
+      "does not exist.",
   },
   {
     path: "broker.storage.providers.*.pool_size",
     kind: count(1, 32),
     default: "4",
     only: POSTGRESQL,
-    doc: "The maximum number of connections for reading. The broker also uses one connection for " +
-      "writing and one for its lease.",
+    doc: "The maximum number of connections for reading. The broker also uses one connection " +
+      "for writing and one for the lock that marks it as the active broker.",
   },
   {
     path: "broker.storage.providers.*.lease",
     kind: seconds("1s", "1h"),
     default: "5s",
     only: POSTGRESQL,
-    doc: "A standby broker takes over if this broker does not renew its lease for this long.",
+    doc: "How long the active broker may be out of contact with the database before a standby " +
+      "broker takes over.",
   },
   {
     path: "broker.storage.providers.*.wait_for_database",
@@ -209,7 +214,8 @@ export const STORAGE_KEYS = [
     kind: seconds("1s", "1h"),
     default: "15s",
     only: POSTGRESQL,
-    doc: "How long publishes wait while the server is unreachable. After that they are refused.",
+    doc: "How long publishes wait while the server is unreachable. The broker refuses a " +
+      "publish that has waited longer.",
   },
   {
     path: "broker.storage.providers.*.statement_timeout",
@@ -229,7 +235,7 @@ export const STORAGE_KEYS = [
     path: "broker.retained.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "The provider that stores retained messages.",
+    doc: "The storage provider that holds retained messages.",
   },
   {
     path: "broker.retained.retention_period",
@@ -247,8 +253,10 @@ export const STORAGE_KEYS = [
     path: "broker.qos2.max_inflight_per_client",
     kind: count(1, 65_535),
     default: "1024",
-    doc: "The maximum number of unfinished publishes per client. MQTT 5 clients receive it as " +
-      "Receive Maximum. From MQTT 3.1.1 clients, the broker reads this many at a time.",
+    doc: "The maximum number of unfinished publishes per client. The broker announces the " +
+      "limit to MQTT 5 clients as Receive Maximum. MQTT 3.1.1 has no Receive Maximum, so " +
+      "the broker reads at most `max_inflight_per_client` publishes at a time from such " +
+      "clients.",
   },
   {
     path: "broker.qos2.expires_after",
@@ -261,15 +269,16 @@ export const STORAGE_KEYS = [
     path: "broker.share.expires_after",
     kind: seconds(),
     default: { says: "kept as long as the group has a member session" },
-    doc: "The age at which a message that waits for a group is dropped. A record of a channel is " +
-      "only skipped and stays in the channel.",
+    doc: "The age at which the broker drops a message that waits for a shared subscription. If " +
+      "a channel stores the expired message, the shared subscription skips the message, but " +
+      "the channel keeps it.",
   },
   {
     path: "broker.share.deliver_expired",
     kind: flag,
     default: "false",
-    doc: "Whether groups receive records of append channels that are older than their Message " +
-      "Expiry Interval or `expires_after`.",
+    doc: "Whether shared subscriptions receive records of append channels that are older than " +
+      "their Message Expiry Interval or `expires_after`.",
   },
   {
     path: "broker.session",
@@ -281,14 +290,14 @@ export const STORAGE_KEYS = [
     path: "broker.session.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "The provider that stores sessions and their queued messages.",
+    doc: "The storage provider that holds sessions and their queued messages.",
   },
   {
     path: "broker.session.will_grace",
     kind: seconds(),
     default: { says: "1.5 times the client's Keep Alive, from 5s to 60s" },
-    doc: "After a restart, the broker waits at most this long for a client to reconnect before " +
-      "it publishes a Will that has no Will Delay.",
+    doc: "The longest time that a restarted broker waits for a client to reconnect before it " +
+      "publishes the client's Will. The setting applies to Wills that have no Will Delay.",
   },
   {
     path: "broker.session.ack_commit_interval",
