@@ -175,13 +175,19 @@ export class OpenDeliveries implements RowOrigin {
    * Resends, in order, the unacknowledged deliveries that were held back because the client lacked
    * the read permission. Stops at the first delivery that the client still may not read, and
    * returns that delivery.
+   * With `wide_filters: narrow`, such a delivery is skipped instead.
    */
   sendWithheld(): WindowEntry | undefined {
     if (!this.#withholding) return undefined;
-    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) {
+    const { outbox, access } = this.consumer.session;
+    let next = this.#oldest;
+    while (next !== undefined) {
+      const entry: WindowEntry = next;
+      next = entry.newer;
       if (entry.state !== "withheld") continue;
-      if (!this.#mayRead(entry)) return entry;
-      this.consumer.session.outbox.sendWithheld(entry);
+      if (this.#mayRead(entry)) outbox.sendWithheld(entry);
+      else if (access?.rules.narrows) outbox.skipWithheld(entry);
+      else return entry;
     }
     this.#withholding = false;
     return undefined;

@@ -352,6 +352,20 @@ export class Outbox implements Taker {
     this.#resendSome();
   }
 
+  /**
+   * Ends a withheld entry without sending it again. The client may hold the packet identifier of a
+   * QoS 2 entry, so that exchange continues as if its PUBREC had arrived.
+   */
+  skipWithheld(entry: WindowEntry): void {
+    if (entry.qos === 1) {
+      this.window.remove(entry);
+      return entry.source.acknowledged(entry);
+    }
+    this.window.readmit(entry);
+    this.window.sent(entry);
+    this.#receive(entry);
+  }
+
   /** Closes the client's connection. The session is not ended. */
   hangUp(closeReason: CloseReason): void {
     this.#link?.end(closeReason);
@@ -380,12 +394,17 @@ export class Outbox implements Taker {
       this.#link?.release(packetId);
       return;
     }
-    entry.state = "received";
     this.#answers++;
+    this.#receive(entry);
+  }
+
+  /** Lets the source store that `entry` needs no further PUBLISH, and then sends the PUBREL. */
+  #receive(entry: WindowEntry): void {
+    entry.state = "received";
     entry.source.received(entry, () => {
       if (entry.state !== "received") return;
       entry.state = "released";
-      this.#link?.release(packetId);
+      this.#link?.release(entry.packetId);
     });
   }
 
