@@ -73,6 +73,7 @@ Deno.test("05 9 a scripted day: every metric, its type, its labels, and nothing 
       "deliveries_refused_total",
       "deliveries_dropped_total",
       "deliveries_evicted_total",
+      "crossing_withheld_total",
       "deliveries_expired_total",
       "shares_drained_total",
       "latest_superseded_total",

@@ -73,7 +73,7 @@ export const LIMIT_KEYS = [
     path: "broker.limits.max_connections",
     kind: count(1),
     default: "10000",
-    doc: "The maximum number of connections on all MQTT listeners together.",
+    doc: "The maximum number of connections on all MQTT and AMQP listeners together.",
   },
   {
     path: "broker.limits.max_subscriptions",
