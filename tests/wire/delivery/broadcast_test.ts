@@ -448,7 +448,7 @@ rules(
       await nothingMore(reader);
       gate.open();
       for (const payload of ["1", "2", "3", "4"]) await taken(reader, "order/x", payload);
-      house.faults.refuse("submit", "failed", 1);
+      house.faults.refuse("submit", "full", 1);
       await published(writer, "order/x", "lost", { qos: 0, retain: true });
       await published(writer, "order/x", "5", { qos: 0 });
       await taken(reader, "order/x", "5");
