@@ -1,7 +1,7 @@
 # saguin: everything a clone needs, from Node, npm and make alone.
 #
 #   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
-#   make test     unit, contract, wire and crash tests
+#   make test     unit, contract and wire tests; make test-long  kills, fuzzing and load
 #   make build    executables in dist/; make deb, make npm  packages
 #   make ci       what .ci/run calls: check, test-executable, test-built, interop, compat-executable, bench-smoke
 #
@@ -18,12 +18,14 @@ DENO := $(PINNED)
 export NO_COLOR := 1
 export DENO_NO_UPDATE_CHECK := 1
 
-# Every *_test.ts is run by one of `test`, `interop` and `test-built`; `check` sees to that.
+# Every *_test.ts is run by one of `test`, `test-long`, `interop` and `test-built`; `check` sees to that.
 ALL_TESTS := $(sort $(shell find tests -name '*_test.ts'))
 INTEROP_TESTS := $(filter tests/interop/%,$(ALL_TESTS))
 BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
-TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
-CAMPAIGNS = $(shell grep -l 'support/campaign\.ts' $(TESTS) $(INTEROP_TESTS))
+OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
+LONG_TESTS := $(filter $(shell grep '^[%t]' tests/long_tests.txt),$(OWN_TESTS))
+TESTS := $(filter-out $(LONG_TESTS),$(OWN_TESTS))
+CAMPAIGNS = $(shell grep -lE 'support/campaign\.ts|\bseeded."' $(OWN_TESTS) $(INTEROP_TESTS))
 BENCHES := $(wildcard bench/*.ts)
 TYPED = main.ts worker.ts $(shell find src packaging -name '*.ts')
 
@@ -43,7 +45,7 @@ VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
-.PHONY: run test check peers interop compat bench bench-smoke campaign build deb npm test-executable \
+.PHONY: run test test-long check peers interop compat bench bench-smoke campaign build deb npm test-executable \
 	compat-executable test-built release-check ci clean dependencies
 
 run: bin/saguin run/saguin.yaml
@@ -53,6 +55,9 @@ run: bin/saguin run/saguin.yaml
 # Some files alone: make test TESTS='tests/topics/tree_test.ts'
 test: bin/saguin
 	@$(SIDE_BY_SIDE) $(TESTS)
+
+test-long: bin/saguin
+	@$(SIDE_BY_SIDE) $(LONG_TESTS)
 
 check: dependencies
 	@$(DENO) check --quiet --cached-only $(TYPED)
@@ -87,7 +92,7 @@ bench-smoke:
 # The seeded campaigns (kills under load, malformed streams, fuzzing, random steps) at ten times their
 # length in CI. Their seeds are printed; SAGUIN_SEED repeats one.
 campaign: bin/saguin peers
-	SAGUIN_CAMPAIGN=10 $(SIDE_BY_SIDE) $(sort $(CAMPAIGNS) $(filter tests/crash/%,$(TESTS)))
+	SAGUIN_CAMPAIGN=10 $(SIDE_BY_SIDE) $(sort $(CAMPAIGNS) $(filter tests/crash/%,$(LONG_TESTS)))
 
 build: dependencies
 	packaging/tools.sh $(subst $(comma), ,$(TARGETS))
@@ -118,14 +123,14 @@ test-built: deb npm
 	  SAGUIN_FILE=$(BUILT)-linux-arm64/saguin \
 	  SAGUIN_BIN=$(CURDIR)/tests/packaging/built/support/on_arm64.sh $(SMOKE)
 
-# `test`, the suites that start a broker doing so with the executable that was built. Where it cannot be
+# `test` and `test-long`, with the built executable wherever they start a broker. If it cannot be
 # built they run from source, so that one failure does not hide the others; it stays a failure.
 # The variable is the service's, for a compiled executable; a portable one drops it and sets its own.
 EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 \
 	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin SAGUIN_CACHE=$(CURDIR)/.packaging/cache
 test-executable:
-	@if $(MAKE) build TARGETS=$(HOST); then $(MAKE) test $(EXECUTABLE); \
-	else $(MAKE) test; echo "test-executable: there is no executable to test" >&2; exit 1; fi
+	@if $(MAKE) build TARGETS=$(HOST); then $(MAKE) --keep-going test test-long $(EXECUTABLE); \
+	else $(MAKE) --keep-going test test-long; echo "test-executable: there is no executable to test" >&2; exit 1; fi
 
 # `compat` with the executable that `test-executable` built. If that build failed, it runs from source.
 compat-executable:
