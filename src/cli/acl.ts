@@ -149,8 +149,8 @@ function cell(value: string | number): string {
 }
 
 /**
- * Returns the actions that an ACL rule allows, followed by the features that it denies, in the form
- * `deny:NAME`. Both share one column of the tab-separated output.
+ * Lists what an ACL rule allows and denies, for one column of the output. Allowed actions come
+ * first. Denied features follow as `deny:NAME`.
  */
 function verbsOf({ verbs, denies }: GrantRow): readonly string[] {
   return [...verbs, ...denies.map((feature) => `deny:${feature}`)];

@@ -140,9 +140,11 @@ function command(
 }
 
 /**
- * Inserts `--` after the subcommand of `--passwd`, such as `add`, so that the remaining arguments
- * are never parsed as flags. A password may begin with a dash, and an error about an unknown flag
- * would print the password.
+ * Inserts `--` after the subcommand of `--passwd`, such as `add`. The remaining arguments are then
+ * never parsed as flags.
+ *
+ * This protects a password that begins with a dash. The parser would otherwise print it in an
+ * "unknown flag" error.
  */
 function behindPasswd(argv: readonly string[]): readonly string[] {
   const end = argv.indexOf("--");
@@ -157,8 +159,8 @@ function behindPasswd(argv: readonly string[]): readonly string[] {
 }
 
 /**
- * Reorders the arguments so that a flag without a value comes before a flag that takes one. In
- * `--check-config --output FILE`, `--output` would otherwise be read as the file name.
+ * Reorders flags so that one flag is not mistaken for the value of another. For example,
+ * `--check-config --output FILE` becomes `--output --check-config FILE`.
  */
 function switchesFirst(args: string[]): string[] {
   const flagAt = (i: number) => FLAGS.find(({ name }) => args[i] === `--${name}`);

@@ -29,8 +29,8 @@ export interface Input {
    * Asks for passwords: shows each prompt and reads one line without echo. Echo stays off between
    * the prompts. Returns undefined if the user cancels.
    *
-   * If standard input is not a terminal, no prompts are shown. Piped input may have fewer lines
-   * than prompts, but at least one, because a piped password need not be repeated.
+   * If standard input is not a terminal, no prompts are shown. A piped password need not be
+   * repeated, so one line of input is enough.
    */
   secrets(prompts: readonly string[]): Promise<readonly string[] | undefined>;
 }

@@ -32,8 +32,8 @@ export interface RouteStreams {
 }
 
 /**
- * One line of the output of `--route`: a topic or filter, and a channel that it matches. `channel`
- * and `why` are null if no channel matches.
+ * One output line of `--route`. It pairs a topic or filter with a matching channel. `channel` and
+ * `why` are null if no channel matches.
  */
 interface RouteLine {
   readonly subject: string;

@@ -102,9 +102,9 @@ function hostFault(host: string): string | undefined {
 }
 
 /**
- * Returns true if two listeners cannot bind both addresses. That is so if the ports are equal and
- * the hosts are equal or one host means all interfaces. Host names are not looked up in DNS. Port 0
- * never conflicts.
+ * Returns true if two listener addresses conflict. They conflict if they have the same port and the
+ * same host. A wildcard host, such as `0.0.0.0`, matches every host. Host names are not looked up
+ * in DNS. Port 0 never conflicts.
  */
 export function clash(a: Address, b: Address): boolean {
   if (a.port !== b.port || a.port === 0) return false;

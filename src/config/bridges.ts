@@ -39,9 +39,11 @@ export interface BridgeRule {
    */
   readonly topic: string | undefined;
   /**
-   * The name and size limit of the buffer in which outgoing messages wait for the remote broker.
-   * The buffer is for topics that no channel stores, and is in the same storage provider as the
-   * sessions. Undefined means that such messages are not buffered.
+   * The name and size limit of the buffer for messages that wait to be sent to the remote broker.
+   * Undefined if the rule has no buffer.
+   *
+   * The buffer is only for topics that no channel stores. It uses the same storage provider as the
+   * sessions.
    */
   readonly keep: { readonly store: string; readonly bytes: number } | undefined;
 }
@@ -73,9 +75,8 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
 }
 
 /**
- * Returns the storage name of the buffer for the outgoing messages of one bridge rule. The name
- * depends only on the bridge and the filter, so buffered messages survive other changes to the
- * rule.
+ * Returns the name under which a bridge rule stores its unsent messages. The name depends only on
+ * the bridge and the topic filter. The messages therefore survive other changes to the rule.
  */
 function keptStore(bridge: string, filter: string): string {
   return `$bridge/${bridge}/${createHash("sha256").update(filter).digest("hex").slice(0, 12)}`;

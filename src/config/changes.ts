@@ -2,15 +2,16 @@
 import type { Block, Settings } from "./settings.ts";
 
 /**
- * The configuration keys whose changes take effect on a reload, without a restart. Each is given by
- * the last part of its path.
+ * The configuration keys that a reload can change without a restart. Only the last part of each
+ * key's path is listed.
  */
 const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
 
 /**
- * Returns the paths of the changed configuration keys that take effect only after a restart.
- * Default values are compared too. An added or removed channel, listener or other list item is
- * reported once, without its keys. The paths are in schema order, with removed keys last.
+ * Returns the paths of the changed configuration keys that need a restart.
+ *
+ * Default values are compared too. An added or removed list item, such as a channel, counts as one
+ * change. The paths are in schema order, with removed keys last.
  * @param started the settings with which the broker started
  * @param now the settings that a reload has read
  */
@@ -30,8 +31,8 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
 }
 
 /**
- * Marks the start of a channel, listener or other list item when a configuration is flattened into
- * a map from path to text. The item's own keys follow the marker.
+ * A placeholder value for a list item, such as a channel or a listener. Configurations are compared
+ * as flat maps from path to value. In such a map, the placeholder comes before the item's own keys.
  */
 const ITEM = "\0";
 

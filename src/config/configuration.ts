@@ -209,8 +209,8 @@ export type ProviderConfiguration =
   | PostgresqlProviderConfiguration;
 
 /**
- * The settings of a storage provider of the given type that are copied unchanged from the
- * configuration file, plus the provider's name and file position.
+ * The settings that every storage provider of the given type has. They include the provider's name
+ * and its position in the configuration file.
  */
 type ProviderBase<Type extends string> = Fields<"broker.storage.providers.*", Type> & {
   readonly name: string;
@@ -308,10 +308,7 @@ export interface AppendChannelConfiguration extends ChannelConfigurationBase {
 export interface LatestChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "latest";
   readonly retentionPeriodMs: number | undefined;
-  /**
-   * How long a channel that keeps the latest value of each topic remembers that a value was
-   * deleted. Undefined means forever.
-   */
+  /** How long the channel remembers that a topic's value was deleted. Undefined means forever. */
   readonly deletionRetentionPeriodMs: number | undefined;
 }
 
@@ -334,7 +331,7 @@ export interface QueueChannelConfiguration extends ChannelConfigurationBase {
 }
 
 /**
- * The delay before a queue delivers a failed job again: none, or one that grows linearly or
+ * The delay before a queue delivers a failed job again. The delay is zero, or it grows linearly or
  * exponentially with each attempt. The storage layer's `Backoff` type has the same shape.
  */
 export type BackoffConfiguration =

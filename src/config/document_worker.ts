@@ -30,8 +30,8 @@ interface DocumentAnswer {
 }
 
 /**
- * One YAML node or mapping key, in the flat form that is sent between threads. `content` is the
- * node's text, or the number of its children, which follow it in the list.
+ * One YAML node or mapping key, as it is sent between threads in a flat list. For a scalar or a
+ * key, `content` is the text. For a list or mapping, it is the number of children, which come next.
  */
 type Flat = [
   form: DocumentNode["form"] | "key",

@@ -12,8 +12,8 @@ import type { Key, Kind } from "./table/key.ts";
 import { type KeyRow, schemaAt } from "./table/schema.ts";
 
 /**
- * The functions that read a validated setting into a field of the configuration object, by the
- * setting's value type.
+ * One function for each type of configuration value, such as a size or a flag. Each function
+ * returns the value of a validated setting.
  */
 const READERS = {
   text: readString,
@@ -44,17 +44,17 @@ function readNumber(block: Block, name: string): number | undefined {
 type PlainKind = keyof typeof READERS;
 
 /**
- * The object type for the settings of one configuration section, such as `Fields<"broker.limits">`.
- * Some sections have a `type` key, such as `type: sqlite`; `Type` selects the settings for one such
- * value.
+ * The TypeScript type of one configuration section, such as `Fields<"broker.limits">`. In some
+ * sections, the allowed keys depend on the `type` key. `Type` is then that key's value, such as
+ * `"sqlite"`.
  */
 export type Fields<Path extends string, Type extends string = never> = {
   readonly [Row in KeyRow as FieldName<Row, Path, Type>]: KeyValue<Row> | Unset<Row, Type>;
 };
 
 /**
- * The camel-case field name for the configuration key that `Row` defines. It is `never` if the key
- * gives no field in the section at `Path`.
+ * Converts the name of a configuration key to its camel-case field name. `Row` is the key's
+ * definition. The result is `never` if the section at `Path` has no field for the key.
  */
 type FieldName<Row extends Key, Path extends string, Type extends string> = Row extends
   { path: `${Path}.${infer Name}`; kind: { of: PlainKind } }
@@ -80,8 +80,8 @@ type KeyValue<Row extends Key> = Row["kind"] extends { words: readonly (infer Wo
   : NonNullable<ReturnType<(typeof READERS)[Row["kind"]["of"] & PlainKind]>>;
 
 /**
- * Adds `undefined` to the type of a configuration field that can be unset, because its key accepts
- * `none` or can be absent. For other fields it is `never`.
+ * This type is `undefined` if a configuration key can have no value, and `never` otherwise. A key
+ * can have no value if it accepts `none` or can be absent.
  */
 type Unset<Row extends Key, Type extends string> = Row["kind"] extends { none: string } ? undefined
   : Row extends { required: true } | { default: string | { of: unknown } } ? never

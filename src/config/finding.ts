@@ -28,8 +28,8 @@ export interface Finding {
   /** The invalid value as the user wrote it, if the error is about a value. */
   readonly value?: string;
   /**
-   * Describes the error and how to fix it. The report prints this text after the key and the value,
-   * to complete the sentence.
+   * Describes the error and how to fix it. The error report prints this text after the key and its
+   * value.
    */
   readonly message: string;
 }
@@ -58,8 +58,8 @@ export class Findings {
   }
 
   /**
-   * Remembers the text of a YAML file for the error report. If the text has a typo, the report
-   * shows the typo instead of the misleading errors that it caused.
+   * Keeps the text of a YAML file, so that the error report can search it for typos. A typo that is
+   * found replaces the misleading errors that it caused.
    */
   read(file: string, text: string): void {
     this.#texts.set(file, text);

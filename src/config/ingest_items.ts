@@ -1,7 +1,8 @@
 /**
  * Parses the `columns`, `levels` and `index` keys, which define an SQL table for ingested messages.
- * A parsed setting can hold only a list of strings. Each item is therefore kept as one line of
- * YAML, with nested values written as JSON.
+ *
+ * The result for each key is a list of strings, because settings cannot hold nested values. Each
+ * string is one line of YAML, with nested values written as JSON.
  */
 import type { DocumentNode, MapNode } from "./document.ts";
 import { COLUMN_TYPES, type ColumnType, type DocumentPath } from "./ingest_table.ts";
@@ -34,9 +35,10 @@ function isType(text: string): boolean {
 }
 
 /**
- * Parses a path to a value in a JSON payload, such as `a.b-c[0]["d.e"]`. A path that starts with an
- * array index gets the prefix `payload`, because an array payload is stored as `{"payload":
- * [...]}`.
+ * Parses a path to a value in a JSON payload, such as `sensors[0].temperature`.
+ *
+ * A payload that is an array is stored as `{"payload": [...]}`. A path that starts with an array
+ * index therefore gets the prefix `payload`.
  */
 export function pathOf(text: string): DocumentPath | undefined {
   if (/[\\\p{Cc}]/u.test(text)) return undefined;
@@ -97,8 +99,8 @@ export function readIndexes(node: DocumentNode, refuse: RefuseItem): string[] | 
 }
 
 /**
- * Converts a string from a parsed `columns`, `levels` or `index` setting back into its value.
- * Nested values were saved as JSON; a plain name is returned as it is.
+ * Decodes one item of a `columns`, `levels` or `index` setting. JSON text is parsed, and a plain
+ * name is returned unchanged.
  */
 export function itemOf<T>(text: string): T | string {
   return /^["[{]/.test(text) ? JSON.parse(text) : text;

@@ -31,9 +31,10 @@ export function timeIndex(table: string): string {
 }
 
 /**
- * Returns the name of the index on a column, `<table>__<column>`. The names `<table>__t` and
- * `<table>__tt` belong to built-in indexes, so a column called `t` or `tt` gets the suffix
- * `_column`.
+ * Returns the name of the index on a column: `<table>__<column>`.
+ *
+ * The built-in indexes already use the names `<table>__t` and `<table>__tt`. For a column called
+ * `t` or `tt`, the index name therefore ends in `_column`.
  */
 export function columnIndex(table: string, key: string): string {
   const column = columnName(key);

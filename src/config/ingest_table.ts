@@ -21,8 +21,8 @@ export type ColumnSource =
 export interface IngestTable {
   readonly name: string;
   /**
-   * The type of each column, by its name in the configuration. Unless another source is configured,
-   * that name is also the path to the value in the JSON payload, such as `pos.lat`.
+   * The type of each column, by its configured name. By default, the name is also the path to the
+   * value in the JSON payload, such as `pos.lat`.
    */
   readonly columns: ReadonlyMap<string, ColumnType>;
   readonly sources?: ReadonlyMap<string, ColumnSource>;
@@ -45,8 +45,8 @@ export interface Rollup {
   readonly every: string;
   readonly timeZone: string;
   /**
-   * The column of the source table that assigns each row to a time bucket. `by` and `values` also
-   * name source columns: those to group by and those to aggregate.
+   * The source table's column that decides the time bucket of a row. `by` lists the columns to
+   * group by, and `values` lists the columns to aggregate.
    */
   readonly time: string;
   readonly by: readonly string[];
@@ -97,8 +97,10 @@ export function timeColumnOf(table: IngestTable): string {
 }
 
 /**
- * Returns the indexes to create for a table. Besides the configured ones, an index is added on the
- * columns that detect duplicates (`unique`), unless another index starts with those columns.
+ * Returns the indexes to create for a table.
+ *
+ * The `unique` columns need an index to detect duplicate rows. That index is added unless a
+ * configured index already starts with those columns.
  */
 export function indexesOf({ name, index, unique }: IngestTable): TableIndex[] {
   const lists: (readonly string[])[] = index.map((keys) => [keys].flat().map(columnName));

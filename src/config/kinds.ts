@@ -29,7 +29,7 @@ import { headed, quote, yamlText } from "./yaml_text.ts";
 
 /**
  * The functions that parse, describe and print one kind of configuration value, such as a size.
- * Kinds that contain further keys have no parse function, because `walk.ts` reads them.
+ * Nested sections have no parse function here, because `walk.ts` reads them.
  */
 interface Treatment<K extends Kind> {
   /** Describes a valid value, for use in an error message. */

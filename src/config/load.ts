@@ -28,13 +28,11 @@ export type Loading =
   | { readonly findings: string };
 
 /**
- * Reads and validates a configuration file, both at startup and for `--check-config`. Returns the
- * configuration or an error report, and never throws because of the file's content. It opens no
- * socket and no storage.
+ * Reads and validates a configuration file. Returns the configuration or an error report. It never
+ * throws because of the file's content, and opens no socket and no storage.
  *
- * @param openFiles if true, an error report also lists unreadable files that the configuration
- *   refers to, such as a password file. For a valid configuration, this function does not open
- *   those files
+ * @param openFiles if true, an error report also lists unreadable password files and other
+ *   referenced files. Those files are opened only if the configuration already has errors
  */
 export function loadConfiguration(
   path: string,

@@ -131,8 +131,8 @@ export function range(kind: KindOf<"count" | "size" | "duration">): string {
 }
 
 /**
- * Returns true if a numeric configuration key has no meaningful maximum. Its only limit is then the
- * range of a JavaScript integer or of an MQTT interval.
+ * Returns true if a numeric configuration key has no practical maximum. Its maximum is then the
+ * largest safe JavaScript integer, or the longest MQTT interval.
  */
 export function isOpen(kind: KindOf<"count" | "size" | "duration">): boolean {
   return kind.max === Number.MAX_SAFE_INTEGER ||

@@ -1,6 +1,6 @@
 /**
- * Types for a parsed configuration file, before its keys are checked against each other. They hold
- * the value and the file position of each key that was written or has a default.
+ * Types for a parsed configuration file. They hold the value and the file position of each key,
+ * including defaults. At this stage, the keys have not been checked against each other.
  */
 import type { Place } from "./finding.ts";
 import { type Key, NONE, type SettingValue } from "./table/key.ts";
@@ -70,8 +70,8 @@ export class Block {
   }
 
   /**
-   * True if a key of this section is invalid. Checks use this to avoid a second error, because a
-   * key that seems to be missing may only be misspelled.
+   * True if this section has an invalid key. Checks then do not report a missing key, because the
+   * user may only have misspelled it.
    */
   get blamed(): boolean {
     return this.#refused.size > 0;
@@ -125,8 +125,8 @@ export class Block {
   }
 
   /**
-   * Returns the nested section under `key`. Use it only for a section that always exists, because
-   * it is filled with defaults when absent.
+   * Returns the nested section under `key`, and throws if there is none. Do not use it for optional
+   * sections. Other sections always exist, because they are filled with defaults.
    */
   block(key: string): Block {
     const block = this.blocks.get(key);

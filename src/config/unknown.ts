@@ -40,8 +40,8 @@ function knownKeys(schema: SchemaNode): string[] {
 }
 
 /**
- * Returns the known name that is most similar to `name`. The edit distance may be at most a third
- * of the known name's length, and one edit is always allowed.
+ * Returns the known name that is most similar to `name`, or undefined if none is similar enough.
+ * One edit is allowed for every three characters of the known name, and always at least one.
  */
 export function nearestName(name: string, known: readonly string[]): string | undefined {
   let nearest: string | undefined;

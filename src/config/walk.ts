@@ -442,8 +442,8 @@ function below(block: Block, key: string): string {
 
 /**
  * Returns a listener's configuration path for error messages, such as
- * `broker.mqtt.listen.tcp[name]`. The brackets are left out if the listener has no name, or if the
- * name repeats the transport, as in `tcp[tcp]`.
+ * `broker.mqtt.listen.tcp[name]`. A listener without a name gets no brackets. Neither does one that
+ * is named after its transport, such as `tcp`.
  */
 function listenerPath(path: string, listener: DocumentNode, otherwise: string | undefined): string {
   const entry = listener.form === "map"
@@ -470,8 +470,8 @@ function isOfForm(kind: Kind, node: DocumentNode): boolean {
 }
 
 /**
- * Returns true if the user wrote a list of names, or a list of blocks, where a mapping by name is
- * expected.
+ * Detects a common mistake: named sections, such as channels, were written as a YAML list. They
+ * must be a mapping from name to settings.
  */
 function isListOfThings({ items }: ListNode, schema: SchemaNode): boolean {
   const keys = schema.children.get("*")?.children;

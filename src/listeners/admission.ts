@@ -1,8 +1,8 @@
 import type { Clock } from "../platform/clock.ts";
 
 /**
- * The maximum number of sockets that may be open beyond `limits.max_connections`, while they wait
- * for room or are being refused.
+ * How many extra sockets may be open when `limits.max_connections` is reached. An extra socket
+ * either waits for another connection to close, or is being refused.
  */
 const OVERFLOW_PLACES = 32;
 
@@ -116,8 +116,8 @@ export class AdmissionSlot {
   }
 
   /**
-   * Calls `settled` when the socket's wait for room under the connection limit ends, with or
-   * without success. The call is immediate if the socket is not waiting.
+   * Calls `settled` when the socket has been admitted under the connection limit, or has been
+   * refused. The call is immediate if the socket is not waiting for that decision.
    */
   onSettled(settled: () => void): void {
     if (this.state === "waiting") this.#onSettled = settled;
@@ -125,8 +125,8 @@ export class AdmissionSlot {
   }
 
   /**
-   * Ends the socket's wait for room under the connection limit, so that its client is refused.
-   * Until the socket closes, it still counts as one of the few allowed beyond the limit.
+   * Removes the socket from the waiting list of the connection limit, so that its client is
+   * refused. The socket counts as an extra socket beyond the limit until it closes.
    */
   stopWaiting(): void {
     if (this.state !== "waiting") return;

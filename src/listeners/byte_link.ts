@@ -5,8 +5,10 @@
 export interface ByteLink {
   /**
    * Reads at least one byte into `buffer` and returns the count. Returns null at the end of the
-   * stream or after `close`; the promise never rejects. At most one read of the underlying stream
-   * is buffered, so a caller that stops reading applies backpressure to the peer.
+   * stream or after `close`. The promise never rejects.
+   *
+   * The link buffers at most one read from the underlying stream. A caller can therefore apply
+   * backpressure by not reading.
    */
   read(buffer: Uint8Array): Promise<number | null>;
   /**

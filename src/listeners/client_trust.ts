@@ -17,8 +17,8 @@ const REVOCATION_LIST = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g
  */
 export interface CertificateProof {
   /**
-   * The digests of the CA public keys, from `client_ca_file`, against which the client certificate
-   * was verified.
+   * Identifies the CAs that verified the client certificate. Each entry is the digest of a public
+   * key from `client_ca_file`.
    */
   readonly authorities: readonly string[];
   /** The issuer and serial number of the certificate and of each intermediate certificate. */

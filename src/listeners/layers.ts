@@ -23,8 +23,8 @@ export interface LayeredConnection extends AcceptedSocket {
   /** The user name that a client certificate or a proxy authenticated, if any. */
   readonly proved: string | undefined;
   /**
-   * The data for checking, after a configuration reload, that the client certificate is still
-   * trusted. It is set only if the broker, and not a proxy, verified the certificate.
+   * Data about the client certificate, used to check it again after a configuration reload. It is
+   * not set if a proxy verified the certificate.
    */
   readonly certificate?: CertificateProof;
 }
@@ -39,8 +39,8 @@ export interface LayerContext {
   /** The listener's name, for logs. */
   readonly listener: string;
   /**
-   * Called when the connection is about to be refused, so that it stops counting towards
-   * `limits.max_connections` before the refusal is sent.
+   * Called just before a refusal is sent to the client. The connection then stops counting towards
+   * `limits.max_connections`.
    */
   readonly closing?: () => void;
   /**

@@ -44,8 +44,8 @@ export class LinkDuplex extends Duplex {
   }
 
   /**
-   * Turns reading from the socket on or off, for backpressure. Reading is always on during the TLS
-   * handshake, so the first assignment also marks the handshake as finished.
+   * Turns reading from the socket on or off, for backpressure. The first assignment also marks the
+   * TLS handshake as finished. Until then, reading is always on.
    */
   set demand(wanted: boolean) {
     this.#shakingHands = false;
@@ -86,8 +86,8 @@ export class LinkDuplex extends Duplex {
   }
 
   /**
-   * Destroys the stream. During a TLS handshake this is delayed by one event-loop turn, because
-   * Deno destroys a failed stream before it writes the TLS alert.
+   * Destroys the stream. During a TLS handshake, this waits one event-loop turn so that the TLS
+   * alert can still be sent. Deno writes the alert only after it has called this method.
    */
   override destroy(error?: Error): this {
     if (!this.#shakingHands) return super.destroy(error);

@@ -15,9 +15,11 @@ import type { ClientTrust } from "./client_trust.ts";
 const BACKLOG = 16_384;
 
 /**
- * The minimum pause in accepting connections when `limits.max_connect_rate` is exceeded. The pause
- * groups new connections into batches that share storage commits and reads; the average rate is
- * unchanged.
+ * The shortest time for which the listener stops accepting when `limits.max_connect_rate` is
+ * exceeded.
+ *
+ * Connections are then accepted in batches, which can share storage commits and reads. The average
+ * rate stays the same.
  */
 const SHORTEST_WAIT_MS = 100;
 
@@ -72,9 +74,9 @@ export interface Renewal {
 /**
  * Accepts connections on one address, for any protocol. The caller owns the accepted connections.
  *
- * The order of use is: construct (reads the TLS files), `bind`, `accept`, `close`, `release`. The
- * first two steps run before storage is opened, so that a bad certificate or a port in use changes
- * nothing. Closing a listener that never accepted undoes `bind` completely.
+ * Call the constructor, `bind`, `accept`, `close` and `release`, in that order. The constructor and
+ * `bind` run before the broker opens its storage. A bad certificate or a port in use therefore
+ * leaves the storage untouched. Calling `close` before `accept` undoes `bind` completely.
  */
 export class Listener {
   /**

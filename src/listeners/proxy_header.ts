@@ -24,8 +24,8 @@ const FAMILY_INET = 0x1;
 const FAMILY_INET6 = 0x2;
 const FAMILY_UNIX = 0x3;
 /**
- * The number of bytes that the source and destination addresses and ports take in a PROXY header,
- * by address family: unspecified, IPv4, IPv6, Unix.
+ * The size in bytes of the address block of a PROXY header. There is one entry per address family:
+ * unspecified, IPv4, IPv6 and Unix.
  */
 const ADDRESS_BYTES = [0, 12, 36, 216];
 /** The highest valid transport code: 0 is unspecified, 1 is stream and 2 is datagram. */
@@ -63,8 +63,8 @@ export interface ProxyHeader {
 
 export type ProxyReading =
   /**
-   * More of the PROXY header must be read. `needed` is the total number of bytes required to
-   * continue, and never extends past the header.
+   * The PROXY header is incomplete. Parsing can continue when `needed` bytes have arrived in total.
+   * `needed` never exceeds the header's length.
    */
   | { readonly state: "incomplete"; readonly needed: number }
   | { readonly state: "complete"; readonly size: number; readonly header: ProxyHeader }

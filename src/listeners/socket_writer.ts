@@ -25,9 +25,11 @@ export interface WriteEvents {
 }
 
 /**
- * Writes the output buffer of one connection to its socket, one write at a time. Writing starts in
- * a microtask, and all output that is added until then, or during a write, is sent together. This
- * class has no timeout and no buffer limit; each protocol applies its own.
+ * Writes the output buffer of one connection to its socket, one write at a time.
+ *
+ * Writing starts in a microtask, so packets from the same tick are sent together. Output that is
+ * added during a write joins the next write. This class has no timeout and no buffer limit; each
+ * protocol applies its own.
  */
 export class SocketWriter {
   #written = 0;

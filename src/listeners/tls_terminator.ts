@@ -49,12 +49,12 @@ export interface NotSecured {
 }
 
 /**
- * Terminates TLS for one listener. A client's certificate must pass both Deno's check and the
- * broker's own check, against `client_ca_file` only.
+ * Terminates TLS for one listener. Both Deno and the broker check a client's certificate. The
+ * broker trusts only the CAs in `client_ca_file`.
  *
- * All TLS servers in a Deno process accept each other's session tickets, without verifying the
- * client certificate again. A resumed session is therefore accepted only if this listener has
- * verified the session's client certificate against its current CAs.
+ * Resumed TLS sessions need extra care. Deno accepts a session ticket from any listener in the
+ * process, and does not verify the certificate again. This class accepts such a session only if it
+ * has verified the certificate against its own current CAs.
  */
 export class TlsTerminator {
   readonly #server: Server;
@@ -128,8 +128,8 @@ export class TlsTerminator {
 
   /**
    * Checks the client's certificate after the TLS handshake.
-   * @param trust the trusted CAs from when the handshake began. A configuration reload may have
-   *   replaced them since, so the current CAs are checked too
+   * @param trust the CAs that were trusted when the handshake began. The current CAs are checked
+   *   too, because a configuration reload may have changed them
    */
   #admit(
     socket: TLSSocket,
@@ -208,8 +208,10 @@ function failure(error: unknown, socket: unknown): string {
 
 /**
  * Builds the log message for a client certificate that Deno rejected. Deno gives the same error for
- * every cause, so the message lists the likely causes. One is an X.509 version 1 certificate, which
- * `openssl x509 -req` creates from a request without extensions.
+ * every cause, so the message lists the likely causes.
+ *
+ * One cause is an X.509 version 1 certificate. `openssl x509 -req` creates one if no extensions are
+ * given.
  */
 function unverified(why: unknown): string {
   return `the client's certificate was not verified: ${why}; it has to be of X.509 version 3, not expired, ` +

@@ -8,8 +8,8 @@ import { freeName, type MosquittoImport, readText, type Remark } from "./move.ts
 const LEFT_OUT = "the bridge is left out";
 
 /**
- * The size of the disk buffer in which outgoing messages wait while a bridge is disconnected. Each
- * translated bridge rule gets this buffer if mosquitto also queued its messages.
+ * The size of the disk buffer for the outgoing messages of a disconnected bridge. A translated
+ * bridge rule gets this buffer only if mosquitto also queued such messages.
  */
 const KEEP = "64MiB";
 
@@ -45,9 +45,9 @@ export function translateBridges(
 }
 
 /**
- * Returns true if `clientId` names the session in which mosquitto queued the outgoing messages of
- * `bridge`. mosquitto generates such an id from its host name by default; that host name is
- * ignored.
+ * Returns true if `clientId` belongs to the local session of a mosquitto bridge. mosquitto queues
+ * the bridge's outgoing messages in that session. The default id contains a host name, which is not
+ * compared.
  */
 export function isLocalId(bridge: Section, clientId: string): boolean {
   const own = bridge.get("local_clientid")?.value;

@@ -153,9 +153,9 @@ function channelOf(name: string, kind: StoreKind, messages: readonly Message[]):
 }
 
 /**
- * Returns the user that owns a session imported from mosquitto. Returns undefined if that user is
- * not in the password file of the session's listener. A session without an owner goes to the first
- * client that connects with its client id.
+ * Returns the user that owns a session imported from mosquitto. Returns undefined if the listener's
+ * password file does not have that user. The session then has no owner, and the first client with
+ * its client id gets it.
  */
 function loginOf(
   { user, port }: SavedSession,

@@ -21,8 +21,8 @@ const VERSION_AT = MAGIC.length + 4;
 const Chunk = { Message: 2, Delivery: 3, Retained: 4, Subscription: 5, Client: 6 } as const;
 
 /**
- * The state numbers in mosquitto.db that mean that a subscriber has already sent PUBREC for a QoS 2
- * message. Such a message is not imported, because the subscriber has it.
+ * The mosquitto.db states of a QoS 2 message after the subscriber has sent PUBREC. The subscriber
+ * already has such a message, so it is not imported.
  */
 const RECEIVED_STATES = [6, 9];
 
@@ -171,9 +171,11 @@ function pieces(bytes: Buffer, at: number, lengths: readonly number[]): Buffer[]
 }
 
 /**
- * Reads the two strings at the end of a mosquitto.db record; `first` and `second` are their
- * lengths. They are located from the end, because the C structure before them has
- * processor-dependent padding.
+ * Reads the two strings at the end of a mosquitto.db record. `first` and `second` are their
+ * lengths.
+ *
+ * Their position is counted from the end of the record. The data before them has a different size
+ * on different processors.
  */
 function lastTexts(chunk: Buffer, first: number, second: number): string[] {
   return pieces(chunk, chunk.length - first - second, [first, second]).map(String);

@@ -72,8 +72,8 @@ export class Section {
 }
 
 /**
- * Matches the mosquitto.conf keys that make mosquitto open an additional default listener when they
- * come before the first `listener` line. That listener uses the `port` setting, or 1883.
+ * Matches the mosquitto.conf keys that open mosquitto's default listener. They have this effect
+ * only before the first `listener` line. The default listener uses the `port` setting, or 1883.
  */
 const OPENS_DEFAULT =
   /^(port|bind_address|ca(file|path)|certfile|password_file|psk_hint|mount_point)$/;
@@ -92,9 +92,9 @@ export class Installation {
   /** True if an included file could not be read. Access restrictions may then be missing. */
   incomplete = false;
   /**
-   * The plugins that mosquitto.conf loads. `owner` is the broker or listener section to which a
-   * plugin applies. It is undefined for a plugin that applies only to the listeners that name it in
-   * `plugin_use`.
+   * The plugins that mosquitto.conf loads. `owner` is the section that a plugin applies to: the
+   * whole broker or one listener. If `owner` is undefined, each listener must select the plugin
+   * with `plugin_use`.
    */
   readonly plugins: { readonly options: Section; readonly owner: Section | undefined }[] = [];
 
@@ -172,9 +172,8 @@ export class Installation {
   }
 
   /**
-   * Returns the section of mosquitto.conf to which a line belongs, such as the most recent
-   * `listener` for a listener setting. Only sections in the line's own file count, because
-   * mosquitto starts each included file outside any section.
+   * Returns the section of mosquitto.conf that a line belongs to. For example, a listener setting
+   * belongs to the most recent `listener` line. A section does not continue into another file.
    */
   #open(scope: Scope, { file }: Remark): Section | undefined {
     const here = ({ head }: Section) => head.file === file;

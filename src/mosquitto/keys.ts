@@ -9,8 +9,8 @@ export interface MosquittoKey {
    */
   readonly advice?: string;
   /**
-   * The value of this mosquitto key with which mosquitto behaves like saguin. If the user's file
-   * has this value, no advice is printed.
+   * The value that makes mosquitto behave like saguin. A key with this value needs no advice, so
+   * none is printed.
    */
   readonly unless?: string;
 }

@@ -70,9 +70,10 @@ export class MosquittoImport {
   }
 
   /**
-   * Returns the actual path of a file that a line of mosquitto.conf refers to. If the written path
-   * does not exist, the directories near mosquitto.conf are searched. A copied installation or a
-   * container volume has its files there.
+   * Finds a file that a line of mosquitto.conf refers to, and returns its path.
+   *
+   * The written path may not exist, for example in a copied installation or a container volume. The
+   * directories near mosquitto.conf are then searched.
    */
   path(at: Remark, written = at.value): string {
     const home = dirname(this.source);

@@ -1,6 +1,6 @@
 /**
- * Builds acl.yaml from the ACL files of all listeners, and from the mosquitto.conf keys that saguin
- * treats as permissions.
+ * Builds acl.yaml from mosquitto's ACL files. Some mosquitto.conf settings are permissions in
+ * saguin, so they go into acl.yaml too.
  */
 import { quoted } from "../config/finding.ts";
 import { covers, intersects } from "../topics/filter.ts";
@@ -18,8 +18,8 @@ export class TranslatedAcl {
   readonly document: object;
   readonly #roles = new Map<string, readonly object[]>();
   /**
-   * The names of the ACL roles created so far, keyed by the preferred name and the rules. Listeners
-   * with identical rules therefore share one role.
+   * The names of the ACL roles created so far. The map key combines a role's preferred name and its
+   * rules, so that identical roles are created only once.
    */
   readonly #names = new Map<string, string>();
 
@@ -91,10 +91,11 @@ export class TranslatedAcl {
   /**
    * Translates a `pattern deny` line of a mosquitto ACL file for one user.
    *
-   * In mosquitto, the user's own `topic` lines have priority over patterns, but in saguin a deny
-   * rule always wins. The deny rule is therefore dropped if one of the user's own lines allows all
-   * the denied topics. If such a line allows only some of them, the rule stays and the difference
-   * is reported.
+   * In mosquitto, a user's own `topic` lines override a deny pattern. In saguin, a deny rule always
+   * wins. The result therefore depends on the user's own lines:
+   *
+   * - If a line allows all the denied topics, the deny rule is dropped.
+   * - If a line allows only some of them, the rule stays and the difference is reported.
    */
   #denial(denial: AclLine, user: string, own: readonly AclLine[]): object[] {
     const denied = denial.filter.replaceAll("%u", () => user).replace(/[^/]*%c[^/]*/g, "+");

@@ -44,8 +44,8 @@ export function acceptance(
 }
 
 /**
- * Returns a smaller CONNACK for a client with a low Maximum Packet Size. It omits only properties
- * whose absence cannot mislead the client.
+ * Returns a smaller CONNACK for a client with a low Maximum Packet Size. It omits Retain Available
+ * and Topic Alias Maximum, because the client works correctly without them.
  */
 export function shortened(connack: ConnackPacket): ConnackPacket {
   return { ...connack, retainAvailable: undefined, topicAliasMaximum: undefined };

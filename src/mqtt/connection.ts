@@ -58,8 +58,8 @@ const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 const LAST_WRITE_MS = 5_000;
 
 /**
- * An upper bound for the size of a message's topic and properties. If a client's Maximum Packet
- * Size exceeds the payload by this much, the packet need not be measured.
+ * More bytes than the topic and properties of any message need. If the payload plus this many bytes
+ * fits the client's Maximum Packet Size, the exact packet size is not computed.
  */
 const AMPLE_BYTES = 255 * 1024 * 1024;
 
@@ -437,9 +437,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   // ------------------------------------------------------------------------- what the core sees
 
   /**
-   * The number of unsent bytes, which the broker checks before it delivers more messages. A closing
-   * connection reports Infinity to stop deliveries: a QoS 0 message would be counted as delivered
-   * but never sent.
+   * The number of unsent bytes. The broker stops delivering messages while this number is too high.
+   *
+   * A closing connection returns Infinity, so that it gets no more messages. Otherwise a QoS 0
+   * message would count as delivered but never be sent.
    */
   get buffered(): number {
     return this.#state === "connected" ? this.output.buffered : Infinity;
@@ -468,8 +469,9 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   }
 
   /**
-   * Counts a connection that the broker closes in the metric of refused connections, labelled with
-   * the reason code. If a refused publish caused the close, that publish is counted separately.
+   * Records that the broker closes this connection. It is counted in the metric of refused
+   * connections, by reason code. If a refused publish caused the close, that publish is counted
+   * separately.
    */
   #countClose({ code, reason }: CloseReason, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};

@@ -15,9 +15,11 @@ const LEAST_SPACE_BYTES = 2 * 1024;
 const SMALL_READS = 64;
 
 /**
- * The socket read buffer of one connection. Decoded payloads point into the buffer until they are
- * stored, so their bytes are never overwritten. Later reads use the rest of the buffer, and then a
- * new buffer.
+ * The socket read buffer of one connection.
+ *
+ * Decoded payloads point into this buffer until they are stored, so their bytes must not be
+ * overwritten. Later reads therefore use the free space after them. When that space runs out, a new
+ * buffer is allocated.
  */
 export class InputBuffer {
   #bytes = new Uint8Array(SMALLEST_BYTES);

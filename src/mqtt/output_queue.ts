@@ -45,18 +45,21 @@ export interface OutputOwner {
 }
 
 /**
- * The output of one MQTT connection: a packet encoder, a socket writer and the write timeout.
+ * Encodes and sends the packets of one MQTT connection, and detects a client that has stopped
+ * reading.
  *
- * The timeout expires when the client neither accepts bytes nor acknowledges a message for
- * `limits.write_timeout`. The broker cannot see a client read from the kernel's buffers. The
- * timeout is therefore extended by the time that the slowest allowed client needs to empty them.
- * Time during which the broker itself was blocked does not count.
+ * A client times out if it accepts no bytes and acknowledges no message for `limits.write_timeout`.
+ * Two adjustments keep the timeout fair:
+ *
+ * - A slow client gets extra time, because the broker cannot see it read from the kernel's buffers.
+ * - Time during which the broker itself was blocked does not count.
  */
 export class OutputQueue implements WriteEvents {
   readonly packets = new PacketWriter();
   readonly #socket: SocketWriter;
   /**
-   * How long the current socket write had made no progress when the write timeout was last checked.
+   * How long the current socket write has been stalled. Each check of the write timeout updates
+   * this value.
    */
   #stalledMs = 0;
   #checkedAt = 0;
@@ -131,9 +134,10 @@ export class OutputQueue implements WriteEvents {
   }
 
   /**
-   * Starts the timer that checks regularly whether a socket write has exceeded the write timeout.
-   * One timer serves many writes. A late check means that the broker itself was blocked, so only
-   * part of that delay counts against the client.
+   * Starts a repeating timer that checks the write timeout. One timer serves many writes.
+   *
+   * If the timer fires late, the broker itself was blocked. That is not the client's fault, so one
+   * check counts at most two timer intervals.
    */
   #watch(): void {
     const timeoutMs = this.context.limits.writeTimeoutMs;
@@ -158,9 +162,10 @@ export class OutputQueue implements WriteEvents {
   }
 
   /**
-   * The time that is added to the write timeout, because the broker cannot see a slow client read
-   * from the kernel's buffers. It is 0 while a caller waits for all output to be written, so that a
-   * slow client cannot delay that caller further.
+   * Extra time for a slow client before the write timeout expires. The client may still be reading
+   * from the kernel's buffers, which the broker cannot see.
+   *
+   * There is no extra time during a flush, so that a slow client cannot prolong the flush.
    */
   get #unseenMs(): number {
     return this.#socket.flushing

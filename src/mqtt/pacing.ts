@@ -4,8 +4,8 @@ import type { OrderedAnswers } from "./answers.ts";
 import type { KeepAlive } from "./keep_alive.ts";
 
 /**
- * The number of publishes, and their bytes, that may wait for storage before the broker stops
- * reading the connection.
+ * The broker stops reading a connection when this many of its publishes wait for storage. The next
+ * constant is the same limit in bytes.
  */
 const WAITING_PACKETS = 1_024;
 const WAITING_BYTES = 1024 * 1024;
@@ -111,8 +111,8 @@ export class Pacing {
   }
 
   /**
-   * Reports that a publish was acknowledged or refused. Code that waits for fewer unacknowledged
-   * publishes continues if few enough remain.
+   * Reports that a publish was acknowledged or refused. This may end a wait for the connection's
+   * pending publishes.
    */
   answered(): void {
     if (this.#waiter?.done()) this.#wake();

@@ -15,9 +15,11 @@ import type { InboundPacket } from "./packet.ts";
 const TURN_MS = 10;
 
 /**
- * The allowance for unsent replies on one connection. Reading pauses when the unsent output exceeds
- * this many bytes plus one message of the maximum size. Message deliveries already pause at half of
- * this value, so only a client that never reads its replies reaches the limit.
+ * Limits the unsent replies of one connection. Reading pauses when the unsent output exceeds this
+ * many bytes plus the maximum message size.
+ *
+ * Only a client that does not read its replies reaches the limit. Message deliveries cannot reach
+ * it, because they pause at half of this value.
  */
 const MOST_ANSWER_BYTES = 512 * 1024;
 
@@ -40,9 +42,11 @@ export interface PacketTaker {
 }
 
 /**
- * The read loop of an MQTT connection. It decodes packets from the socket and passes them to the
- * connection, with backpressure, until the connection ends or a packet is malformed. It uses
- * callbacks, because a suspended async loop would use memory for every idle connection.
+ * The read loop of an MQTT connection. It decodes packets from the socket and passes them on, with
+ * backpressure. It stops when the connection ends or a packet is malformed.
+ *
+ * The loop uses callbacks, because a waiting async function would use memory for every idle
+ * connection.
  */
 export class PacketInput {
   readonly #input = new InputBuffer();

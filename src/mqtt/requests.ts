@@ -25,8 +25,8 @@ import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 
 /**
- * After a connection's publishes have been delivered to this many subscribers, its read loop checks
- * whether to yield to the event loop. It also checks after every `PUBLISHES_PER_CHECK` publishes.
+ * How often a publisher's read loop checks whether to yield to the event loop. It checks after this
+ * many deliveries to subscribers, or after `PUBLISHES_PER_CHECK` publishes.
  */
 const REACHED_PER_CHECK = 1_024;
 const PUBLISHES_PER_CHECK = 16;
@@ -34,8 +34,8 @@ const PUBLISHES_PER_CHECK = 16;
 const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "internal error" };
 
 /**
- * The side of an MQTT connection that the handler of its PUBLISH, PUBREL, SUBSCRIBE and UNSUBSCRIBE
- * packets uses.
+ * The part of an MQTT connection that is needed to handle PUBLISH, PUBREL, SUBSCRIBE and
+ * UNSUBSCRIBE packets.
  */
 export interface Requester extends ClientLink {
   /** True while the connection still accepts packets and sends replies. */
@@ -53,8 +53,8 @@ export class Requests {
   readonly #rates: PublishRates;
   #publishes = 0;
   /**
-   * True if the connection's unacknowledged publishes are responses from a queue worker, which
-   * report whether its jobs succeeded. Such responses and ordinary publishes are never in progress
+   * True if the publishes in progress are job results. A queue worker sends such a result to report
+   * success or failure. A connection never has job results and ordinary publishes in progress
    * together.
    */
   #responding = false;

@@ -51,8 +51,8 @@ interface OffsetPeriod {
   readonly ms: number;
   readonly text: string;
   /**
-   * The local time that the zone's clocks showed just before this UTC offset took effect, in
-   * milliseconds.
+   * The local time just before this period began, in milliseconds. It uses the UTC offset of the
+   * previous period.
    */
   readonly shownBefore: number;
 }

@@ -21,16 +21,18 @@ export interface Clock {
    */
   wall(): Nanoseconds;
   /**
-   * Runs `work`, and postpones the handling of any jump of the system time until `work` has
-   * finished. Callers use the function `withoutStep`, because not every clock has this method.
+   * Runs `work` while the clock ignores jumps of the system time. A jump is applied after `work`
+   * has finished. Not every clock has this method, so call the function `withoutStep` instead.
    */
   holdStill?<T>(work: () => Promise<T>): Promise<T>;
 }
 
 /**
- * Runs work that compares stored timestamps with the current time, safe from jumps of the system
- * time (clock steps). The work starts after the stored timestamps have been corrected for the last
- * jump. A new jump is applied only after the work ends. Calls must not be nested.
+ * Runs `work` without interference from jumps of the system time. Use it to compare stored
+ * timestamps with the current time.
+ *
+ * After a jump, the broker corrects its stored timestamps. `work` waits for a running correction,
+ * and a new correction waits for `work`. Calls must not be nested.
  */
 export function withoutStep<T>(clock: Clock, work: () => Promise<T>): Promise<T> {
   return clock.holdStill?.(work) ?? work();

@@ -12,15 +12,17 @@ import type { Timers } from "./timers.ts";
 export const WRITTEN_AT_ONCE = 10;
 
 /**
- * How often the number of suppressed repeats of a warning is logged. A warning that had no
- * suppressed repeat in one such interval is logged normally again.
+ * The interval at which the counts of suppressed warnings are logged. If no repeat of a warning was
+ * suppressed for a whole interval, the warning is logged normally again.
  */
 export const COUNTED_FOR_MS = 60_000;
 
 /**
- * The maximum number of different warnings (by message, peer and reason) that are counted
- * separately. The limit is needed because peers can invent any number of names. Above it, new peers
- * share one count for each message.
+ * The maximum number of different warnings that get their own repeat counter. Warnings differ by
+ * message, peer and reason.
+ *
+ * Without a limit, clients could fill the memory by inventing names. Above the limit, new peers
+ * share one counter per message.
  */
 export const MOST_KINDS = 100;
 
@@ -46,8 +48,8 @@ interface MessageTally {
 export class CoalescingLog implements Log {
   readonly #kinds = new Map<string, MessageTally>();
   /**
-   * The counts of warnings by message text alone, for all peers together. They are used once too
-   * many different warnings are tracked per peer.
+   * Repeat counters that all peers share, one per log message. They are used when there are already
+   * too many counters for individual peers.
    */
   readonly #others = new Map<string, MessageTally>();
   #armed = false;
@@ -128,8 +130,8 @@ export class CoalescingLog implements Log {
 type PeerKey = LogFields[string];
 
 /**
- * Returns who a log line is about, for counting repeated warnings. The first field that is set
- * counts: client id, user, address without its port, listener, or the queue of a failed job.
+ * Returns the peer that a log line is about, so that warnings can be counted per peer. It uses the
+ * first field that is set: client id, user, address (without the port), listener or queue.
  */
 function peerOf({ client, user, address, listener, queue }: LogFields): PeerKey {
   if (client) return client;

@@ -120,8 +120,10 @@ export function removeIfThere(path: string): void {
 const MOST_LINKS = 40;
 
 /**
- * Follows symbolic links and returns the final path, which need not exist yet. SQLite keeps its
- * write-ahead log beside the final path of a database, so the broker's lock file belongs there too.
+ * Follows symbolic links and returns the final path, which need not exist yet.
+ *
+ * The broker uses this to put its lock file beside the real database file. SQLite does the same
+ * with its write-ahead log.
  */
 export function behindLinks(path: string): string {
   for (let links = 0; links < MOST_LINKS; links++) {

@@ -1,8 +1,8 @@
 import { TurnoverMap } from "./turnover_map.ts";
 
 /**
- * A reserved position in a sequence of callbacks. Call this function once with the callback, which
- * runs as soon as the callbacks of all earlier positions have run.
+ * A reserved position in a sequence of callbacks. Call this function once to supply the callback.
+ * The callback runs when all earlier callbacks have run.
  */
 export type OrderSlot = (work: () => void) => void;
 

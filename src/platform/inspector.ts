@@ -4,9 +4,11 @@ const CHECK_EVERY_MS = 5;
 const CHECK_FOR_MS = 1_000;
 
 /**
- * Closes the debugger port that Deno always opens on SIGUSR1. The function checks for an open port
- * at once, and repeatedly for one second. Without Deno's `sys` permission, the port stays open and
- * `onUnable` is called with the reason.
+ * Closes the debugger port that Deno always opens on SIGUSR1. The port may open late, so the
+ * function keeps checking for one second.
+ *
+ * Closing needs Deno's `sys` permission. Without it, the port stays open and `onUnable` gets the
+ * reason.
  */
 export function keepInspectorClosed(onClosed: () => void, onUnable: (why: string) => void): void {
   const until = performance.now() + CHECK_FOR_MS;

@@ -158,7 +158,7 @@ export class OutputBuffer {
   }
 
   /**
-   * Returns the memory of the block that `take` returned last to the pool. Call it only after the
+   * Gives the most recently taken block of output back to the buffer pool. Call it only after the
    * socket has accepted that block.
    */
   release(): void {

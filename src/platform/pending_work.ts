@@ -1,6 +1,6 @@
 /**
- * A group of asynchronous tasks that are awaited together. A new group begins whenever a caller
- * starts to wait for the tasks begun so far.
+ * A group of asynchronous tasks that are awaited together. Once a caller waits for a group, later
+ * tasks go into a new group.
  */
 class Batch {
   #unfinished = 0;
@@ -28,8 +28,8 @@ class Batch {
 export class PendingWork {
   #current = new Batch();
   /**
-   * Resolves when all tasks that callers already wait for have finished. Undefined if no such task
-   * remains.
+   * Resolves when all earlier groups of tasks have finished. Undefined if they have already
+   * finished.
    */
   #earlier: Promise<void> | undefined;
 

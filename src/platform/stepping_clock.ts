@@ -1,11 +1,12 @@
 /**
- * A wall clock that handles steps, which are sudden changes of the system time while the broker
- * runs.
+ * A wall clock that handles jumps of the system time (steps) while the broker runs.
  *
- * An epoch is the period between two steps. The clock has only millisecond precision, so the six
- * lowest digits of a nanosecond timestamp are free to hold the epoch number. The number shows
- * whether a timestamp was taken before a step, after it, or by an earlier broker process. It also
+ * Each timestamp contains an epoch number, which increases with every jump. The number shows
+ * whether the timestamp was taken before a jump, after it, or by an earlier process. It also
  * prevents a timestamp from being corrected twice.
+ *
+ * Timestamps are in nanoseconds, but the clock has only millisecond precision. The six lowest
+ * digits are therefore free, and they hold the epoch number.
  */
 
 const MS = 1_000_000n;
@@ -28,9 +29,12 @@ const BOOT_TIME_ERROR_MS = 2_000;
 const LONGEST_READING_MS = 100;
 
 /**
- * Limits how far back timestamps are corrected after a jump of the system time: up to this many
- * times the size of the jump. For example, a jump of two seconds after a month only fixes drift.
- * The older timestamps were right, and correcting them would rewrite the whole database.
+ * Limits which timestamps are corrected after a jump of the system time. The maximum age is this
+ * factor times the size of the jump. A jump of 2 seconds therefore corrects only the last 2,000
+ * seconds.
+ *
+ * A small jump usually just fixes drift, so older timestamps were right. Correcting them would also
+ * rewrite the whole database.
  */
 const REACH = 1_000;
 
@@ -38,8 +42,12 @@ const REACH = 1_000;
  * One jump of the system time, and the timestamps that must be corrected for it.
  *
  * Each timestamp contains an epoch number, which increases with every jump. A timestamp is
- * corrected if its number is between `firstEpoch` and `epoch`, and its time is not before `from`.
- * It is then moved by `by` nanoseconds and gets the number `epoch + 1`.
+ * corrected if both conditions hold:
+ *
+ * - Its epoch number is between `firstEpoch` and `epoch`.
+ * - Its time is `from` or later.
+ *
+ * The correction adds `by` nanoseconds and sets the number to `epoch + 1`.
  */
 export interface ClockStep {
   readonly firstEpoch: bigint;
@@ -61,9 +69,11 @@ export function epochOf(stamp: bigint): bigint {
 }
 
 /**
- * Returns a random first epoch number for this process. The epoch number is stored in the lowest
- * six digits of each timestamp, and increases with every jump of the system time. The result is
- * never 0, which marks timestamps without an epoch, and leaves half of the range for later jumps.
+ * Returns a random start value for the epoch number, which counts jumps of the system time. Every
+ * timestamp carries this number in its lowest six digits.
+ *
+ * The result is from 1 to 500,000. Higher numbers stay free for later jumps, and 0 means "no
+ * epoch".
  */
 export function randomEpoch(): bigint {
   return BigInt(1 + Math.floor(Math.random() * 500_000));
@@ -79,8 +89,8 @@ export class SteppingClock {
   #stepping: Promise<void> | undefined;
   readonly #holders = new Set<Promise<unknown>>();
   /**
-   * By how many milliseconds the system time has jumped without this clock following yet. The clock
-   * follows when the correction of stored timestamps starts.
+   * The size of a detected jump of the system time that is not applied yet, in milliseconds. The
+   * jump is applied when the correction of stored timestamps starts.
    */
   #pendingMs = 0;
   /**
@@ -98,8 +108,8 @@ export class SteppingClock {
   }
 
   /**
-   * A time that is not later than any timestamp taken by this process. Undefined until the
-   * detection of clock jumps has been started.
+   * A lower bound for all timestamps that this process has taken. Undefined until the clock starts
+   * to watch for jumps of the system time.
    */
   get began(): bigint | undefined {
     return this.#began;

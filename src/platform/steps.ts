@@ -2,9 +2,10 @@ import { systemClock } from "./clock.ts";
 import { Pace } from "./pace.ts";
 
 /**
- * Long-running work written as a generator. A command-line tool runs such work without pauses,
- * while the broker pauses it regularly to serve clients. The generator yields undefined where it
- * may be paused, and yields a promise to wait for that promise.
+ * Long-running work, written as a generator so that it can be paused. The broker pauses it
+ * regularly to serve clients; a command-line tool does not.
+ *
+ * The generator yields undefined to allow a pause. It yields a promise to wait for that promise.
  */
 export type Steps<T> = Generator<Promise<unknown> | void, T, void>;
 

@@ -1,17 +1,17 @@
 /**
- * The minimum number of removals before the entries are copied to a new Map, which helps V8's
- * garbage collector. The copy happens after this many removals plus twice the map's size.
+ * Controls how often the entries are copied to a new Map, which helps V8's garbage collector. A
+ * copy is due when the number of removals exceeds this value plus twice the map's size.
  */
 const FEWEST_REMOVALS = 64;
 
 /**
- * A Map for entries that are added and removed with every message, which avoids slow garbage
- * collections. Do not call `set` while iterating.
+ * A Map for entries that are added and removed very often. It avoids slow garbage collections. Do
+ * not call `set` while iterating.
  *
- * With frequent removals, a V8 Map keeps replacing its hash table, and each old table points to the
- * next. Once one table is in the old generation, all later tables and their contents survive minor
- * garbage collections. Those collections then take milliseconds each. Copying the entries to a new
- * Map from time to time breaks the chain of tables.
+ * After many removals, a V8 Map replaces its hash table, and the old table points to the new one.
+ * The tables thus form a chain. One table in the old generation keeps all later tables and their
+ * contents alive. Each minor garbage collection then takes milliseconds. This class breaks the
+ * chain by regularly copying the entries to a new Map.
  */
 export class TurnoverMap<Key, Value> {
   #map: Map<Key, Value> | undefined;

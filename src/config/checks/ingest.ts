@@ -101,8 +101,8 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
 }
 
 /**
- * Gives an ingest route without a `retention_period` the value that another route sets for the same
- * SQL table.
+ * Fills in the `retention_period` of an ingest route that does not set one. The value comes from
+ * another route that writes to the same SQL table.
  */
 function fillRetention(route: Block, tables: ReadonlyMap<string, DeclaredTable>): void {
   const retention = tables.get(route.text("table")?.toLowerCase() ?? "")?.said.get(
@@ -125,8 +125,8 @@ function tableFault(name: string): string | undefined {
 }
 
 /**
- * Checks the configured column names of an SQL table. Each must be an identifier, or several joined
- * by dots. No two may result in the same SQL name, as `a.b` and `a_b` would.
+ * Checks the configured column names of an SQL table. A name is an identifier, or several
+ * identifiers joined by dots. Dots become underscores in SQL, so `a.b` conflicts with `a_b`.
  */
 function checkColumns({ said }: DeclaredTable, findings: Findings): void {
   const taken = new Map(FIXED_COLUMNS.map((column) => [column, "every ingest table"]));
@@ -149,8 +149,8 @@ function checkColumns({ said }: DeclaredTable, findings: Findings): void {
 }
 
 /**
- * An SQL table for ingested messages, as declared by all the routes in the configuration that write
- * to it.
+ * An SQL table into which messages are copied. It combines the settings of all ingest routes that
+ * write to the table.
  */
 interface DeclaredTable {
   readonly name: string;
@@ -190,7 +190,7 @@ function addRoute(
 
 /**
  * Merges one setting of two ingest routes that write to the same table. Returns the first value
- * that the user wrote, and reports an error if the user wrote two different values.
+ * that the user wrote. Reports an error if the two routes set different values.
  */
 function agreed(
   earlier: Setting | undefined,

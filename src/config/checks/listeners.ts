@@ -200,8 +200,8 @@ function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings:
 }
 
 /**
- * Returns true if a configuration block, or its `listen` block, has an invalid key. The block may
- * then only seem to have no listeners, so no second error is reported.
+ * Returns true if a configuration block, or its `listen` block, has an invalid key. The caller then
+ * does not report missing listeners, because the invalid key may be the cause.
  */
 function isBlamed(block: Block): boolean {
   return block.blamed || block.blocks.get("listen")?.blamed === true;

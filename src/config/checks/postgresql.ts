@@ -1,7 +1,4 @@
-/**
- * Checks the settings that PostgreSQL restricts, if a storage provider of type postgresql is
- * configured.
- */
+/** Checks the extra limits that apply when the broker stores its data in PostgreSQL. */
 import type { Configuration } from "../configuration.ts";
 import { type Findings, quoted } from "../finding.ts";
 import { columnsOf } from "../ingest_table.ts";
@@ -18,8 +15,8 @@ const LONGEST_KEYS = {
 };
 
 /**
- * The maximum length of a configured table or column name for ingested messages. PostgreSQL allows
- * 63 bytes, and the broker adds suffixes to these names for views and aggregate tables.
+ * The maximum length of a table or column name in the ingest configuration. PostgreSQL allows 63
+ * bytes. The rest is reserved for suffixes that the broker appends, for example to name a view.
  */
 const LONGEST_NAME = 54;
 const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;

@@ -12,8 +12,10 @@ export const NONE = "none";
 export type SettingValue = string | number | boolean | readonly string[];
 
 /**
- * The types of value that a configuration key can have. `min` and `max` are inclusive. If `none` is
- * set, the user may write the word `none` as the value, and the property says what that means.
+ * The types of value that a configuration key can have. `min` and `max` are inclusive.
+ *
+ * Some keys accept the word `none` as a value. Their `none` property describes what the word means
+ * for that key.
  */
 export type Kind =
   /**
@@ -67,8 +69,8 @@ export type Kind =
   /** A list of strings. */
   | { readonly of: "texts"; readonly fault?: (text: string) => string | undefined }
   /**
-   * The column definitions of an SQL table for ingested messages. The kinds `levels` and `indexes`
-   * define the table's columns that come from topic levels, and its indexes.
+   * The column definitions of an SQL table for ingested messages. Two related kinds follow:
+   * `levels` defines columns that hold topic levels, and `indexes` defines indexes.
    */
   | { readonly of: "columns" }
   | { readonly of: "levels" }
@@ -86,8 +88,8 @@ export type Kind =
    */
   | { readonly of: "named"; readonly noun: string; readonly include?: true }
   /**
-   * A list of YAML mappings. If the function `short` is set, the user may write an item as a single
-   * string, and `short` converts that string into keys and values.
+   * A list of YAML mappings. If `short` is set, an item may also be a single string. The function
+   * `short` converts that string into keys and values.
    */
   | {
     readonly of: "rows";
@@ -161,8 +163,8 @@ export interface Key {
 }
 
 /**
- * A configuration key that users may expect in a section where it is not valid. It gets a specific
- * error message instead of the one for unknown keys.
+ * A key that users often put in a configuration section that does not allow it. The key has its own
+ * error message, which is more helpful than "unknown key".
  */
 export interface RefusedKey {
   readonly path: string;

@@ -24,8 +24,8 @@ export const optionalBlock = { of: "block", optional: true } as const satisfies 
 export const listeners = { of: "listeners" } as const satisfies Kind;
 
 /**
- * The value type of a count, size or duration in the configuration schema. `None` records whether
- * the word `none` is accepted, so that the derived field can be typed as possibly undefined.
+ * The schema's description of a count, size or duration. `None` records whether the user may write
+ * `none` as the value. If so, the value's TypeScript type includes undefined.
  */
 type NumericKind<Of extends "count" | "size" | "duration", None> = KindOf<Of> & {
   readonly none: NoInfer<None>;

@@ -12,9 +12,9 @@ const LARGEST_PACKET = "256MiB";
 const LONGEST_STRING = 65_535;
 
 /**
- * Returns a function that computes a default size from a fixed size and the configured
- * `max_message_size`.
- * @param choose picks one of the two sizes, such as `Math.min`
+ * Builds a default value that is the smaller or the larger of two sizes. One size is fixed, and the
+ * other is the configured `max_message_size`.
+ * @param choose `Math.min` or `Math.max`
  * @param text the fixed size, such as `100KiB`
  */
 function against(

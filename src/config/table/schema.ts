@@ -22,8 +22,8 @@ const ROWS = [
 ] as const;
 
 /**
- * The union type of the definitions of all configuration keys. It keeps their literal paths and
- * value types, from which the types of the configuration object are derived.
+ * The union of the definitions of all configuration keys. The TypeScript types of the configuration
+ * object are derived from this union.
  */
 export type KeyRow = (typeof ROWS)[number];
 

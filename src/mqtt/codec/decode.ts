@@ -184,8 +184,8 @@ export function readDeclaredLevel(
 }
 
 /**
- * Checks that the four flag bits in the first byte of a CONNECT are zero. MQTT 3.1 does not require
- * that, so the flags are accepted while the bytes received so far match its protocol name.
+ * Checks that the four flag bits in the first byte of a CONNECT are zero. MQTT 3.1 is exempt. The
+ * check therefore passes as long as the protocol name can still be that of MQTT 3.1.
  */
 export function checkConnectHeaderFlags(
   reader: PacketReader,

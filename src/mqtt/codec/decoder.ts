@@ -34,10 +34,11 @@ const FIRST_CARRY_BYTES = 64;
 /**
  * Decodes the incoming bytes of one connection into packets, and stops at the first error.
  *
- * A complete packet is decoded directly in the caller's buffer, without a copy. An incomplete
- * packet is copied into the carry buffer, where it waits for its remaining bytes. The carry buffer
- * starts at 64 bytes and grows only after the packet's declared length has been checked. It grows
- * to at most twice the bytes received, and never beyond the declared length.
+ * A complete packet is decoded in the caller's buffer, without a copy. An incomplete packet is
+ * copied into a separate buffer until the rest arrives.
+ *
+ * That buffer starts at 64 bytes, and grows only after the packet's declared length has been
+ * checked. It never grows beyond that length, or beyond twice the bytes received.
  */
 export class Decoder {
   readonly #maximumPacketSize: number;
@@ -80,9 +81,8 @@ export class Decoder {
   }
 
   /**
-   * True if the buffer that was last passed to `decode` is still in use, so that the caller must
-   * not overwrite it. A decoded payload may point into that buffer, or a paused decoder may have
-   * packets left in it.
+   * True if the caller must not overwrite the buffer that it last passed to `decode`. Either a
+   * decoded payload points into the buffer, or the buffer still has bytes to decode.
    */
   get holdsInput(): boolean {
     return this.#reader.viewed || this.#at < this.#chunk.length;

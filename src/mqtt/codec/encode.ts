@@ -245,7 +245,8 @@ export class PacketWriter {
 
   /**
    * Reserves space for a packet and writes its fixed header. Returns false and writes nothing if
-   * the packet is too large. `elsewhere` is the size of a payload that will not be copied.
+   * the packet is too large.
+   * @param elsewhere the size of a payload that is sent from its own buffer, and so needs no space
    */
   #begin(first: number, remaining: number, elsewhere = 0): boolean {
     const size = 1 + variableByteIntegerSize(remaining) + remaining;
@@ -262,9 +263,11 @@ export class PacketWriter {
   #userProperties: Headers = NO_HEADERS;
 
   /**
-   * Chooses which optional properties of a reply fit within the client's Maximum Packet Size, and
-   * remembers them for writing. The Reason String has priority over the User Properties (MQTT 5,
-   * section 3.1.2.11.4). Returns the length of all properties in bytes.
+   * Chooses the optional properties of a reply, and saves them for writing. Returns the length of
+   * all properties in bytes.
+   *
+   * The reply must fit the client's Maximum Packet Size (MQTT 5, section 3.1.2.11.4). The Reason
+   * String is added first, and the User Properties only if they still fit.
    * @param body the size of the reply without its fixed header and properties
    * @param fixed the size of the properties that are always sent
    */

@@ -370,8 +370,8 @@ function unknownProperty(reader: PacketReader, id: number): never {
 
 /**
  * Rejects a property that a client must not send in this type of packet (MQTT 5, section 2.2.2.2).
- * The reason is Protocol Error if a server may send the property in that packet, and Malformed
- * Packet if nobody may.
+ * If only a server may send it there, the reason code is Protocol Error. Otherwise it is Malformed
+ * Packet.
  */
 function misplaced(reader: PacketReader, row: PropertyRow, section: number): never {
   if ((row.server & section) !== 0) {

@@ -79,15 +79,17 @@ const MOST_MISSES = 64;
 const LOOKUPS_SKIPPED = 1024;
 
 /**
- * Caches the recent topics of one connection, keyed by their bytes, since most connections publish
- * to few topics. A hit saves the decoding, and later map lookups need not hash a new string. Only
- * ASCII topics are cached, so that characters can be compared with bytes.
+ * Caches the recent topics of one connection, by their bytes. Most connections publish to only a
+ * few topics.
+ *
+ * A cached topic need not be decoded again, and V8 already knows its hash. Only ASCII topics are
+ * cached, because their characters can be compared directly with bytes.
  */
 export class TopicCache {
   #topics: string[] | undefined = undefined;
   /**
-   * The index at which to cache the topic of the last lookup, or -1 if that topic must not be
-   * cached. An older topic at that index moves to the next index.
+   * The cache index for the topic that was looked up last, or -1 if that topic must not be cached.
+   * Storing a topic there moves the previous entry to the next index.
    */
   #slot = -1;
   #misses = 0;

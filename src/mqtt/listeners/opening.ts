@@ -10,8 +10,8 @@ import { answerBusy } from "./busy.ts";
 
 /**
  * How long a new socket waits for another connection to close when `limits.max_connections` is
- * reached. If none closes, the socket is refused, and is closed at most `UNADMITTED_MS` after it
- * was accepted.
+ * reached. After this wait, the socket is refused. A refused socket stays open for at most
+ * `UNADMITTED_MS` in total.
  */
 const WAIT_MS = 50;
 const UNADMITTED_MS = 100;
@@ -98,9 +98,8 @@ export class OpeningConnection {
   }
 
   /**
-   * Waits briefly for room under `limits.max_connections`. Returns true if the connection got room,
-   * or if it stays open only to receive a "server busy" CONNACK. Returns false if the socket was
-   * closed.
+   * Waits briefly for room under `limits.max_connections`. Returns false if the socket was closed.
+   * Returns true if it stays open, either for normal use or to receive a "server busy" CONNACK.
    */
   async #waitForSlot(): Promise<boolean> {
     const { timers } = this.context.broker.context;
@@ -132,8 +131,8 @@ export class OpeningConnection {
   }
 
   /**
-   * Counts the connection in the metric of refused connections, at most once. Closing the socket
-   * can make a pending TLS or WebSocket handshake report a second refusal.
+   * Adds the connection to the metric of refused connections. Only the first call counts, because a
+   * cancelled TLS or WebSocket handshake can report the same connection again.
    */
   #count(code: ReasonCode): void {
     if (this.#counted) return;

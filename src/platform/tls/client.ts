@@ -54,9 +54,9 @@ export class UntrustedCertificate extends Error {
 }
 
 /**
- * Records, for each server with an X.509 version 1 certificate, whether the server has proved that
- * it has the certificate's private key. The map stays small, because it holds only configured
- * servers.
+ * Remembers whether a server has proved that it owns its certificate's private key. Only servers
+ * with an X.509 version 1 certificate are listed. The map stays small, because all servers come
+ * from the configuration.
  */
 const hasProvedKey = new Map<string, boolean>();
 
@@ -119,10 +119,11 @@ async function connectWithKeyProof(options: TlsClientOptions): Promise<TLSSocket
 }
 
 /**
- * Connects to a server that has an X.509 version 1 certificate and supports only TLS 1.3. In that
- * combination, nothing checks that the server has the certificate's private key. A server that
- * passed the check over TLS 1.2 earlier is refused, because an impostor could be avoiding the
- * check.
+ * Connects to a TLS 1.3-only server that has an X.509 version 1 certificate. In this case, the
+ * broker cannot check that the server owns the certificate's private key.
+ *
+ * The check is possible in TLS 1.2. A server that passed it earlier is refused here, because an
+ * impostor could use TLS 1.3 to avoid the check.
  */
 async function connectWithoutKeyProof(
   server: string,

@@ -6,8 +6,11 @@ import type { Certificate, Names } from "./certificate.ts";
 
 /**
  * Checks that a certificate is valid for `host`. Returns undefined if it is, or a reason such as
- * "does not match example.com". As in PostgreSQL's client library, the Common Name counts only if
- * the subjectAltName has no entry of the host's kind (DNS name or IP address).
+ * "does not match example.com".
+ *
+ * The Common Name is only a fallback, as in PostgreSQL's client library. For a host name, it counts
+ * if the subjectAltName has no DNS names. For an IP address, it counts if the subjectAltName has no
+ * IP addresses.
  */
 export function hostMismatch(certificate: Certificate, host: string): string | undefined {
   const { dns } = certificate.names;

@@ -111,8 +111,10 @@ export class HandshakeRecorder extends Duplex {
 
 /**
  * Returns the bodies of the unencrypted TLS handshake messages, by message type. Parsing stops at
- * the first record that is not a handshake record. If a message type occurs twice, the result is
- * empty, because it is unknown which message Deno used.
+ * the first record of another type.
+ *
+ * The result is empty if a message type occurs twice. This code could not tell which of the two
+ * Deno's TLS used.
  */
 function clearMessages(chunks: readonly Buffer[] = []): Map<number, Buffer> {
   const fragments: Buffer[] = [];
