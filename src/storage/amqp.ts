@@ -33,8 +33,8 @@ export interface AmqpCopy extends StoredAmqpMessage {
 export interface AmqpCopyRow extends AmqpCopy {
   readonly kind: "amqp-copy";
   /**
-   * Always 0. Every write of a publish has this field, but only messages in channels get an offset
-   * (a sequence number), and AMQP messages do not.
+   * Always 0, because AMQP messages have no offset. The field exists so that all kinds of write
+   * have the same shape.
    */
   offset: number;
 }
@@ -43,8 +43,8 @@ export interface AmqpCopyRow extends AmqpCopy {
 export interface AmqpDropRow extends AmqpPosition {
   readonly kind: "amqp-drop";
   /**
-   * Always 0. Every write of a publish has this field, but only messages in channels get an offset
-   * (a sequence number), and AMQP messages do not.
+   * Always 0, because AMQP messages have no offset. The field exists so that all kinds of write
+   * have the same shape.
    */
   offset: number;
 }
@@ -143,8 +143,10 @@ export type AmqpChange =
   /** Deletes an exchange, and the bindings from and to that exchange. */
   | { readonly change: "delete-exchange"; readonly name: string }
   /**
-   * Stores a queue. If the queue id is already stored, only the declaring user is updated. A stored
-   * queue with the same name but another id was left by a failed deletion, and is removed.
+   * Stores a queue. If the queue id is already stored, only the declaring user is updated.
+   *
+   * A failed deletion can leave an older queue with the same name. This change removes that older
+   * queue.
    */
   | { readonly change: "declare-queue"; readonly queue: Omit<StoredAmqpQueue, "dropped"> }
   /** Deletes a queue with its bindings and its remaining messages. */
@@ -157,13 +159,13 @@ export type AmqpChange =
   | { readonly change: "unbind"; readonly binding: StoredBinding };
 
 /**
- * A batch of updates to stored AMQP messages, written in one transaction. Each message is removed,
- * or is kept with a new delivery count. Messages that no longer exist are ignored.
+ * A batch of updates to stored AMQP messages, written in one transaction. Each update deletes a
+ * message or changes its delivery count. Messages that no longer exist are ignored.
  */
 export interface AmqpSettlement {
   /**
-   * The queue id of each message to update. At the same index, `seqs` has the message's sequence
-   * number, and `fates` says whether to remove or keep the message.
+   * The queue id of each message to update. The lists `queues`, `seqs` and `fates` are parallel:
+   * each has one item per message.
    */
   readonly queues: readonly number[];
   readonly seqs: readonly number[];
@@ -176,8 +178,10 @@ export interface AmqpSettlement {
 }
 
 /**
- * What happens to a stored AMQP message: `REMOVED` (0) and `DROPPED` (-1) delete it. A positive
- * number keeps the message, and is stored as the number of times that it was requeued.
+ * Says whether a stored AMQP message is deleted or kept:
+ *
+ * - 0 (`REMOVED`) or -1 (`DROPPED`): the message is deleted.
+ * - A positive number: the message is kept, and has been requeued that many times.
  */
 export type Fate = number;
 export const REMOVED: Fate = 0;
@@ -220,9 +224,9 @@ export interface AmqpStore {
    */
   read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]>;
   /**
-   * Tests whether the database has space for publishes again, by writing and then deleting `bytes`
-   * bytes. Like a publish, the test may not use the space reserved for cleanup. The promise rejects
-   * if the write fails.
+   * Tests whether a full database has space for publishes again. It writes `bytes` bytes and then
+   * deletes them, without using the space reserved for cleanup. The promise rejects if the write
+   * fails.
    */
   probe(bytes: number): Promise<void>;
 }

@@ -59,8 +59,8 @@ export class DiskFull extends StorageFailure {
 }
 
 /**
- * Returns true if a write failed because the configured size limit `max_bytes` was reached. The
- * broker may drop a message after such a failure, but not after any other storage error.
+ * Returns true if a write failed because the storage reached its configured size limit
+ * (`max_bytes`). This is the only storage error that allows the broker to drop a message.
  */
 export function isAtBound(error: unknown): boolean {
   return error instanceof StorageFailure && error.kind === "full" && !(error instanceof DiskFull);
@@ -122,10 +122,12 @@ export interface Selection extends RecordPage {
 export type PublishRow = RecordRow | ReleaseRow | ExtensionRow;
 
 /**
- * A write that deletes a waiting QoS 2 publish when its PUBREL arrives. It must be the first of the
- * writes that store the message for delivery. All these writes fail if the waiting publish does not
- * exist. The PUBREC promised that the message would be stored. These writes may therefore use
- * reserved space, and they do not wait for the commit interval.
+ * A write that deletes a waiting QoS 2 publish when its PUBREL arrives. It must come first, before
+ * the writes that store the message for delivery. If the waiting publish does not exist, all these
+ * writes fail.
+ *
+ * The broker has already accepted the message with PUBREC. So these writes may use reserved space,
+ * and are committed without waiting for more publishes.
  */
 export interface ReleaseRow {
   readonly kind: "release";
@@ -175,15 +177,16 @@ export interface PublishEntry {
    */
   readonly bytes: number;
   /**
-   * The approximate number of sessions that receive the message after the commit, or undefined if
-   * there are few. It is used to spread large fan-outs over several event-loop turns.
+   * The approximate number of sessions that will receive the message, or undefined if there are
+   * few. With many receivers, the work is split up so that it does not block the event loop.
    */
   readonly reach?: number;
   /**
-   * Called exactly once with the result of the write: undefined after the commit, or the failure if
-   * nothing was stored. The calls are made in commit order. All calls for one commit happen in one
-   * event-loop turn, unless the messages have very many subscribers. In-memory storage makes the
-   * call synchronously, while the publish is submitted.
+   * Called exactly once with the result of the write. `failure` is undefined if the publish was
+   * committed. Otherwise, nothing was stored.
+   *
+   * The calls are made in commit order. The calls for one commit happen in one event-loop turn,
+   * unless there are very many subscribers. In-memory storage makes the call synchronously.
    */
   settled(failure: StorageFailure | undefined): void;
 }
@@ -286,9 +289,9 @@ export interface AppendStore extends RecordStore {
     from?: Offset,
   ): Promise<{ readonly offset: Offset; readonly found: boolean }>;
   /**
-   * Applies retention: deletes the oldest records while they are older than `before` or the store
-   * is larger than `maxBytes`. The lowest readable offset rises accordingly. A `before` of 0n means
-   * no age limit.
+   * Deletes the oldest records to enforce the retention limits. Records are deleted while they are
+   * older than `before`, or while the store is larger than `maxBytes`. A `before` of 0n means no
+   * age limit.
    */
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
   /**
@@ -308,8 +311,8 @@ export interface AppendStore extends RecordStore {
    */
   erase(offsets: readonly Offset[]): Promise<void>;
   /**
-   * Returns the lowest stored read position of all consumers, or 0 if there is none. The marker
-   * `group:$start` is stored like a position, but is no consumer and is ignored.
+   * Returns the lowest stored read position of all consumers, or 0 if there is none. The special
+   * position `group:$start` belongs to no consumer and is ignored.
    */
   lowestPosition(): Offset;
   /** Returns the number of readers that have a stored position. */
@@ -388,8 +391,8 @@ export type Backoff =
 export interface Lease {
   readonly offset: Offset;
   /**
-   * A number that differs for each delivery of a job. It is used to recognize a late reply to an
-   * earlier delivery, after the job was requeued. Compare epochs for equality only.
+   * A number that identifies one delivery of a job. A requeued job gets a new number, so a late
+   * reply to the earlier delivery can be recognized. Compare these numbers only for equality.
    */
   readonly epoch: number;
 }
@@ -462,11 +465,13 @@ export interface QueueStore extends RecordStore {
    */
   resolve(lease: Lease): Promise<boolean>;
   /**
-   * Requeues a job that a worker did not complete. The job is available again after its retry
-   * delay, which starts at `gapFrom` (monotonic ms). If `spend` is true, this delivery counts as an
-   * attempt, but never twice.
+   * Requeues a job that a worker did not complete. The job becomes available again after its retry
+   * delay.
+   *
+   * @param options.spend true to count this delivery as an attempt, if it was not counted yet
+   * @param options.gapFrom the start of the retry delay, in monotonic milliseconds
    * @return `stale` if this delivery has already ended, or `spent` if the job has no attempts left.
-   *   A job without attempts stays unavailable until it is dead-lettered or discarded.
+   *   Such a job stays unavailable until it is dead-lettered or discarded.
    */
   release(
     lease: Lease,
@@ -499,8 +504,10 @@ export interface QueueStore extends RecordStore {
   overdue(before: Nanoseconds, max: number): Promise<readonly Job[]>;
   /**
    * Moves a job to the dead-letter channel `into`, atomically. This write may use the reserved
-   * space of full storage. Returns undefined if the job no longer exists, or if a worker is
-   * processing it in a delivery other than `lease`.
+   * space of full storage.
+   *
+   * It returns undefined if the job no longer exists. It also returns undefined if a worker has the
+   * job and `lease` does not identify that delivery.
    */
   deadLetter(
     offset: Offset,
@@ -625,8 +632,7 @@ export interface Provider {
   open(stores: readonly StoreSpec[]): Promise<void>;
   /**
    * Returns the message log of a channel. The channel must have been listed when the storage was
-   * opened, and always gives the same object. The next two methods do the same for the other kinds
-   * of channel.
+   * opened. Every call for one channel returns the same object.
    */
   append(channel: string): AppendStore;
   latest(channel: string): LatestStore;
@@ -661,9 +667,9 @@ export interface Provider {
   /** Calls `resume` once, as soon as the storage accepts more publishes after backpressure. */
   onceAccepting(resume: () => void): void;
   /**
-   * Deletes the stored read positions of expired sessions, and returns how many it deleted. The
-   * callback `held` returns true for a session that still exists, whose positions are kept. Each
-   * stored session expiry is capped at `maxExpiry` seconds.
+   * Deletes the stored read positions of expired sessions, and returns how many it deleted.
+   * @param held returns true if a session still exists. Its positions are then kept.
+   * @param maxExpiry the upper limit for each session's expiry interval, in seconds
    */
   sweepPositions(
     held: (clientId: string) => boolean,
@@ -681,9 +687,11 @@ export interface Provider {
     readonly abandoned: number;
   }>;
   /**
-   * Corrects the timestamps stored since the broker started, after the system clock has jumped by
-   * `step`. When the promise has resolved, the storage writes and compares corrected timestamps.
-   * Callers must still correct the timestamps that they read, with `adjustForClockStep`.
+   * Corrects stored timestamps after the system clock has jumped by `step`. Only timestamps written
+   * since the broker started are affected.
+   *
+   * Afterwards, the storage writes and compares corrected timestamps. A timestamp that is read may
+   * still be uncorrected, so callers must pass it to `adjustForClockStep`.
    */
   restamp(step: ClockStep): Promise<void>;
   statistics(): ProviderStatistics;

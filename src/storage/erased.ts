@@ -1,7 +1,7 @@
 /**
- * Builds the empty placeholder that replaces a message which an operator has deleted from a log.
- * The placeholder keeps the message's offset and timestamp. Consumers therefore never see the
- * deletion as lost messages, and a gap in a log always means corruption.
+ * When an operator deletes a message from a log, an empty placeholder replaces it. This file builds
+ * that placeholder, which keeps the message's offset and timestamp. The log therefore has no gap,
+ * and consumers do not report lost messages. A real gap always means corruption.
  */
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "./record.ts";
 

@@ -20,8 +20,8 @@ export interface IngestRow {
   readonly table: number;
   readonly message: Message;
   /**
-   * Always 0. Every write of a publish has this field, but only messages in channels get an offset
-   * (a sequence number), and SQL table rows do not.
+   * Always 0, because rows of an SQL table have no offset. The field exists so that all kinds of
+   * write have the same shape.
    */
   offset: number;
 }
@@ -113,8 +113,8 @@ export interface IngestScan extends RowChoice {
   /** The name of a column. The scan skips rows in which that column is NULL. */
   readonly present?: string;
   /**
-   * The columns to group rows by, as a hint that the caller needs only the newest rows of each
-   * group. The scan may still return older rows.
+   * An optimization hint: the caller needs only the newest row for each combination of values in
+   * these columns. The scan may still return older rows.
    */
   readonly newestBy?: readonly string[];
 }
@@ -124,12 +124,12 @@ export type ScannedRow = readonly [id: number, time: number, ...cells: Cell[]];
 
 export interface RollupState {
   /**
-   * The highest row id of the source table that the rollup (a table of aggregates) has processed.
-   * No lower id can appear later, because rows become visible in id order.
+   * The id of the last source row that is included in the aggregates. Rows become visible in id
+   * order, so no row with a lower id can appear later.
    */
   readonly upTo: number;
   /**
-   * The time before which retention has deleted the aggregated time buckets. Undefined if retention
+   * The retention cutoff: aggregates older than this time have been deleted. Undefined if retention
    * has never run.
    */
   readonly since: number | undefined;
@@ -138,8 +138,8 @@ export interface RollupState {
 export interface RollupRow {
   readonly bucket: number;
   /**
-   * The values of the grouping columns for this row, in the configured order. The next field,
-   * `figures`, has the aggregates of each value column, also in the configured order.
+   * The values of this row's GROUP BY columns. They are in the configured order, and so are the
+   * aggregates in the next field.
    */
   readonly group: readonly Cell[];
   readonly figures: readonly (Figures | undefined)[];
@@ -171,9 +171,11 @@ export interface IndexProgress {
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
   /**
-   * Applies retention: deletes one batch of the oldest rows received before `before` (Unix ms).
-   * Rows stored before the broker's last start are also deleted if their timestamp is later than
-   * `after`. Returns the number deleted, which is 0 when no such rows remain.
+   * Deletes one batch of the oldest rows, to enforce the retention period. Returns the number
+   * deleted, which is 0 when no more rows are due.
+   * @param before rows received before this time (Unix ms) are deleted
+   * @param after removes rows that a wrong clock dated in the future. Rows later than this time are
+   *   deleted if they were stored before the broker's last start.
    */
   trim(table: number, before: number, after?: number): Promise<number>;
   /** Runs a query in small steps, so that it does not block other reads for long. */

@@ -55,9 +55,9 @@ export class ProviderLock {
   }
 
   /**
-   * Acquires the lock file at `path`, for data files that need not belong to a configured storage
-   * provider.
-   * @param guarded a description of the locked files, with which error messages begin
+   * Acquires the lock file at `path`. It can lock any data files, even if they belong to no
+   * configured storage.
+   * @param guarded describes the locked files in error messages
    */
   static takeFor(path: string, guarded: string): ProviderLock {
     const refused = (why: string, cause?: unknown) =>
@@ -92,9 +92,9 @@ export class ProviderLock {
   }
 
   /**
-   * Acquires the lock file at `path` for a caller that only reads the data. On a read-only file
-   * system no lock can be written, so it returns undefined. It still throws if a broker holds the
-   * lock through another mount.
+   * Acquires the lock file at `path` for a caller that only reads the data. Returns undefined on a
+   * read-only file system, where no lock can be written.
+   * @throws StorageFailure if a broker holds the lock, even if the caller's mount is read-only
    */
   static takeToRead(path: string, guarded: string): ProviderLock | undefined {
     try {

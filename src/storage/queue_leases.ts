@@ -28,16 +28,19 @@ const READ_BYTES = 64 * 1024;
 const OVERDUE_READ_JOBS = 32;
 
 /**
- * The state of a job that is not available for delivery. Either a worker has the job, or it has no
- * attempts left (state `spent`), or it is being removed (state `moving`).
+ * The state of a job that cannot be delivered now. There are three cases:
+ *
+ * - A worker has the job.
+ * - The job has no delivery attempts left (state `spent`).
+ * - The job is being removed (state `moving`).
  */
 interface LeaseState {
   readonly epoch: number;
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
   /**
-   * The time when this delivery was counted as an attempt, or 0n if it was not counted yet. The
-   * last allowed attempt of a job is written to storage only together with the job's dead letter.
+   * The time when this delivery was counted as an attempt, or 0n if it was not counted yet. A job's
+   * final attempt is not stored immediately. It is stored when the job is dead-lettered.
    */
   countedAt: Nanoseconds;
   /** Resolves when the job's current write has finished, whether it succeeded or failed. */
@@ -116,8 +119,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
    */
   #leaving = 0;
   /**
-   * Detects outdated read results. Each running or buffered read has one set, which collects the
-   * offsets of the jobs whose delivery has ended since that read began.
+   * Detects outdated results of reads from storage. Each running or buffered read has one set of
+   * offsets. When a job's delivery ends, its offset is added to every set.
    */
   #reads = new Set<Set<Offset>>();
   /**
@@ -197,8 +200,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Returns the next jobs to consider for delivery. They come from the prefetch buffer if it
-   * continues at the current search offset, and otherwise from storage.
+   * Returns the next jobs to consider for delivery. It uses the prefetched jobs if they are next in
+   * order. Otherwise, it reads from storage.
    */
   async #readOn(): Promise<Ahead> {
     const ahead = this.#ahead;
@@ -310,11 +313,11 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Requeues a job, which is available again after its retry delay. The delay starts at `gapFrom`,
-   * which is -Infinity for a job that was never sent and needs no delay.
+   * Requeues a job. The job becomes available again after its retry delay, which starts at
+   * `gapFrom`. For a job that was never sent, `gapFrom` is -Infinity, so there is no delay.
    *
-   * A job's last allowed attempt is written later, together with its dead letter. If that write
-   * fails, the stored number of attempts is therefore unchanged.
+   * This method does not store a job's final attempt. That attempt is stored when the job is
+   * dead-lettered. If dead-lettering fails, the stored number of attempts stays unchanged.
    */
   async release(
     lease: Lease,
@@ -409,8 +412,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Removes a job from the queue by running the callback `write`. Returns undefined without writing
-   * if a worker is processing the job in a delivery other than `lease`.
+   * Removes a job from the queue by running the callback `write`. If a worker has the job, `lease`
+   * must identify that delivery. If it does not, nothing is written and the result is undefined.
    */
   async #takeOut<T>(
     offset: Offset,

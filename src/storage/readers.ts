@@ -12,10 +12,13 @@ import type { Offset } from "./record.ts";
 const SESSION_PREFIX = sessionReader("");
 
 /**
- * Returns true if a stored read position belongs to an expired session and can be deleted. A
- * session has expired if it no longer exists and its expiry interval has passed since it was last
- * seen. A session with expiry 0 ends with its connection. For bridges and shared subscriptions, the
- * result is always false.
+ * Returns true if a stored read position belongs to an expired session and can be deleted. Both
+ * conditions must be true:
+ *
+ * - The session no longer exists.
+ * - Its expiry interval is 0, or has passed since the session was last seen.
+ *
+ * For bridges and shared subscriptions, the result is always false.
  * @param maxExpiry the current maximum expiry in seconds, which may be lower than the stored expiry
  */
 export function readerEnded(
@@ -40,20 +43,22 @@ export function groupReader(group: string): string {
 }
 
 /**
- * The name of a special read position that sets the lowest offset at which a new shared
- * subscription may start in a channel.
+ * The name of a marker that is stored among a channel's read positions. New shared subscriptions
+ * may not start before the marker's offset. A real subscription cannot have this name, because the
+ * name has no topic filter.
  *
- * The position is written when data in the oldest storage format is upgraded. That format stored no
- * position for shared subscriptions of clean sessions, so the upgrade assumes that they had
- * received every stored message. No real shared subscription has this name, because it contains no
- * topic filter.
+ * The marker is written during an upgrade from the oldest storage format. That format stored no
+ * positions for shared subscriptions of clean sessions. The marker keeps them from receiving old
+ * messages again.
  */
 export const GROUP_START = "group:$start";
 
 /**
- * Returns a marker position that keeps new shared subscriptions from receiving a channel's existing
- * messages again. It is needed when data in the oldest storage format is upgraded. The list is
- * empty unless the channel is an `append` channel with messages.
+ * Returns a marker for the end of a channel, to be stored among its read positions. New shared
+ * subscriptions cannot start before the marker, so they do not get old messages again. The marker
+ * is needed only in an upgrade from the oldest storage format.
+ *
+ * The result is empty unless the channel is an `append` channel with messages.
  */
 export function groupStartMark(
   { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },

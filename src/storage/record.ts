@@ -64,9 +64,8 @@ export interface Message {
   readonly clientId: string;
   readonly qos: QoS;
   /**
-   * True if the message is an extra copy of a message that is stored in a channel. The copy is made
-   * for shared subscriptions, and is stored with the messages that wait for sessions (the broadcast
-   * log).
+   * True if this message is a copy that was made for shared subscriptions. The original is stored
+   * in a channel. The copy is stored in the log of messages that wait for sessions.
    */
   readonly groupCopy: boolean;
   /**

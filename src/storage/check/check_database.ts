@@ -205,8 +205,8 @@ class DatabaseCheck {
   }
 
   /**
-   * Reports the rows of `table` that belong to a channel which is missing from the `channels`
-   * table. The next and lowest offsets of such a channel are lost.
+   * Reports the rows of `table` that refer to an unknown channel. A channel is unknown if it has no
+   * row in the `channels` table, which stores its offset counters.
    */
   #checkOwners(table: string): void {
     const findings = new CheckFindings(this.report, `table ${table}`);

@@ -41,11 +41,14 @@ export class OffsetCheck {
 }
 
 /**
- * Checks that an `append` channel has no missing offsets, since its records are removed only from
- * the front. The broadcast log (the stored messages for offline sessions) may have gaps. For that
- * log, it checks only that the recorded lowest offset is correct.
+ * Checks that an `append` channel has no gaps in its offsets. Records are removed only from the
+ * front, so a gap means damage.
  *
- * @param first the offset of the first of the `count` records
+ * The log of messages for offline sessions may have gaps. For that log, only the recorded lowest
+ * offset is checked.
+ *
+ * @param count the number of records in the channel
+ * @param first the offset of the first record
  */
 export function checkWhole(
   { name, kind, next, floor }: CheckedChannel,

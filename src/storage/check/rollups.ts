@@ -1,7 +1,7 @@
 /**
- * Checks a rollup (a table of aggregates) against the table that it aggregates, in SQLite or
- * PostgreSQL. The rollup may count more rows than that table still has, because aggregates are kept
- * longer. If the rollup counts fewer rows, it has missed some.
+ * Checks that a rollup (a table of aggregates) has counted every row of its source table. A count
+ * that is too low means that rows were missed. A higher count is normal, because aggregates are
+ * kept longer than source rows. The check works in SQLite and PostgreSQL.
  */
 import { quoted } from "../../config/ingest_names.ts";
 import { Buckets, EARLIEST, LATEST, Zone } from "../../platform/buckets.ts";
@@ -16,16 +16,17 @@ export const STORED_ROLLUPS =
   "SELECT name, definition, up_to, since FROM saguin_rollups ORDER BY 1";
 
 /**
- * The number of leading characters that are compared in the values of grouping columns. A table of
- * aggregates stores long values truncated, so this number must be below the truncated length.
+ * The check compares only this many characters of each GROUP BY value. A table of aggregates
+ * truncates long values, so complete values could differ from the source. The number must be below
+ * the truncated length.
  */
 const COMPARED_CHARACTERS = 512;
 
 type Row = readonly unknown[];
 
 /**
- * The row counts of one time bucket. For each group of rows and each aggregated column, it counts
- * the rows that have a number in that column.
+ * The row counts of one time bucket. There is one count for each group and aggregated column. Only
+ * rows with a number in that column are counted.
  */
 export interface CountedBucket {
   readonly start: number;
@@ -42,9 +43,8 @@ interface RollupDefinition {
 }
 
 /**
- * Checks that a rollup (a table of aggregates) has counted all rows of the table that it
- * aggregates. The caller runs the SQL queries. It passes each source row to the method `count`, and
- * each completed time bucket to the method `compare`.
+ * Checks that a rollup (a table of aggregates) has counted every row of its source table. The
+ * caller runs the SQL queries and passes their results to this class.
  */
 export class RollupCheck {
   readonly #definition: RollupDefinition;
@@ -122,8 +122,8 @@ export class RollupCheck {
   }
 
   /**
-   * The time bucket of the last counted row. No later row completes this bucket, so the caller must
-   * check it after all rows are counted.
+   * The time bucket that is still being counted. The caller must check this final bucket after
+   * counting all rows.
    */
   get last(): CountedBucket | undefined {
     return this.#current;

@@ -18,8 +18,8 @@ export interface StoredSubscription {
    */
   readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
   /**
-   * Marks when the subscription was made. It is the offset that the next message would have got in
-   * the broadcast log (the stored messages for offline sessions).
+   * Marks when the subscription was made, as an offset in the log of messages for offline sessions.
+   * Messages with a lower offset are older than the subscription.
    */
   readonly logOffset: Offset;
 }
@@ -95,9 +95,11 @@ export interface InFlight {
    */
   readonly group: string;
   /**
-   * The channel that stores the message. It is absent for a message in the broadcast log (the
-   * stored messages for offline sessions). A channel may be in another database, so the session
-   * store does not check the message's offset. Offset 0 refers to no message.
+   * The name of the channel that stores the message. It is absent if the message is in the log of
+   * messages for offline sessions.
+   *
+   * The session store does not check offsets in a channel, because the channel may be in another
+   * database. Offset 0 refers to no message.
    */
   readonly channel?: string;
 }
@@ -110,9 +112,9 @@ export interface SessionImage {
    */
   readonly cursor: Offset;
   /**
-   * The ranges of message offsets above the session's read position that were already sent. After a
-   * reconnect, messages in these ranges are not sent again, unless they are still in flight
-   * (unacknowledged).
+   * The offset ranges of messages that were already sent, although they are after the session's
+   * read position. After a reconnect, only the unacknowledged messages in these ranges are sent
+   * again.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   readonly inFlight: readonly InFlight[];
@@ -143,8 +145,8 @@ export interface WindowChange {
    */
   readonly cursor?: Offset;
   /**
-   * The ranges of message offsets above the new read position that were already sent. They replace
-   * the stored ranges whenever the update sets a read position.
+   * The offset ranges of messages that were already sent, although they are after the new read
+   * position. Every update that sets a read position also replaces the stored ranges.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   /**
@@ -185,10 +187,11 @@ export interface SessionStore {
     readonly groups: readonly GroupImage[];
   }>;
   /**
-   * Stores a new session and creates the shared subscription groups in `groups`. The same
-   * transaction deletes any previous session with this client id, including its unacknowledged
-   * deliveries and read position. It also deletes the groups in which the previous session was the
-   * last member.
+   * Stores a new session. The same transaction also does the following:
+   *
+   * - It creates the shared subscription groups in `groups`.
+   * - It deletes any previous session with this client id, with its deliveries and read position.
+   * - It deletes the groups that lose their last member in this way.
    */
   begin(
     record: SessionRecord,
@@ -229,8 +232,9 @@ export interface SessionStore {
    */
   change(change: WindowChange, priority: Priority): Promise<void>;
   /**
-   * Gives the highest priority to a client's queued and future writes, until `unmark` is called.
-   * Use it while the reply to one of the client's packets waits for storage. Calls can be nested.
+   * Gives a client's writes the highest priority, until `unmark` is called. This includes writes
+   * that are already queued. Use it while the client waits for a reply that depends on a write.
+   * Calls can be nested.
    */
   mark(clientId: string): void;
   unmark(clientId: string): void;

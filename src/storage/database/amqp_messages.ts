@@ -45,8 +45,8 @@ export interface AmqpMessagesAnswer {
   readonly numbers: readonly number[];
   readonly addresses: readonly string[];
   /**
-   * The properties and bodies of all messages. The worker thread transfers the buffer of a field
-   * named `records` instead of copying it, so the field must have this name.
+   * The properties and bodies of all messages, in one buffer. The field must be named `records`:
+   * the worker thread looks for that name to transfer the buffer without copying it.
    */
   readonly records: { readonly buffer: ArrayBuffer };
 }

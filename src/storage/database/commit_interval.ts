@@ -2,9 +2,9 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { PublishEntry } from "../contract.ts";
 
 /**
- * The time limit for detecting a client that sends one publish at a time. If a publish follows an
- * acknowledgement within this many milliseconds, the client is assumed to have waited for that
- * acknowledgement. The value allows for a delayed TCP ACK of 40 ms.
+ * The time limit for detecting a client that waits for each acknowledgement before it publishes
+ * again. Such a client sends its next publish within this many milliseconds of the acknowledgement.
+ * The value leaves time for a delayed TCP ACK (40 ms).
  */
 const PROMPT_MS = 150;
 
@@ -60,8 +60,8 @@ export class CommitInterval {
   }
 
   /**
-   * Resets the commit interval when a transaction starts. Returns a function that the caller must
-   * call after the commit, to remember which clients were just acknowledged.
+   * Resets the commit interval when a transaction starts. Call the returned function after the
+   * commit. That function records which clients have just received an acknowledgement.
    */
   next(): () => void {
     this.#timer?.cancel();

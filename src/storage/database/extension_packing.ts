@@ -44,7 +44,9 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
 }
 
 /**
- * Decodes an AMQP message from a serialized batch, in which it uses the fields of an MQTT message.
+ * Extracts an AMQP message from a batch that was sent to the database's writer. The batch format
+ * has only MQTT fields, so the AMQP values are stored in those fields. For example, `topic` holds
+ * the routing key.
  */
 export function amqpCopyOf(row: RowFields): AmqpCopy {
   return {

@@ -1,15 +1,15 @@
 import type { IngestedRow, IngestPlace, IngestQuery, IngestScan, RollupChange } from "../ingest.ts";
 
 /**
- * One step of a query on an ingest table. The names of the table, columns and indexes come from the
- * configuration.
+ * A request to read part of the result of a query on a table of ingested messages. A query is split
+ * into several such requests. The table, column and index names come from the configuration.
  */
 export interface IngestRead extends Omit<IngestQuery, "table"> {
   readonly table: string;
   /**
-   * The names of the indexes that the query may use, keyed by their comma-separated columns. A
-   * query runs in steps and tries indexes only in the first step, so the map is empty in later
-   * steps.
+   * The indexes that the query may use. The key is a comma-separated list of columns, and the value
+   * is the index name. Only the first request of a query tries indexes, so the map is empty in
+   * later requests.
    */
   readonly indexes: ReadonlyMap<string, string>;
   /** The maximum number of rows to examine, newest first. */
@@ -24,12 +24,12 @@ export interface IngestRead extends Omit<IngestQuery, "table"> {
 export interface IngestPiece {
   readonly rows: readonly IngestedRow[];
   /**
-   * The row after which the next step of the query continues, or undefined at the end of the table.
+   * The row after which the query's next request continues, or undefined at the end of the table.
    */
   readonly next: IngestPlace | undefined;
   /**
-   * True if this step of the query stopped because it reached the maximum number of rows or the
-   * maximum result size.
+   * True if the read stopped because it reached the maximum number of rows or the maximum result
+   * size.
    */
   readonly full: boolean;
 }

@@ -25,8 +25,10 @@ import type { Pack, RecordPack } from "./packing.ts";
  */
 
 /**
- * The numeric code for each kind of write in a serialized batch of publishes. For a write to a
- * channel, the batch's `tag` field is the channel's index, and its `extra` field is a packet id.
+ * The numeric code for each kind of write in a serialized batch of publishes.
+ *
+ * A write to a channel has two more numbers: `tag` is the channel's index, and `extra` is a packet
+ * id.
  */
 export const RowKind = {
   Append: 0,
@@ -89,8 +91,8 @@ export type Write =
     readonly store: number;
     readonly offset: Offset;
     /**
-     * The dead letter, serialized as a batch of one message. In that batch, the `tag` field is the
-     * index of the dead-letter channel, and the `size` field is the message size.
+     * The dead letter, serialized as a batch of one message. The batch also carries the index of
+     * the dead-letter channel (in `tag`) and the message size (in `size`).
      */
     readonly deadLetter: Pack;
   }
@@ -206,8 +208,8 @@ export type Read =
   | { readonly op: "dueValues" } & ValueScanStep & RemovalCutoffs
   | {
     /**
-     * Finds the topic ranges that may contain the values that a scan wants. It must run on the
-     * write connection, which holds the index for this search.
+     * Asks which topic ranges a scan has to read, so that it can skip the others. The request must
+     * run on the write connection, because only that connection has the necessary index.
      */
     readonly op: "valueRanges";
     readonly store: number;
@@ -275,8 +277,8 @@ export interface MatchingAnswer {
 export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };
 
 /**
- * One step of a scan over the latest value of each topic. The step reads the topic ranges in order,
- * and stops in the first range that has more than `rows` values.
+ * A request to read part of a scan over the latest value of each topic. The topic ranges are read
+ * in order. The read stops in the first range that has more than `rows` values.
  */
 export interface ValueScanStep {
   readonly store: number;
@@ -297,9 +299,7 @@ export interface RangesAnswer {
 
 export interface ValuesAnswer {
   readonly records: RecordPack;
-  /**
-   * The topic ranges that this step of the scan did not reach, and that the next step must read.
-   */
+  /** The topic ranges that have not been read yet. The scan's next request must read them. */
   readonly left: readonly TopicRange[];
 }
 
@@ -346,8 +346,8 @@ export interface Failure {
   readonly kind: FailureKind;
   readonly text: string;
   /**
-   * True if the write failed a check of the storage code, such as a size limit. The database itself
-   * is working.
+   * True if the broker's own code rejected the write, for example because of a size limit. The
+   * database itself is working.
    */
   readonly decided?: true;
   readonly unstorable?: true;

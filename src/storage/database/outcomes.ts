@@ -3,9 +3,12 @@ import { DiskFull, type PublishEntry, StorageFailure, Unstorable } from "../cont
 import type { Failure } from "./messages.ts";
 
 /**
- * The number of deliveries to sessions after which the reporting of commit results yields to
- * sockets and timers. This many deliveries take about five milliseconds. The limit is a count and
- * not a time, so that an ordinary batch finishes in one event-loop turn on any machine.
+ * The maximum number of message deliveries in one event-loop turn after a commit. The remaining
+ * work waits for the next turn, so that sockets and timers can run. This many deliveries take about
+ * five milliseconds.
+ *
+ * The limit is a count, not a time. A normal batch therefore needs only one turn, even on a slow
+ * machine.
  */
 const REACH_OF_TURN = 32 * 1024;
 
@@ -17,8 +20,8 @@ export interface SettleBudget {
 /** The result of one database write request, waiting to be reported to its callers. */
 export interface PendingOutcome {
   /**
-   * Passes the result to the callers' callbacks in order, until the work limit of this event-loop
-   * turn is reached. Returns false if some callbacks have not run yet.
+   * Passes the result of a write to each waiting caller, in order. It stops early if it has done
+   * too much work in this event-loop turn. Returns true if all callers have the result.
    */
   tell(turn: SettleBudget): boolean;
 }
@@ -29,8 +32,8 @@ export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageF
 }
 
 /**
- * Subtracts the number of sessions that a publish was delivered to from the work limit of this
- * event-loop turn. Returns false if the limit is reached.
+ * Counts the deliveries of one publish against the limit for this event-loop turn. Returns false if
+ * the limit is reached.
  */
 export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
   if (reach !== undefined) turn.reach -= reach;

@@ -30,9 +30,8 @@ const RETAIN = 1, QOS_SHIFT = 1, GROUP_COPY = 8;
 const USER_FLAGS_SHIFT = 4;
 
 /**
- * An SQL expression that combines a message's RETAIN flag and QoS into one number, in the layout
- * used for transfer between threads. The parentheses are needed because all bit operators have the
- * same precedence in SQLite.
+ * An SQL expression that packs a message's RETAIN flag (bit 0) and QoS (bits 1 and 2) into one
+ * number. The parentheses are needed because all bit operators have the same precedence in SQLite.
  */
 export const FLAGS_SQL = "retain | (qos << 1)";
 export const RECORD_FLAGS_SQL = "retain | (qos << 1) | (group_copy << 3)";
@@ -57,8 +56,8 @@ export class Packer {
   #payloadBytes = 0;
   #client = "";
   /**
-   * How many of the most recently added messages came from the same client without interruption.
-   * The count continues across batches.
+   * The number of consecutive messages that came from the most recent publisher. The count
+   * continues across batches.
    */
   streak = 0;
 
@@ -261,9 +260,9 @@ export class Unpacker {
 }
 
 /**
- * Returns the list of columns with which a SELECT reads a message. The timestamp is split into two
- * 32-bit halves, because it does not fit a Number and reading all integer columns as BigInt would
- * be slow.
+ * Returns the column list for a SELECT that reads a message. The 64-bit timestamp does not fit a
+ * JavaScript Number, so it is read as two 32-bit halves. Reading all integers as BigInt would be
+ * slower.
  */
 export function messageColumns(flagsSql: string, client = "client", onlyFor = "NULL"): string {
   return `topic, message_id, timestamp >> 32, timestamp & 4294967295, headers, props, payload, ` +

@@ -121,9 +121,11 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Reserves `size` bytes against the channel's size limit. Returns false if they do not fit. A QoS
-   * 2 publish that waits for PUBREL must also fit, but reserves nothing, because it is not in the
-   * channel yet.
+   * Reserves `size` bytes of the channel's size limit for a message. Returns false if the message
+   * does not fit.
+   *
+   * A QoS 2 publish that waits for PUBREL is not in the channel yet. Its size is checked, but no
+   * bytes are reserved.
    */
   #charge(row: RecordRow, state: ChannelState, size: number): boolean {
     if (!state.hasRoomFor(size)) return false;
@@ -164,10 +166,11 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Reports the result of the transaction to each publish, in submission order, after setting its
-   * offsets. The cached sizes of the channels are already updated. If a callback throws, the error
-   * is reported and the other publishes still get their result. Returns false if the work limit of
-   * this event-loop turn was reached before the last publish.
+   * Reports the result of the transaction to each publish, in submission order. Returns false if it
+   * must continue in a later event-loop turn.
+   *
+   * The offsets of a publish and the cached channel sizes are updated before its callback runs. If
+   * a callback throws, the error is reported and the other publishes still get their result.
    */
   tell(turn: SettleBudget): boolean {
     const { answer, failure, heard, thrown } = this.#decision!;

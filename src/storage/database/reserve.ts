@@ -2,9 +2,9 @@ import { amqpWriteRelieves } from "./amqp_messages.ts";
 import type { Write } from "./messages.ts";
 
 /**
- * Returns true if a write may use the reserve, which is the last part of `max_bytes` that publishes
- * cannot fill. The reserve is for writes that help to empty a full database, such as
- * acknowledgements.
+ * Returns true if a write may use the reserved space of a full database. Publishes cannot fill the
+ * last part of the size limit `max_bytes`. That part is kept for writes that help to empty the
+ * database, such as acknowledgements.
  */
 export function mayUseReserve(write: Write): boolean {
   switch (write.op) {
@@ -40,9 +40,12 @@ export function mayUseReserve(write: Write): boolean {
 export type ReserveShare = "none" | "half" | "all";
 
 /**
- * Returns how much of the disk reserve (space set aside for emptying a full disk) a write may use.
- * Deletions, and writes that let a session receive its pending messages, may use all of it. New
- * sessions and subscriptions may use only half, because clients can add any number of them.
+ * Returns how much of the disk reserve a write may use. The reserve is space that is set aside for
+ * emptying a full disk.
+ *
+ * - All of it: deletions, and writes that are needed to deliver pending messages.
+ * - Half of it: new sessions and subscriptions, because clients can add any number of them.
+ * - None of it: all other writes.
  */
 export function diskReserveShare(write: Write): ReserveShare {
   switch (write.op) {

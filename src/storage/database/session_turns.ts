@@ -5,16 +5,16 @@ import type { OperationOutcome, Write } from "./messages.ts";
 /** The default maximum number of session writes in one transaction. */
 const WRITES_PER_GROUP = 8;
 /**
- * The number of consecutive batches of writes that one priority may run before a lower priority
- * gets a batch. It prevents starvation.
+ * The maximum number of consecutive write batches of one priority. After that, a lower priority
+ * gets one batch, so that it does not starve.
  */
 const TURNS_IN_A_ROW = 4;
 
 export interface QueuedWrite {
   readonly write: Write;
   /**
-   * The client whose session the write changes, or undefined if no client can be waiting for the
-   * write. It is used to raise the write's priority.
+   * The client whose session the write changes. If that client starts to wait for a reply, the
+   * write gets a higher priority. Undefined if no client can be waiting for the write.
    */
   readonly clientId: string | undefined;
   /**

@@ -1,9 +1,11 @@
 import type { ClockStep } from "../../platform/stepping_clock.ts";
 
 /**
- * The timestamp columns to correct after the system clock has jumped, by table. The message log and
- * the ingest tables are not listed, and are corrected afterwards. That order matters: during the
- * correction, a waiting QoS 2 publish or a queue job can move into the message log.
+ * The timestamp columns of each table that must be corrected after the system clock has jumped.
+ *
+ * The message log and the ingest tables are corrected later, and are not listed. They must come
+ * last, because rows can move into the log during the correction. Examples are a waiting QoS 2
+ * publish and a queue job.
  */
 export const STAMP_COLUMNS = {
   held_publishes: ["held_at", "timestamp"],

@@ -32,16 +32,19 @@ const ENTRIES_PER_GROUP = 256;
  * to the database's writer thread at once.
  */
 const BYTES_PER_GROUP = 8 * 1024 * 1024;
-/**
- * The maximum number of queue job updates and removals (the write class `relief`) in one
- * transaction.
- */
+/** The maximum number of queue jobs that one transaction updates or removes. */
 const RELIEFS_PER_GROUP = 64;
 
 /**
- * How a write other than a publish is scheduled. A session write has a `Priority`. Updates and
- * removals of queue jobs have the class `relief`, and are batched. Each `maintenance` write runs in
- * its own transaction. `relief` and `maintenance` writes alternate with the batches of publishes.
+ * Says how to schedule a write that is not a publish:
+ *
+ * - A `Priority` is for a write of session state.
+ * - `"relief"` is for updating or removing a job in a work queue. Several such writes share a
+ *   transaction.
+ * - `"maintenance"` is for other work, such as deleting old messages. Each such write has its own
+ *   transaction.
+ *
+ * The last two kinds take turns with the batches of publishes.
  */
 export type WriteClass = Priority | "relief" | "maintenance";
 
@@ -52,9 +55,8 @@ export interface WriteQueueOptions {
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
   /**
-   * A flag in memory that is shared with the database's writer thread. It is nonzero while
-   * publishes or other non-session writes are waiting. The thread then ends a transaction of
-   * session writes early.
+   * A flag in shared memory that tells the database's writer thread to end a transaction of session
+   * writes early. The flag is nonzero while other writes, such as publishes, are waiting.
    */
   readonly publishWaits?: Int32Array;
   /**
@@ -71,9 +73,9 @@ export interface WriteQueueOptions {
   /** Called when a transaction has committed, before any caller gets its result. */
   committed(): void;
   /**
-   * A hook that delays the acknowledgement of publishes, for example until their commit is flushed
-   * to disk. The hook calls `then` when all commits so far may be acknowledged. Without a hook,
-   * publishes are acknowledged right after the commit.
+   * An optional hook that delays the acknowledgement of publishes, for example until they are
+   * flushed to disk. The hook calls its callback argument when the committed publishes may be
+   * acknowledged. Without a hook, they are acknowledged right after the commit.
    */
   readonly answerable?: ((then: (failure: StorageFailure | undefined) => void) => void) | undefined;
   looked?(sizes: Sizes): void;

@@ -41,15 +41,16 @@ export class JobAges {
 
   /**
    * Creates an empty index.
-   * @param summarize returns the count, oldest timestamp and highest number of attempts for the
-   *   first `SUMMARY_JOBS` jobs in an offset range
+   * @param summarize reads up to `SUMMARY_JOBS` jobs from an offset range. It returns their count,
+   *   their oldest timestamp and their highest number of delivery attempts.
    */
   constructor(private readonly summarize: (from: Offset, end: Offset) => Promise<JobSummary>) {}
 
   /**
-   * Marks the summary of the range that contains `offset` as outdated. Call it after that job was
-   * delivered or removed. The linear search for the range is short, because workers take the lowest
-   * offsets first.
+   * Records that the job at `offset` was delivered or removed. The cached summary of its offset
+   * range is marked as outdated.
+   *
+   * A linear search finds the range quickly, because workers take the lowest offsets first.
    */
   changed(offset: Offset): void {
     this.#stretches.find(({ end }) => offset < end)!.stale = true;

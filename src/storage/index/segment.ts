@@ -15,10 +15,11 @@ export function segmentOf(offset: Offset): number {
 const hashes = new Int32Array(HASHED_LEVELS);
 
 /**
- * A topic index for a range of consecutive log records. It stores a 16-bit hash of each topic
- * level. A level that is the same in all records is stored once, so `fleet/<vehicle>/command` takes
- * two bytes per record. Hashes can collide, so the caller must check each candidate against its
- * real topic.
+ * One part of a log's topic index, for a range of consecutive records. It stores a 16-bit hash of
+ * each topic level. Hashes can collide, so the caller must check each match against the real topic.
+ *
+ * A level that is the same in all records is stored only once. If only the vehicle id varies in
+ * `fleet/<vehicle>/command`, each record takes two bytes.
  */
 export class Segment {
   readonly first: Offset;
@@ -66,9 +67,11 @@ export class Segment {
   }
 
   /**
-   * Finds the records of this segment that may match a topic filter, whose non-wildcard levels are
-   * `literals`. For each such record, from position `from` on, it sets `marks[position]` to 1.
-   * Returns false if there is no such record.
+   * Marks the records of this index segment that may match a topic filter. Returns false if there
+   * are none.
+   * @param literals the filter's levels that are not wildcards
+   * @param from the position in the segment at which the search starts
+   * @param marks the output: it gets a 1 at the position of each possible match
    */
   mark(literals: readonly Literal[], from: number, marks: Uint8Array): boolean {
     const varying: [column: Uint16Array, hash: number][] = [];

@@ -26,8 +26,8 @@ export interface IndexedLog<Row> {
   /** The offset after the log's newest record. */
   readonly end: Offset;
   /**
-   * Returns the segment of the topic index with the given number, after indexing its records below
-   * offset `end`. It also returns how many records had to be read for that.
+   * Returns one segment (part) of the topic index. Missing records below offset `end` are first
+   * added to the segment. The result `read` is the number of records that were read to do this.
    */
   segment(number: number, end: Offset): { readonly segment: Segment; readonly read: number };
   /**

@@ -20,8 +20,9 @@ export interface RemovalCutoffs {
 }
 
 /**
- * The size of the Bloom filter. With three probes and two unique levels per topic, the false
- * positive rate is about 1 in 200.
+ * The size in bits of the Bloom filter that records the topic levels in a block of values. At this
+ * size, about 1 lookup in 200 is a false positive. That assumes three probes, and two unique levels
+ * per topic.
  */
 const BLOOM_BITS = 4096;
 const PROBES = 3;
@@ -68,8 +69,9 @@ export class ValueSummary {
   }
 
   /**
-   * Returns true if the block may contain a value with an offset of at least `from` that matches a
-   * topic filter. `literals` are the non-wildcard levels of that filter.
+   * Returns true if this block of values may contain a match for a topic filter.
+   * @param literals the filter's levels that are not wildcards
+   * @param from the lowest offset that a matching value may have
    */
   mayHave(literals: readonly Literal[], from: Offset): boolean {
     if (this.highestOffset < from) return false;

@@ -40,10 +40,11 @@ export class ByteCount {
   }
 
   /**
-   * Adds `bytes` to the used bytes, or returns false if they do not fit. The last part of the size
-   * limit is reserved, and ordinary writes may not use it. A write that replaces `freed` bytes of
-   * stored data may use that part, and the caller must then subtract the freed bytes. A write that
-   * does not increase the total always fits.
+   * Adds `bytes` to the used bytes, or returns false if they do not fit. Normal writes may not use
+   * the last part of the size limit, which is reserved.
+   * @param freed the size of the stored data that the write replaces. A write that replaces data
+   *   may use the reserved part, and always fits if the total does not grow. The caller must
+   *   subtract the freed bytes afterwards.
    */
   charge(bytes: number, freed = 0): boolean {
     if (bytes > freed && this.maxBytes !== undefined) {

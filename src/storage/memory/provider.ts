@@ -34,8 +34,9 @@ export interface MemoryProviderOptions {
   /** The size limit of the in-memory storage in bytes, or undefined for no limit. */
   readonly maxBytes: number | undefined;
   /**
-   * The part of the size limit that publishes may not use, so that accepted messages can still be
-   * processed when the storage is full. It is large enough for one message of the maximum size.
+   * The bytes of the size limit that are reserved and that publishes may not use. With this space,
+   * full storage can still process the messages that it has accepted. It is large enough for one
+   * message of the maximum size.
    */
   readonly reserveBytes: number;
   readonly clock: Clock;
@@ -208,8 +209,8 @@ export class MemoryProvider implements Provider {
   }
 
   /**
-   * Counts all bytes of one publish against the memory limit, or returns the reason why the publish
-   * cannot be stored. It assumes that a publish sets at most one value per topic.
+   * Reserves space within the memory limit for one publish. Returns an error if the publish cannot
+   * be stored. It assumes that a publish sets at most one value per topic.
    */
   #refusal(
     rows: readonly RecordRow[],
@@ -382,7 +383,8 @@ export class MemoryProvider implements Provider {
 }
 
 /**
- * Returns the total size of the writes before `rows[at]` that go to the same store as `rows[at]`.
+ * Returns the bytes that earlier writes of a publish add to the store of the current write. The
+ * current write is `rows[at]`.
  */
 function pendingIn(rows: readonly RecordRow[], at: number): number {
   let bytes = 0;

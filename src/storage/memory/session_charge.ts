@@ -3,9 +3,9 @@ import type { SessionRecord, StoredWill } from "../contract.ts";
 import { utf8Length } from "../record.ts";
 
 /**
- * The bytes that each session counts against the limit of in-memory storage. The next constants are
- * the bytes for its topic filters. The values estimate the memory use in the whole broker, not only
- * in storage. In-flight messages are not counted, because Receive Maximum limits them.
+ * The estimated memory use of one session in bytes, without its subscriptions. It counts against
+ * the size limit of in-memory storage. The estimates in this file cover the whole broker, not only
+ * the storage. In-flight messages are not counted, because Receive Maximum limits them.
  */
 const SESSION_BYTES = 3_500;
 const FILTER_BYTES = 800;

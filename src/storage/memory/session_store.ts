@@ -57,8 +57,8 @@ export class MemorySessionStore implements SessionStore {
 
   /**
    * Creates an empty session store.
-   * @param logNext returns the next offset of the broadcast log (the stored messages for offline
-   *   sessions). No session may refer to a later offset, or the snapshot would fail to load.
+   * @param logNext returns the offset at the end of the log of messages for offline sessions. A
+   *   session must not refer to a higher offset, or its snapshot would fail to load.
    */
   constructor(
     private readonly count: ByteCount,

@@ -83,8 +83,8 @@ export class ValueBlocks {
   }
 
   /**
-   * Returns the blocks that may contain wanted values: those for whose summary the callback `may`
-   * returns true.
+   * Returns the blocks that a scan has to read. The callback `may` gets each block's summary, and
+   * returns false to skip the block.
    */
   blocks(may: (summary: ValueSummary) => boolean): ValueBlock[] {
     const blocks: ValueBlock[] = [];
@@ -93,8 +93,9 @@ export class ValueBlocks {
   }
 
   /**
-   * Yields the current values of the blocks for whose summary the callback `may` returns true.
-   * Topics added during the iteration are skipped, so the iteration always ends.
+   * Yields the stored values, block by block. The callback `may` gets each block's summary, and
+   * returns false to skip the block. Topics added during the iteration are skipped, so the
+   * iteration always ends.
    */
   *values(may: (summary: ValueSummary) => boolean = () => true): Generator<StoredRecord> {
     const end = this.#end;

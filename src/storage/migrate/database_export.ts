@@ -139,9 +139,9 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Reads the sessions and shared subscription groups. In an older file, their tables are upgraded
-   * separately from the channel tables, so that a damaged session does not prevent the export of
-   * channels.
+   * Reads the sessions and shared subscription groups. If the database has an older schema, a copy
+   * of their tables is upgraded first. The channel tables are upgraded separately, so a damaged
+   * session does not prevent the export of channels.
    */
   #sessions(): Pick<StorageImage, "sessions" | "groups"> {
     if (this.#current === this.database) return storedSessions(this.database);
@@ -165,9 +165,10 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Returns true if a channel has been used and must be exported. The result decides which files
-   * the snapshot manifest lists. It must therefore agree with the function `isUnused` in
-   * `transfer.ts`, which decides which files are written.
+   * Returns true if a channel has been used and must be exported.
+   *
+   * This rule must agree with the function `isUnused` in `transfer.ts`. Otherwise, the list of
+   * snapshot files (the manifest) would differ from the files that are written.
    */
   #inUse({ name, next }: SourceChannel): boolean {
     if (name === BROADCAST_LOG ? this.#count("share_groups") > 0 : next !== FIRST_OFFSET) {

@@ -28,8 +28,8 @@ export class SnapshotExport implements StorageExport {
    */
   readonly #listed = new Set<string>();
   /**
-   * The time of the last shutdown, from the manifest file. Without a readable manifest, it stays
-   * undefined until it is needed, and is then taken from the newest snapshot.
+   * The time of the last shutdown. It normally comes from the manifest file. If that file is
+   * unreadable, the time is taken from the newest snapshot when it is first needed.
    */
   #stoppedAt: Nanoseconds | undefined;
 

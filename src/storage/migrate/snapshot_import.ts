@@ -21,8 +21,8 @@ export class SnapshotImport implements StorageImport {
   readonly #writer: SnapshotWriter;
   #begun = false;
   /**
-   * Maps the lower-case name of each written file to its first channel, to detect names that differ
-   * only in case.
+   * The files written so far, used to detect file names that differ only in case. The key is the
+   * file name in lower case, and the value is the file's first channel.
    */
   readonly #written = new Map<string, string>();
 

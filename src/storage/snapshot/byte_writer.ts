@@ -8,8 +8,15 @@ const FIRST_BYTES = 4 * 1024;
 /** The number of buffered bytes at which the buffer should be written to the file. */
 const FULL_BYTES = 512 * 1024;
 /**
- * The fixed bytes of an encoded message without properties: its length prefixes, timestamp and
- * flags.
+ * The encoded size in bytes of a message without properties, not counting its strings and payload.
+ * The terms are:
+ *
+ * - five string lengths (4 bytes each)
+ * - the timestamp (8)
+ * - the number of User Properties (4)
+ * - the payload length (4)
+ * - five markers for absent properties (1 each)
+ * - RETAIN, QoS and the flag `groupCopy` (1 each)
  */
 const PLAIN_MESSAGE_BYTES = 5 * 4 + 8 + 4 + 4 + 5 + 1 + 1 + 1;
 const TWO_TO_32 = 0x1_0000_0000;

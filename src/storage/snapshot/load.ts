@@ -43,9 +43,9 @@ export interface LoadedSnapshot {
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
   /**
-   * The number of QoS 2 publishes that waited for PUBREL and were dropped during loading. They are
-   * dropped if their snapshot is older than the last shutdown, because their packet ids may have
-   * been reused.
+   * The number of unfinished QoS 2 publishes that were dropped during loading. They are dropped if
+   * their snapshot is older than the last shutdown. The clients may have reused those packet ids
+   * since then.
    */
   readonly abandonedHolds: number;
   /** The time of the last shutdown, or 0n if there are no snapshots. */

@@ -66,13 +66,15 @@ export interface LoadedLog {
 }
 
 /**
- * Combines the loaded sessions with their read positions. The positions are stored in the broadcast
- * log, which holds the sessions' pending messages. A session without a position had ended before
- * the log was written, and is dropped.
+ * Combines the loaded sessions with their read positions. The positions come from another file, the
+ * log of the sessions' pending messages. A session without a position has ended, and is dropped.
  *
- * An unacknowledged delivery is dropped if the log no longer has its message. It is also dropped if
- * it is below the session's position, unless it came through a shared subscription. Deliveries from
- * a channel are always kept.
+ * An unacknowledged delivery from that log is dropped in two cases:
+ *
+ * - The log no longer has the message.
+ * - The message is before the session's position, and did not come through a shared subscription.
+ *
+ * Deliveries from a channel are always kept.
  *
  * @throws SnapshotFault if a session has more unacknowledged deliveries than its Receive Maximum,
  *   or a delivery is past the end of the log

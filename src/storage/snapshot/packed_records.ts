@@ -25,14 +25,14 @@ interface RecordChunk {
 }
 
 /**
- * Holds the records of a message log in memory as bytes, encoded as in a snapshot file, and decodes
- * each record on demand. Startup then only scans the bytes instead of creating millions of objects.
- * New records are stored in the same form, which takes a third of the memory of objects.
+ * Holds the records of a message log in memory as encoded bytes, and decodes them on demand. The
+ * bytes take a third of the memory of objects. They have the snapshot file's format, so startup
+ * does not create millions of objects.
  *
- * The records are kept in chunks and are removed from the front. At first, all chunks share the
- * buffer of the loaded file, and any such chunk keeps that whole buffer in memory. So each time a
- * chunk is removed, the last chunk that still shares the buffer gets its own copy. The file's
- * buffer is freed when half of the chunks are gone.
+ * The records are kept in chunks, which are removed from the front. After startup, all chunks point
+ * into one buffer that holds the loaded file. That buffer cannot be freed while any chunk points
+ * into it. So for each removed chunk, one chunk from the end is copied out of the buffer. The
+ * buffer is therefore freed when half of the chunks are gone.
  */
 export class PackedRecords {
   #pieces: RecordChunk[];
@@ -346,10 +346,11 @@ function placeOf(piece: RecordChunk, offset: Offset, head: number): number {
 const HIGHEST_UPPER = 0x1f_ffff;
 
 /**
- * A fast path that validates an encoded record and finds its end without decoding it. It handles
- * records with valid lengths, ASCII strings and numbers in range. For any other record it returns
- * -1, and the caller must use the full decoder. Its private methods pass a position of -1 on
- * unchanged, so one check at the end is enough.
+ * Quickly validates an encoded record and finds its end, without decoding it. It handles only
+ * common records, with ASCII strings and valid lengths and numbers. For any other record it returns
+ * -1, and the caller must use the full decoder.
+ *
+ * Each private method returns -1 if it is given -1, so one check at the end is enough.
  */
 class PlainScan {
   /** The size in bytes of the last scanned record, as counted against size limits. */

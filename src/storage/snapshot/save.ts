@@ -19,9 +19,9 @@ import {
 import { FileKind, type ManifestEntry } from "./format.ts";
 
 /**
- * Returns how many snapshot files to write concurrently. With more files, more are written at once,
- * because concurrent fsync calls share one commit of the file system's journal. Concurrent renames
- * also share one fsync of the directory.
+ * Returns how many snapshot files to write at the same time: an eighth of all files, but between 4
+ * and 128. Concurrent writes are faster because their fsync calls share one commit of the file
+ * system's journal. Concurrent renames also share one fsync of the directory.
  */
 function filesAtOnce(files: number): number {
   return Math.min(128, Math.max(4, files >> 3));
@@ -57,8 +57,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the manifest, which lists the snapshot files of this shutdown. It lists `files`, and
-   * adds the sessions file if `files` includes the log of the sessions' pending messages.
+   * Writes the manifest, which lists the snapshot files of this shutdown. If `files` includes the
+   * sessions' message log, the sessions file is listed too.
    */
   manifest(files: readonly ChannelsFile[]): Promise<void> {
     const entries = files.map(manifestEntry);

@@ -6,9 +6,9 @@ import type { Column, ColumnSource } from "../../config/ingest_table.ts";
 import { readMoment } from "../../platform/moment.ts";
 
 /**
- * A table for guessing the unit of a numeric timestamp from its size: seconds, ms, µs or ns. Each
- * entry has the exclusive upper limit for one unit, and then the multiplier and divisor that
- * convert that unit to milliseconds.
+ * A table for guessing the unit of a numeric timestamp from its size. The entries are for seconds,
+ * ms, µs and ns. Each entry is `[limit, multiplier, divisor]`. The first entry whose limit is above
+ * the value applies. Its multiplier and divisor convert the value to milliseconds.
  */
 export const EPOCH_UNITS = [[1e11, 1000, 1], [1e14, 1, 1], [1e17, 1, 1e3], [9e18, 1, 1e6]] as const;
 

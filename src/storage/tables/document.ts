@@ -14,8 +14,8 @@ export interface Document {
   /** The stored JSON document as a JavaScript value. Undefined for a binary payload. */
   readonly parsed?: unknown;
   /**
-   * The original payload text, set if JavaScript parsed it as JSON. If SQLite rejects that JSON,
-   * this text is stored as a plain text document.
+   * The original payload text, if JavaScript could parse it as JSON. It is kept as a fallback: if
+   * SQLite rejects the JSON, the payload is stored as plain text.
    */
   readonly text?: string;
 }

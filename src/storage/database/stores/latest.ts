@@ -79,8 +79,9 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   /**
-   * Deletes the values that are too old or have expired. They are found on a read connection first,
-   * and a value that is replaced before the deletion is kept.
+   * Deletes the values that are too old or have expired. A read connection finds them first, and
+   * the write connection then deletes them. If a topic gets a new value in between, the new value
+   * is kept.
    */
   async #remove(due: RemovalCutoffs): Promise<Removed> {
     const { reads } = this.deps;

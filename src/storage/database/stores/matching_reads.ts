@@ -19,8 +19,8 @@ export class MatchingReads {
 
   /**
    * Creates a batcher for reads.
-   * @param ask sends a batch of reads to the database. It returns the results of the first read and
-   *   of as many further reads as its work limit allows.
+   * @param ask sends a batch of reads to the database and returns their results. It may stop early,
+   *   but always answers at least the first read.
    */
   constructor(
     private readonly ask: (reads: readonly Wanted[]) => Promise<readonly MatchingPage[]>,

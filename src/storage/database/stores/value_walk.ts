@@ -3,9 +3,9 @@ import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 
 /**
- * The number of values that the first step of a scan examines. The next constant is the number for
- * each later step. Most scans finish in the first step, so they never have to ask the write
- * connection which topics to skip.
+ * The number of values that the first database read of a scan examines. Later reads examine
+ * `LATER_ROWS` values. Most scans finish in the first read. Only longer scans ask the write
+ * connection which topics they can skip.
  */
 const FIRST_ROWS = 256;
 const LATER_ROWS = 1024;
