@@ -174,8 +174,8 @@ export class Broker {
   }
 
   /**
-   * The number of messages in the broadcast log (the stored messages of ordinary topics) that a
-   * session or shared subscription still has to receive.
+   * The number of stored messages that a session or shared subscription still has to receive. Only
+   * messages on ordinary topics count, not the records of channels.
    */
   get logLength(): number {
     return this.#broadcastLog.owed;
@@ -279,9 +279,11 @@ export class Broker {
   }
 
   /**
-   * Checks the Will of a validated CONNECT, and creates or resumes the client's session. Returns a
-   * `SessionClaim`, with which the listener finishes the handshake. Returns `PassedOver` if a newer
-   * CONNECT with the same client id got the session, or a `Refusal`.
+   * Creates or resumes the session for a validated CONNECT, after checking its Will.
+   * @return one of:
+   * - `SessionClaim`: the CONNECT is accepted, and the listener must finish the handshake.
+   * - `PassedOver`: a newer CONNECT with the same client id got the session.
+   * - `Refusal`: the CONNECT is refused.
    */
   async connect(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
     if (request.will !== undefined) {
@@ -339,9 +341,9 @@ export class Broker {
   }
 
   /**
-   * Runs `work`, which changes the stored session, while holding the lock of the client id, so that
-   * no session takeover runs at the same time. The session's storage writes have a higher priority
-   * meanwhile, because the client is waiting for a reply.
+   * Runs `work`, which changes the stored session. The client id is locked meanwhile, so no other
+   * connection can take over the session. The storage writes get a higher priority, because the
+   * client is waiting for a reply.
    */
   #changing<T>(session: Session, work: () => Promise<T>): Promise<T> {
     return this.#answering(session, () => this.sessions.inTurn(session.clientId, work));
@@ -488,8 +490,8 @@ function placeChannels(
 }
 
 /**
- * Lists the stores that the storage provider `name` must open: one for each of its channels, and
- * those for the broker's own data, such as retained messages.
+ * Lists the stores that the storage provider `name` must open. Each of its channels has one store.
+ * Other stores hold the broker's own data, such as retained messages.
  */
 function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   const stores: StoreSpec[] = configuration.channels

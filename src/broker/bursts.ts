@@ -4,9 +4,9 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
 
 /**
- * The number of bytes that a client may have to read from the kernel's socket buffers before the
- * broker notices any progress. Linux lets these buffers grow to 4 MiB and reports them writable
- * only when a third is free.
+ * The number of bytes that a client may read before the broker sees any progress. The kernel's
+ * socket buffer hides the progress. On Linux it grows to 4 MiB, and the socket is writable again
+ * only when a third of it is free. This value is that third, rounded up.
  */
 export const UNSEEN_BYTES = 2 * 1024 * 1024;
 
@@ -19,8 +19,9 @@ export function readingMs(bytes: number, slowestReader: number | undefined): num
 }
 
 /**
- * The interval in ms between checks that a client is still reading while its delivery queue is
- * above the size limit. `limits.write_timeout` is used instead if that setting is shorter.
+ * The interval in ms at which the broker checks that a client is still reading. The checks run only
+ * while the client's queue is above its size limit. If `limits.write_timeout` is shorter, it is
+ * used instead.
  */
 const CHECK_MS = 5_000;
 
@@ -32,16 +33,17 @@ const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
 
 /**
- * Returns by how many bytes a delivery queue may grow above its size limit without a new sign that
- * the client is reading. The amount is smaller if the setting `limits.slowest_reader` is off.
+ * Returns how many extra bytes a delivery queue may take above its size limit. To grow further, the
+ * queue needs a new sign that its client is reading. The amount is smaller if the setting
+ * `limits.slowest_reader` is off.
  */
 function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
 }
 
 /**
- * Identifies a queued message: either the message object in memory, or the message's offset in the
- * broadcast log (the stored messages of ordinary topics).
+ * Identifies a queued message. A message in memory is identified by its object, and a stored
+ * message by its offset.
  */
 type BurstKey = Message | Offset;
 
@@ -79,9 +81,11 @@ export interface Borrower {
 }
 
 /**
- * A shared memory pool, of size `limits.burst_bytes`, that absorbs bursts of messages without
- * slowing publishers down. A delivery queue borrows from the pool to grow above its own size limit
- * while its client keeps reading. A message counts once, however many queues contain it.
+ * A shared memory pool that absorbs bursts of messages, so that publishers are not slowed down. Its
+ * size is `limits.burst_bytes`.
+ *
+ * A full delivery queue may borrow memory from the pool while its client keeps reading. A message
+ * that is in several queues is counted only once.
  */
 export class Bursts {
   readonly loans = new Set<Loan>();
@@ -107,9 +111,9 @@ export class Bursts {
   }
 
   /**
-   * Drops queued deliveries until the shared memory pool is within `limits.burst_bytes`. The queues
-   * that have borrowed most from the pool shrink first. They shrink by a sixteenth at a time, so
-   * that the search for the largest queue runs rarely.
+   * Drops queued deliveries until the shared memory pool is within `limits.burst_bytes`. Each round
+   * finds the queue that has borrowed most, and cuts that amount by a sixteenth. Dropping many
+   * deliveries in one round avoids a new search for each delivery.
    */
   makeRoom(): void {
     while (this.#bytes > this.limits.burstBytes) {
@@ -131,8 +135,8 @@ export class Loan {
   #largest = 0;
   #checkTimer: Timer | undefined;
   /**
-   * The value of the reader's progress counter when the broker found that the reader had stopped.
-   * The queue may borrow memory again only after the counter has changed.
+   * Remembers that the client stopped reading. It holds the value that the client's progress
+   * counter had at that time. The queue may not borrow more memory until the counter changes.
    */
   #stoppedAt = -1;
   /**
@@ -143,8 +147,7 @@ export class Loan {
   #onTrust = 0;
 
   /**
-   * `overhead` is the number of bytes that each delivery counts towards the queue's limit, in
-   * addition to its size.
+   * Each delivery counts towards the queue's size limit with its own size plus `overhead` bytes.
    */
   constructor(
     private readonly bursts: Bursts,
@@ -158,9 +161,10 @@ export class Loan {
   }
 
   /**
-   * True if the delivery queue may grow above its size limit by borrowing memory. A queue that has
-   * already borrowed may continue after its client disconnects, until the next periodic check of
-   * the reader.
+   * True if the delivery queue may borrow memory to grow above its size limit.
+   *
+   * Only the queue of a connected client may start to borrow. After a disconnect, borrowing may
+   * continue until a periodic check notices that nobody is reading.
    */
   get granted(): boolean {
     const { taker, bursts: { limits } } = this;
@@ -196,8 +200,8 @@ export class Loan {
   }
 
   /**
-   * Called when the delivery queue has become shorter. Returns borrowed memory to the shared pool
-   * for the deliveries that now fit within the queue's own size limit.
+   * Called when the delivery queue has become shorter. The queue then needs less extra memory, so
+   * this method gives the unneeded part back to the shared memory pool.
    */
   taken(): void {
     const { list } = this;
@@ -236,10 +240,11 @@ export class Loan {
   }
 
   /**
-   * Checks periodically that the client is still reading, and takes back the queue's borrowed
-   * memory if the client has stopped. `stalledMs` is the time without progress. It is a sum of
-   * check intervals, not clock time, so a pause of the broker itself does not count against the
-   * client.
+   * Checks periodically that the client is still reading. If the client has stopped, its queue
+   * loses the extra memory that it borrowed.
+   *
+   * `stalledMs` is the time without progress so far. Each check adds one fixed interval to it. So
+   * if the broker itself is paused, the client is not blamed for that time.
    */
   #watch(stalledMs: number): void {
     const { taker, bursts: { limits, timers } } = this;

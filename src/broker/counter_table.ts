@@ -1,7 +1,7 @@
 /**
- * Helpers that declare statistics counters as rows of a table. One row defines the field that the
- * code increments, its Prometheus metric, and the dashboard plot that includes it. The tables are
- * in `broker/counters.ts` and `amqp/counters.ts`.
+ * Helpers for declaring statistics counters in a table. Each row declares one counter: its field in
+ * the code, its Prometheus metric and its dashboard plot. The tables are in `broker/counters.ts`
+ * and `amqp/counters.ts`.
  */
 
 type LabelValue = string | number;

@@ -158,8 +158,8 @@ export type SessionDropCause = LabelOf<typeof BROKER_COUNTERS.sessionsDropped>;
 export type CountersCopy = CopyOf<typeof BROKER_COUNTERS>;
 
 /**
- * The broker's live statistics: one field for each declared counter, and lists of recent refusals
- * and of readers that lost records to retention.
+ * The broker's live statistics, with one field for each declared counter. It also lists recent
+ * refusals, and the readers whose unread records were deleted by retention.
  */
 export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly refusedClients = new RefusedClients();
@@ -168,9 +168,8 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly positionLosses = new PositionLosses();
 
   /**
-   * Counts a message that is dropped instead of being added to the backlog of a shared
-   * subscription. The message is also counted as added, so that added minus sent minus dropped
-   * still equals the size of the backlogs.
+   * Counts a message that a shared subscription dropped without queueing it. The message is counted
+   * as both queued and dropped. That keeps this equation true: backlog = queued - sent - dropped.
    */
   shareDropped(cause: ShareDropCause): void {
     this.sharesHeld++;

@@ -2,8 +2,8 @@ import type { AppendStore, LatestStore, Provider, QueueStore } from "../storage/
 import type { Message, Offset } from "../storage/record.ts";
 
 /**
- * The part of a channel that the publish path uses: the store to write a record to, and the
- * callback for a stored record.
+ * A channel, as the code that handles publishes sees it. It offers a store to write records to, and
+ * a callback to run after a record is stored.
  */
 export type Destination = AppendDestination | LatestDestination | QueueDestination;
 
@@ -24,8 +24,8 @@ interface AppendDestination extends AnyDestination {
    */
   passOn(message: Message): void;
   /**
-   * Estimates the work of delivering a record on `topic` after its publisher is acknowledged. The
-   * estimate grows with the number of subscribers, and is 0 if the channel has few readers.
+   * Estimates how much work it is to deliver one record on `topic`. More subscribers give a higher
+   * number. Returns 0 if the channel has only a few readers.
    */
   reach(topic: string): number;
 }

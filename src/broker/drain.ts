@@ -19,9 +19,9 @@ export interface Flushable {
 }
 
 /**
- * Batches the storage writes that clients' acknowledgements cause. A batch is written
- * `broker.session.ack_commit_interval` after its first change, outside the code that reads packets.
- * The timer runs only while there are changes, so an idle broker writes nothing.
+ * Collects clients' acknowledgements and writes them to storage in batches. A batch is written
+ * `broker.session.ack_commit_interval` after its first change. A timer does the writing, so reading
+ * packets never waits for it. An idle broker writes nothing.
  */
 export class AckDrain {
   #dirty = new Set<Flushable>();

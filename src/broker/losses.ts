@@ -3,8 +3,8 @@ import type { Offset } from "../storage/record.ts";
 import { cutToBytes } from "./refusals/refused_clients.ts";
 
 /**
- * The maximum number of entries in the in-memory table of readers that lost unread records to
- * retention. The broker's log output reports every loss.
+ * The maximum number of entries in the table of losses. The table lists the readers whose unread
+ * records were deleted by retention. Losses that do not fit in the table are still logged.
  */
 export const MOST_LOSSES = 1_000;
 
@@ -41,14 +41,14 @@ export interface PositionLoss {
 }
 
 /**
- * A table of the readers that lost unread records to retention. When the table is full, a new
- * reader replaces the reader with the fewest lost records, if the new reader has lost more.
+ * A table of the readers whose unread records were deleted by retention. Its size is limited. When
+ * it is full, it keeps the readers that lost the most records.
  */
 export class PositionLosses {
   readonly #losses = new Map<string, PositionLoss>();
   /**
-   * How many times a new reader found the table full, so that either this reader or an older entry
-   * is missing from the table.
+   * The number of times that a reader was left out of the table, or removed from it, because the
+   * table was full.
    */
   untracked = 0;
 

@@ -38,8 +38,8 @@ const RESERVED = "$saguin/";
 const NOT_DEFINED = "this is not a topic saguin defines";
 
 /**
- * The result of a publish to a `$SYS` topic: the message is dropped. Bridges of other brokers
- * publish their state there by default, so the connection stays open and no error is counted.
+ * The result of a publish to a `$SYS` topic: the message is dropped, but the connection stays open.
+ * No error is counted, because the bridges of other brokers publish their state there by default.
  */
 export const DROPPED: Refusal = {
   code: Reason.NotAuthorized,

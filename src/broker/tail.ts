@@ -24,9 +24,8 @@ export class Tail {
   #bytes = 0;
 
   /**
-   * Adds a newly committed record to the cache, and returns the record with its own copy of the
-   * payload. The cache must have no gaps, so it is cleared first if `offset` does not follow the
-   * last cached offset.
+   * Adds a newly committed record to the cache, and returns the cached record. The payload is
+   * copied. If `offset` would leave a gap in the cached offsets, the cache is cleared first.
    */
   push(offset: Offset, message: Message): StoredRecord {
     const record = { offset, message: ownedMessage(message) };

@@ -7,8 +7,9 @@ import { errorText, type Log } from "../platform/log.ts";
 const SPARE = 160;
 
 /**
- * The maximum number of files that the startup check of the file descriptor limit opens. It is
- * roughly the limit in the systemd unit. A higher limit was set deliberately and needs no check.
+ * At startup, the broker opens many files to test the file descriptor limit. This is the maximum
+ * number that it opens. The systemd unit sets about the same limit. Anyone who needs more has set
+ * the limit deliberately, so the test stops here.
  */
 const MOST_TRIED = 66_000;
 

@@ -27,8 +27,9 @@ interface Needed {
 }
 
 /**
- * Yields the folders that the configuration needs. Folders that other users must enter come first,
- * so that a folder with both a socket and a database is not created as private.
+ * Yields the folders that the configuration needs. Public folders, such as the folder of a Unix
+ * socket, come before private ones. So a folder that holds both a socket and a database is created
+ * as public.
  */
 function* neededBy(configuration: Configuration): Generator<Needed> {
   const { pidFile, mqtt, operations, storage } = configuration;

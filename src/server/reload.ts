@@ -8,8 +8,8 @@ import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
 import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
 
 /**
- * After a reload, a warning lists the changed configuration keys that need a restart. It names at
- * most this many keys, and gives their total number.
+ * The maximum number of configuration keys that one warning names. The warning follows a reload,
+ * and lists the changed keys that need a restart.
  */
 const MOST_KEYS = 5;
 
@@ -107,8 +107,8 @@ export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 
 /**
- * Returns the reload step for `broker.log_level`. It must be the last step, so that the other steps
- * log at the more verbose of the old and new levels.
+ * Returns the reload step that changes `broker.log_level`. During the reload, the more verbose of
+ * the old and new levels applies. This step then switches to the new level, so it must come last.
  */
 export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   let level = from.logLevel;

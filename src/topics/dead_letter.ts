@@ -17,9 +17,9 @@ export function deadLetterFilter(queueFilter: string): string {
 }
 
 /**
- * Returns the topic under which a failed job is stored as a dead letter: the job's `topic` with a
- * `__dlq` level added. `topic` must match `queueFilter`. The added level may exceed
- * `limits.max_topic_levels`, which is allowed.
+ * Returns the topic under which a failed job is stored as a dead letter. It is the job's `topic`
+ * with a `__dlq` level added. `topic` must match `queueFilter`. The result is allowed to have more
+ * levels than `limits.max_topic_levels`.
  */
 export function deadLetterTopic(queueFilter: string, topic: string): string {
   if (!queueFilter.endsWith("#")) return `${topic}/${DEAD_LETTER_LEVEL}`;

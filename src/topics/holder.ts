@@ -11,16 +11,16 @@ export interface FilterClaim<T> {
 }
 
 /**
- * The maximum number of topics in each of the two maps that cache a topic's owner. When the newer
- * map is full, it replaces the older map.
+ * The maximum number of topics in one map of the cache that remembers each topic's channel. The
+ * cache has a new map and an old map. When the new map is full, it becomes the old map.
  */
 const CACHED_TOPICS = 4096;
 /** The maximum length of a topic whose owner is cached. It limits the cache to about 4 MiB. */
 const CACHED_TOPIC_LENGTH = 256;
 
 /**
- * A special value on the stack of the tree search, which normally holds positions in the topic
- * string. It means that the node's `#` filter is the next candidate.
+ * A marker on the stack of the tree search. It means "try the `#` filter of this node next". It is
+ * negative because the other values on the stack are positions in the topic string.
  */
 const TAKE_HASH = -1;
 
@@ -174,9 +174,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the owners (such as channels) of the topics that `filter` matches. Each comes with a
-   * filter for the overlap between its own filter and `filter`. An owner is left out if more
-   * specific filters take all topics of that overlap.
+   * Returns the owners (such as channels) of the topics that `filter` matches. Each result also has
+   * a filter that says which of those topics the owner's filter matches. An owner is left out if
+   * all these topics belong to more specific filters.
    */
   holding(filter: string): FilterClaim<T>[] {
     const held: FilterClaim<T>[] = [];
@@ -191,9 +191,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the most specific configured filter that matches every topic that `filter` matches,
-   * together with its owner (such as a channel). It is used to refuse a subscription that lies
-   * completely inside a queue.
+   * Finds the most specific configured filter that fully contains `filter`. For example, `jobs/#`
+   * contains `jobs/a/+`. Returns that filter with its owner, such as a channel. The broker uses
+   * this to refuse a subscription that matches only a queue's topics.
    */
   inside(filter: string): FilterClaim<T> | undefined {
     return this.claims.find((claim) => covers(claim.filter, filter));

@@ -65,14 +65,14 @@ export class TopicMapping {
     return made === "" || made.startsWith("$") ? undefined : made;
   }
 
-  /** The narrowest filter that matches every rewritten topic. */
+  /** The most specific topic filter that matches all topics that this mapping can produce. */
   get image(): string {
     return this.#fill(this.filter).replace(/[^/]*\+[^/]*/g, "+");
   }
 
   /**
-   * The placeholders (`$1`, `$2`, ...) for the filter's `+` wildcards that the template does not
-   * use. If there are any, different topics can be rewritten to the same topic.
+   * The placeholders (`$1`, `$2`, ...) that the template does not use. Each placeholder stands for
+   * one `+` in the filter. If one is unused, different topics can be rewritten to the same topic.
    */
   get unused(): string[] {
     if (this.template === undefined) return [];

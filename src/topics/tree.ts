@@ -11,7 +11,8 @@ const SCANNED_KEYS = 16;
  */
 const KEPT_SCRATCH = 4096;
 /**
- * From this length on, V8 makes a substring a view that keeps the whole original string in memory.
+ * The length from which V8 no longer copies a substring. Such a substring points into the original
+ * string, and so keeps all of it in memory.
  */
 const VIEW_LENGTH = 13;
 
@@ -218,9 +219,11 @@ export class SubscriptionTree<V, K = string> {
   }
 
   /**
-   * Calls `visit` once for each subscription whose filter matches `topic`, in no particular order,
-   * without allocating per subscription. `visit` may add or remove subscriptions. Only for those
-   * subscriptions is it undefined whether they are visited.
+   * Calls `visit` once for each subscription whose filter matches `topic`, in no particular order.
+   * Nothing is allocated per subscription.
+   *
+   * `visit` may add or remove subscriptions. Those subscriptions may or may not be visited. All
+   * others are visited as usual.
    */
   match(topic: string, visit: (value: V, filter: string) => void): void {
     // `visit` may call `match` again, so take the scratch array for the duration of this call.

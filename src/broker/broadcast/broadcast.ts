@@ -19,9 +19,10 @@ const NOBODY: readonly Session[] = [];
 const NO_DEBTS: readonly Debt[] = [];
 
 /**
- * The subscribers that receive a published message, split into those for which it is stored first
- * and those that get it from memory. There may be thousands, so all messages on a topic share one
- * object until a subscription changes.
+ * The recipients of a published message, in two lists. For some recipients the message is stored
+ * first. The others get it directly from memory.
+ *
+ * The lists can be long, so they are cached for each topic until a subscription changes.
  */
 export interface Audience {
   /**
@@ -67,9 +68,9 @@ function divide(
 }
 
 /**
- * Delivers ordinary MQTT messages, whose topic belongs to no channel, to the sessions that are
- * subscribed at publish time. Such a message is called a broadcast. At QoS 1 and 2, it is stored
- * first for persistent sessions. All other deliveries come from memory.
+ * Delivers ordinary MQTT messages to the sessions that are subscribed. A message is ordinary (a
+ * "broadcast") if its topic belongs to no channel. For persistent sessions, QoS 1 and 2 messages
+ * are stored first. All other deliveries come from memory.
  */
 export class Broadcast {
   readonly order: PublishOrder;

@@ -4,8 +4,8 @@ import type { Session } from "../session/session.ts";
 import type { LogWindow } from "./log_window.ts";
 
 /**
- * A shared subscription (a group), as one member's session sees it. The session reports through
- * this interface what happens to the messages that the group assigned to it.
+ * A shared subscription, as seen by the session of one member. The session uses this interface to
+ * report what happened to each message that it was given.
  */
 export interface HandingGroup {
   readonly name: string;
@@ -14,14 +14,12 @@ export interface HandingGroup {
   /** The number of members of the shared subscription. */
   readonly size: number;
   /**
-   * Returns the highest read position of the shared subscription that is safe to store together
-   * with one member's in-flight messages (`window`).
+   * Returns the read position to store for the shared subscription. The position must not pass a
+   * message that a crash could lose. It may pass the messages in `window`, because that member's
+   * in-flight messages are stored in the same write.
    */
   cursorWith(window: LogWindow): Offset;
-  /**
-   * Called when the message at `offset` has been stored as in flight to the member that it was
-   * assigned to.
-   */
+  /** Called when storage has recorded which member received the message at `offset`. */
   handOverStored(offset: Offset): void;
   /**
    * Called when the shared subscription's read position has been stored, together with a member's
@@ -39,8 +37,8 @@ export interface HandingGroup {
    */
   giveBack(offset: Offset, bytes: number): void;
   /**
-   * Called when storage marks the message at `offset` as requeued although it no longer is. The
-   * shared subscription then deletes the mark.
+   * Asks the shared subscription to delete an outdated "requeued" mark from storage. The marked
+   * message, at `offset`, no longer waits to be delivered.
    */
   rowStale(offset: Offset): void;
   /**

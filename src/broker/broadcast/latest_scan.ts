@@ -26,9 +26,9 @@ export interface ScanFilter {
 }
 
 /**
- * The offset range of the tombstones (marks of deleted values) that a session must receive. They
- * count as changes, so they are sent even if the subscription did not ask for tombstones in the
- * initial state.
+ * A range of offsets in which a session must be told about deleted values. These deletions are
+ * updates that the session has not seen yet. So they are sent even if the subscription did not ask
+ * for older deletions.
  */
 export interface OwedDeletions {
   readonly from: Offset;
@@ -49,9 +49,9 @@ export type ScanKind =
   | "changes";
 
 /**
- * Iterates over the stored last values (of retained messages or a latest channel) that match a
- * session's topic filters. It reads one filter after another, one page at a time. A topic that
- * matches several filters is returned only once.
+ * Iterates over the stored values that match a session's topic filters. The values are retained
+ * messages, or the last values of a latest channel. It reads one filter after another, one page at
+ * a time. A topic that matches several filters is returned only once.
  */
 export class LatestScan {
   /** The filters that have not been scanned completely, including the current one. */
@@ -97,8 +97,8 @@ export class LatestScan {
   }
 
   /**
-   * Returns the lowest offset that the scan may still return. Considers only the unfinished topic
-   * filters that the predicate `counts` accepts.
+   * Returns the lowest offset that the scan may still return. A topic filter is ignored if the
+   * callback `counts` returns false for it.
    */
   lowest(counts: (filter: string) => boolean): Offset {
     let lowest = NOTHING;

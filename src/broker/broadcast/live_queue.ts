@@ -10,7 +10,7 @@ import { Fifo } from "../../platform/fifo.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 import { logReaders } from "./log_reader.ts";
 
-/** A broadcast message that is queued in memory until the session can send it. */
+/** A message on an ordinary topic that waits in memory until it can be sent to the session. */
 interface QueuedDelivery {
   readonly message: Message;
   readonly grant: SubscriptionGrant;
@@ -22,8 +22,8 @@ interface QueuedDelivery {
   readonly filterVersion: number;
   readonly bytes: number;
   /**
-   * The end offset of the session's queue of stored messages when this in-memory message was
-   * queued. Stored messages with lower offsets were published before this message.
+   * Keeps this in-memory message in order with the session's stored messages. Stored messages below
+   * this offset were published before this message.
    */
   readonly logEnd: Offset;
 }
@@ -45,12 +45,13 @@ export interface Mark {
 export const liveQueues = new SessionSlot<LiveQueue>();
 
 /**
- * A session's queue of messages that are kept only in memory: all QoS 0 messages, and all messages
- * for a non-persistent session. Its limit is `limits.session_queue_bytes`, plus borrowed shared
- * memory while the client keeps reading.
+ * A session's queue of messages that are kept only in memory. It holds QoS 0 messages, and all
+ * messages for a non-persistent session. Its size limit is `limits.session_queue_bytes`. While the
+ * client keeps reading, it may borrow more memory from a shared pool.
  *
- * The session's stored messages never overtake these messages, and a retained publish never
- * overtakes stored messages. The last value of a topic therefore arrives last, whatever its QoS.
+ * Two rules make the last value of a topic arrive last, at any QoS:
+ * - A stored message never overtakes a message in this queue.
+ * - A retained publish in this queue never overtakes a stored message.
  */
 export class LiveQueue implements DeliverySource, Borrower {
   readonly #waiting = new Fifo<QueuedDelivery>();
@@ -112,9 +113,8 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Called when the first message in the queue, or the position at which sending is paused, has
-   * changed. Lets the stored and retained messages continue that were waiting for earlier messages
-   * in this queue.
+   * Wakes the stored and retained messages that were waiting behind this queue. Call it when the
+   * first message of the queue changes, and when sending is paused or resumed.
    */
   #moved(): void {
     const end = Math.min(this.#held?.logEnd ?? Infinity, this.#waiting.peek()?.logEnd ?? Infinity);

@@ -56,8 +56,8 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * The lowest offset in the log whose message has not been queued for its recipients yet. No
-   * reader's position may be higher, or the reader could miss that message.
+   * The offset of the next stored message that will be queued for its recipients. A reader's
+   * position must never be higher, or the reader could miss that message.
    */
   get end(): Offset {
     return this.#reported.next;
@@ -94,9 +94,9 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Counts the undelivered messages that a full storage provider has deleted to free space. They
-   * are counted at once, because a recipient would notice the loss only when it reaches the
-   * message, and never after a restart.
+   * Counts the undelivered messages that were deleted because storage was full. The counting cannot
+   * be left to the recipients. A recipient notices a loss only when it tries to read the message,
+   * and a restart hides the loss.
    */
   #evicted(offsets: readonly Offset[]): void {
     const owed = offsets.flatMap((offset) => this.#owers.get(offset) ?? []);

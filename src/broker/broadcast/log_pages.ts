@@ -11,16 +11,16 @@ const READ_RECORDS = 64;
 const READ_BYTES = 256 * 1024;
 
 /**
- * Fetches stored messages for one session or shared subscription, in offset order. It looks first
- * in the cache of the newest messages, and then in the page of messages that it last read. If
- * neither has the message, it reads a new page and then calls the `ready` callback.
+ * Fetches stored messages for one session or shared subscription, in offset order. It checks two
+ * caches first: the newest messages, and the page that it read last. On a cache miss, it reads a
+ * new page from storage and then calls the `ready` callback.
  */
 export class LogPages {
   #page: readonly StoredRecord[] = [];
   #at = 0;
   /**
-   * The first offset of the range that the cached page was read from. An offset in that range
-   * without a message in the page was deleted.
+   * The offset at which the read of the cached page started. If the page skips an offset after this
+   * one, that message was deleted.
    */
   #from: Offset = 0;
   #to: Offset = 0;

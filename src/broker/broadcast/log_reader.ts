@@ -30,9 +30,9 @@ export const logReaders = new SessionSlot<LogReader>();
 type SendOutcome = "handed" | "blocked" | "later";
 
 /**
- * One persistent session's queue of unsent messages in the broadcast log (the stored messages of
- * ordinary topics). It sends them in order, and exists as long as the session does. Its in-flight
- * window also tracks the messages that shared subscriptions assign to the session.
+ * Sends the stored messages of ordinary topics to one persistent session, in order. It holds the
+ * queue of unsent messages, and exists as long as the session. It also tracks the session's
+ * in-flight messages from shared subscriptions.
  */
 export class LogReader implements DeliverySource, Debt, Borrower {
   readonly window: LogWindow;
@@ -58,8 +58,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     private readonly broadcastLog: BroadcastLog,
     cursor: Offset,
     /**
-     * Messages below this offset may have been sent before the broker was killed, so they get the
-     * DUP flag (MQTT-3.3.1-1).
+     * The offset below which messages are sent with the DUP flag (MQTT-3.3.1-1). The broker may
+     * already have sent these messages before a crash.
      */
     private readonly maybeSentBelow: Offset = 0,
   ) {
@@ -117,9 +117,10 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Queues a stored message for the session. If the queue exceeds its size limit, the oldest
-   * messages are dropped, unless the client is reading and shared spare memory is available. Queues
-   * nothing if the session has ended.
+   * Queues a stored message for the session. Does nothing if the session has ended.
+   *
+   * A full queue drops its oldest messages. But while the client keeps reading, the queue may first
+   * borrow memory from a shared pool.
    */
   owe(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);
@@ -133,8 +134,9 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Queues the stored copy of a retained message ahead of the session's other queued messages. The
-   * retained message was published before them, although its copy has a higher offset.
+   * Queues a retained message for a new subscription, ahead of the session's other queued messages.
+   * It goes first because it was published earlier. Its offset is higher only because it was just
+   * copied to storage.
    */
   oweCopy(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);
@@ -171,8 +173,9 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Gives up a message that was queued for the session, as if the client had acknowledged it. If
-   * `cause` is given, the message is counted as dropped.
+   * Called when the session no longer needs a stored message. Storage may then delete the message,
+   * and the session's read position advances. If `cause` is given, the message is counted as
+   * dropped.
    */
   #release(owed: Owed, cause: DropCause | undefined): void {
     if (cause !== undefined) this.#context.counters.sessionDeliveriesDropped.add(cause);
@@ -201,8 +204,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Tries to send one queued message. The result "later" means that a storage read or write must
-   * finish first, and will then restart the sending.
+   * Tries to send one queued message. Returns "later" if a storage read or write must finish first.
+   * Sending then restarts automatically.
    */
   #step(owed: Owed): SendOutcome {
     if (this.window.full) {

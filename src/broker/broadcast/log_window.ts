@@ -21,8 +21,8 @@ import { Changes, type Receipt } from "./window_changes.ts";
 import { retryDelay } from "../../platform/retry.ts";
 
 /**
- * The estimated extra memory, in bytes, for tracking an in-flight message of a persistent session.
- * It is added to the message's size and to the overhead that every in-flight message has.
+ * The estimated extra memory, in bytes, that an in-flight message needs if its session is
+ * persistent.
  */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
 
@@ -32,14 +32,14 @@ interface SentEntry {
 }
 
 /**
- * Tracks the messages that are in flight to one persistent session from the broadcast log (the
- * stored messages of ordinary topics). It stores that state in batches, together with the in-flight
- * state of deliveries from channels.
+ * Tracks the stored messages that are in flight to one persistent session. It writes this state to
+ * storage in batches. The batches also include the session's deliveries from channels.
  *
- * A QoS 1 message is sent before its state is stored. Its packet identifier is derived from its
- * offset, so a resend after a crash has the same identifier. A QoS 2 message, or a message whose
- * derived identifier is in use, is sent only after its state is stored. Later messages wait behind
- * it to keep the order.
+ * A QoS 1 message is sent before its state is stored. That is safe because its packet identifier is
+ * computed from its offset. A resend after a crash therefore has the same identifier.
+ *
+ * A QoS 2 message is sent only after its state is stored. So is a QoS 1 message whose computed
+ * identifier is in use. Later messages wait behind such a message, to keep the order.
  */
 export class LogWindow implements WindowSource, Flushable, RowWriter {
   readonly #out = new TurnoverMap<number, SentEntry>();
@@ -102,8 +102,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * True if no more messages may be sent until the client's acknowledgements are stored. As a
-   * result, a crash causes at most Receive Maximum duplicates.
+   * True if sending must pause until more acknowledgements are stored.
+   *
+   * After a crash, every message without a stored acknowledgement is sent again. To limit such
+   * duplicates, sending pauses when the number of these messages reaches the client's Receive
+   * Maximum.
    */
   get full(): boolean {
     return this.#unwritten >= this.session.outbox.window.receiveMaximum;
@@ -118,8 +121,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Called when the in-flight window is full. Stores the client's acknowledgements as soon as there
-   * are any, without the usual delay, so that sending can continue.
+   * Called when the in-flight window is full. A slot becomes free only when its acknowledgement is
+   * stored. So acknowledgements are now stored at once, without the usual delay.
    */
   makeRoom(): void {
     this.#wanted = true;
@@ -127,8 +130,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Schedules a write of the changed in-flight state in a microtask, so that the write includes all
-   * changes that the currently running code makes.
+   * Schedules a write of the in-flight state. The write starts in a microtask, so that several
+   * changes in a row share one write.
    */
   #flushSoon(): void {
     if (this.#flushScheduled) return;
@@ -273,9 +276,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Prepares an unacknowledged delivery for resending, by applying the current subscription
-   * options. The message is not resent if the ACL no longer lets the client read its topic. Returns
-   * false if the delivery must leave the in-flight window.
+   * Prepares an unacknowledged delivery for resending, with the current subscription options.
+   * Returns false if the delivery must be dropped instead. The message is never resent if the ACL
+   * now forbids the client to read it.
    */
   resend(entry: WindowEntry): boolean {
     const { message } = entry.delivery;
@@ -294,9 +297,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Cancels an unacknowledged delivery that the ACL no longer lets the client read. A QoS 1
-   * delivery is dropped, and the result is false. A QoS 2 delivery stays in flight and is ended
-   * with PUBREL, because the client remembers its packet identifier until PUBCOMP.
+   * Cancels an unacknowledged delivery, because the ACL now forbids the client to read it. At QoS
+   * 1, drops the delivery and returns false. At QoS 2, the delivery stays in flight until PUBCOMP.
+   * It continues with a PUBREL, so that the client frees the packet identifier.
    */
   #withdraw(entry: WindowEntry): boolean {
     if (entry.qos === 2) {
@@ -331,8 +334,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Schedules a write of the session's read position, after a queued message was dropped or was
-   * sent without needing an acknowledgement.
+   * Schedules a write of the session's read position. Call it when the position advances without an
+   * acknowledgement, for example because a message was dropped.
    */
   moved(): void {
     this.#touch();
@@ -349,9 +352,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the range of offsets that were already sent beyond the read position `cursor`. After a
-   * restart, a message in this range counts as acknowledged and is not resent, unless it is stored
-   * as in flight.
+   * Returns the range of offsets after the read position `cursor` that were already sent. The range
+   * is stored, so that a restart does not resend acknowledged messages. Unacknowledged messages in
+   * the range are stored separately, and are resent.
    */
   #acknowledgedRanges(cursor: Offset): AcknowledgedRanges | undefined {
     let end = this.#unsent;
@@ -421,8 +424,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Stores the read positions of the channel readers in `origins`. Resolves to false if the session
-   * ended or began to be replaced meanwhile. Nothing more may be written for such a session.
+   * Stores the session's read positions in the channels that `origins` names. Resolves to false if
+   * the session has ended or is being replaced. The caller must then write nothing more for the
+   * session.
    */
   async #storePositions(origins: ReadonlySet<RowOrigin>, priority: Priority): Promise<boolean> {
     const { lifetime } = this.session;
@@ -450,8 +454,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the read position to store for each shared subscription that has assigned a message to
-   * this session since the last write.
+   * Returns the read positions of shared subscriptions that the next write must store. A
+   * subscription is included if it has given this session a message since the last write.
    */
   #groupCursors(): Map<HandingGroup, Offset> {
     const cursors = new Map<HandingGroup, Offset>();
@@ -491,8 +495,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   // --------------------------------------------------------------------------------- start and end
 
   /**
-   * The maximum number of the session's messages that storage may now list as in flight: those
-   * really in flight, plus those whose acknowledgement is not stored yet.
+   * The highest number of in-flight messages that storage can currently hold for the session. It
+   * includes acknowledged messages, until their acknowledgement is stored.
    */
   get size(): number {
     return Math.max(this.#unwritten, this.#out.size);
@@ -521,9 +525,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Called after the session has ended. Discards the assignments of shared-subscription messages to
-   * this session that are not stored yet. Storing the assignment of a requeued message would have
-   * deleted its "requeued" mark, so the shared subscription is told to delete that mark.
+   * Discards the pending writes about messages from shared subscriptions, after the session has
+   * ended.
+   *
+   * Some of these messages are marked as "requeued" in storage. The discarded write would have
+   * removed that mark. So the shared subscription is told to remove the mark itself.
    */
   letGo(): void {
     for (const { group, offset, returned } of this.#changes.handOvers) {

@@ -17,8 +17,8 @@ export interface Owed {
 export const OWED_BYTES = 80;
 
 /**
- * A queue of pending messages is kept in chunks, so that growing never copies the whole queue. This
- * is the number of messages in one chunk.
+ * The number of messages in one chunk of a queue. A queue is split into chunks, so that it can grow
+ * without being copied.
  */
 const PIECE = 64;
 

@@ -5,19 +5,21 @@ import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * Operations with the same key run in order. All retained publishes and all new subscriptions use
- * this key, so they keep one order across all clients.
+ * The key that keeps retained publishes and new subscriptions in order, across all clients.
+ * Operations with the same key run one after another.
  */
 const RETAINED = Symbol("retained");
 /**
- * Operations with the same key run in order. This key is for the storage writes of retained
- * messages that were delivered before being stored.
+ * The key that keeps certain storage writes in order: the writes of retained messages that were
+ * already delivered. Operations with the same key run one after another.
  */
 const WRITES = Symbol("writes");
 
 /**
- * Returns true if a stored retained message must be sent to a new subscription. Returns false if
- * the subscriber gets that message as a normal publish instead, so that it never arrives twice.
+ * Returns true if a stored retained message must be sent to a new subscription.
+ *
+ * A retained message can be published just after the SUBSCRIBE. The subscriber then gets it as a
+ * normal publish. In that case the result is false, so that the message does not arrive twice.
  */
 export type WasRetained = (record: StoredRecord) => boolean;
 
@@ -28,8 +30,9 @@ export type WasRetained = (record: StoredRecord) => boolean;
 interface Newcomer {
   waiting: number;
   /**
-   * The topics on which the session received a retained publish through an older subscription,
-   * while its new subscription was waiting. The value is the sequence number of that publish.
+   * The topics on which the session has already received a retained publish since its SUBSCRIBE.
+   * Their retained messages must not be sent again. Each topic maps to the sequence number of that
+   * publish.
    */
   readonly heard: Map<string, number>;
 }
@@ -53,8 +56,8 @@ export class PublishOrder {
   readonly #order = new InOrder<string | symbol>();
   readonly #newcomers = new Map<Session, Newcomer>();
   /**
-   * The sessions that received a retained publish while one of their new subscriptions was waiting
-   * for earlier retained messages to be stored.
+   * The sessions that have just subscribed and have since received a retained publish. A session is
+   * listed only until its new subscription starts to read the retained messages.
    */
   readonly #hearers = new Map<Session, Newcomer>();
   /**
@@ -89,8 +92,8 @@ export class PublishOrder {
   }
 
   /**
-   * Stops passing published messages to storage until `liftBar` is called, so that they cannot
-   * overtake an earlier message.
+   * Stops passing published messages to storage, so that they cannot overtake an earlier message.
+   * Call `liftBar` to continue.
    */
   bar(): void {
     this.#barred = true;
@@ -104,9 +107,9 @@ export class PublishOrder {
   }
 
   /**
-   * Registers the write of a retained message that is delivered before it is stored, so that new
-   * subscriptions wait for the write. Call the returned function with the message's offset, or with
-   * 0 if the write failed.
+   * Makes new subscriptions wait for the storage write of a retained message that was already
+   * delivered. Call the returned function when the write ends. Pass the message's offset, or 0 if
+   * the write failed.
    */
   writing(): (offset: Offset) => void {
     const place = this.#order.enter(WRITES);
@@ -129,9 +132,11 @@ export class PublishOrder {
   }
 
   /**
-   * Called when a retained publish is delivered to `subscribers`. Returns the additional sessions
-   * that must get it too. These sessions have just subscribed and already received an older value
-   * of the topic, so they will not read the topic from the retained store.
+   * Records that a retained publish is delivered to `subscribers`. Returns any other sessions that
+   * must get it too.
+   *
+   * Such a session has just subscribed, and has already received an earlier publish on this topic.
+   * It will therefore skip the topic's retained message, and would otherwise miss the newest value.
    */
   retained(topic: string, offset: Offset, subscribers: readonly Session[]): Session[] {
     const sequence = ++this.#sequence;

@@ -15,8 +15,9 @@ import { logReaders } from "./log_reader.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
 
 /**
- * Retained messages for a persistent session are copied to storage in batches before they are sent.
- * One batch may take this fraction of `limits.session_queue_bytes`.
+ * The maximum size of one batch of retained messages, as a fraction of
+ * `limits.session_queue_bytes`. Retained messages are copied to a persistent session's stored queue
+ * in such batches.
  */
 const COPIED_SHARE = 1 / 4;
 
@@ -44,8 +45,8 @@ interface Request {
    */
   readonly mark: Mark;
   /**
-   * Selects the stored retained messages to send. It is undefined until every retained publish that
-   * came before the SUBSCRIBE is stored.
+   * A function that selects which stored retained messages to send. It is undefined while earlier
+   * retained publishes are still being stored.
    */
   wasRetained: WasRetained | undefined;
 }
@@ -67,16 +68,18 @@ export function serveRetained(
 }
 
 /**
- * Sends retained messages to one session after a SUBSCRIBE, reading them from storage as fast as
- * the client takes them. They follow the messages published before the SUBSCRIBE, and precede those
- * published after it. For a persistent session, QoS 1 and 2 messages are first copied to the
- * session's stored queue.
+ * Sends retained messages to one session after a SUBSCRIBE. It reads them from storage only as fast
+ * as the client receives them.
+ *
+ * Messages published before the SUBSCRIBE arrive first, then the retained messages, then newer
+ * messages. For a persistent session, retained QoS 1 and 2 messages are first copied to its stored
+ * queue.
  */
 class RetainedValues implements DeliverySource {
   readonly #requests = new Fifo<Request>();
   /**
-   * The retained messages that wait to be copied to the broadcast log (the stored messages for
-   * persistent sessions). They are written in batches, because each write waits for a commit.
+   * The retained messages that wait to be copied to the session's stored queue. They are written in
+   * batches, because each write waits for a commit.
    */
   #copies: Message[] = [];
   #copiedBytes = 0;
@@ -164,9 +167,9 @@ class RetainedValues implements DeliverySource {
   }
 
   /**
-   * Sends a retained message. A QoS 1 or 2 message for a persistent session is instead added to a
-   * batch that is stored first. Returns false if the in-flight window is full, so that the caller
-   * must try again.
+   * Sends one retained message to the session. Returns false if the in-flight window is full; the
+   * caller must then try again. For a persistent session, a QoS 1 or 2 message is only queued here,
+   * and is sent after it is stored.
    */
   #hand(message: Message): boolean {
     const { session, context: { clock, counters } } = this;

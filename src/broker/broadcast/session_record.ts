@@ -4,8 +4,8 @@ import { LARGEST_PACKET_ID } from "../session/window.ts";
 import { logReaders } from "./log_reader.ts";
 
 /**
- * Builds the record that the session store keeps for a session. The record's `window` field must be
- * at least the number of stored in-flight messages, or the store refuses the write.
+ * Builds the record that is stored for a session. Its `window` field is the maximum number of
+ * in-flight messages. The store refuses a write that exceeds this maximum.
  */
 export function sessionRecord(session: Session): SessionRecord {
   return {
@@ -21,10 +21,12 @@ export function sessionRecord(session: Session): SessionRecord {
 }
 
 /**
- * Returns how many in-flight messages the session store must accept for a session. The base is the
- * Receive Maximum, or the number left in flight by an earlier connection if that is larger.
- * Deliveries from channels are added, because those that the ACL holds back do not count towards
- * the Receive Maximum.
+ * Returns the maximum number of in-flight messages that may be stored for a session. Normally this
+ * is the client's Receive Maximum. It is raised in two cases:
+ *
+ * - An earlier connection left more messages in flight.
+ * - Deliveries from channels are stored too. They are counted separately, because deliveries that
+ *   the ACL blocks can exceed the Receive Maximum.
  */
 export function storedWindow(session: Session, receiveMaximum: number): number {
   const window = logReaders.of(session)?.window;

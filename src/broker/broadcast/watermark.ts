@@ -7,9 +7,8 @@ import type { Offset } from "../../storage/record.ts";
 export const EARLY_REPORTS = 4_096;
 
 /**
- * Tracks the offset below which every write has been reported as finished. Reports may arrive out
- * of order, because a publish that goes to several storage providers finishes only when the last
- * provider has committed.
+ * Tracks the lowest offset whose write has not finished yet. Writes can finish out of order. For
+ * example, a publish that goes to several storage providers must wait for the slowest one.
  */
 export class Watermark {
   #next: Offset;

@@ -30,8 +30,9 @@ export class Changes {
    */
   readonly receipts: Receipt[] = [];
   /**
-   * The channel readers whose read positions must be stored before their finished deliveries are
-   * deleted from storage. In the other order, a crash could repeat a delivery.
+   * The channel readers that have finished a delivery in this batch. Their read positions are
+   * stored first, and the deliveries are deleted afterwards. In the opposite order, a crash could
+   * repeat a delivery.
    */
   origins: Set<RowOrigin> | undefined;
   /** The number of deliveries that were acknowledged in this batch. */

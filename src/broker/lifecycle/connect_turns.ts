@@ -27,8 +27,8 @@ interface Queue {
   /** The arrival sequence number of each CONNECT. */
   readonly order: Map<WaitingConnect, number>;
   /**
-   * The result and the arrival number of the last successful CONNECT with this client id. An older
-   * CONNECT that is still waiting has lost the session to it.
+   * The result of the last successful CONNECT with this client id, and its position in the order of
+   * arrival. Any CONNECT that arrived earlier has lost the session.
    */
   owned: (Owned & { readonly order: number }) | undefined;
 }
@@ -82,8 +82,8 @@ export class ConnectTurns {
   }
 
   /**
-   * Called when a CONNECT has been processed. Wakes the older CONNECTs with the same client id that
-   * were skipped in its favour. `owned` is undefined if the CONNECT failed.
+   * Called when a CONNECT has been processed. Older CONNECTs with the same client id may be waiting
+   * for its result, so they are woken. `owned` is the result, or undefined if the CONNECT failed.
    */
   end(turn: WaitingConnect, owned: Owned | undefined): void {
     const queue = this.#queues.get(turn.clientId)!;

@@ -42,9 +42,9 @@ export class Disconnects {
   ) {}
 
   /**
-   * Called as soon as a DISCONNECT is read, before the client's earlier publishes are stored. A
-   * normal DISCONNECT discards the Will at once, so that a quick reconnect cannot cause the Will to
-   * be published.
+   * Called as soon as a DISCONNECT is read. The client's earlier publishes may not be stored yet. A
+   * normal DISCONNECT discards the Will right away. Otherwise a quick reconnect would look like a
+   * session takeover and publish the Will.
    */
   announced(session: Session, link: ClientLink, how: DisconnectCause): void {
     if (session.link === link && how.kind === "clean" && !how.will) {

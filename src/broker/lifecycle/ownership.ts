@@ -29,9 +29,12 @@ export function sessionLapse(session: Session, control: AccessControl): Lapse | 
 }
 
 /**
- * Decides what `user` may do with the existing session `held`: resume it, only replace it, or not
- * use its client id at all. Normally only the owner has any right. If the owner's account was
- * removed, another user may replace the session but does not get its messages.
+ * Decides whether `user` may connect with the client id of the existing session `held`.
+ * @return one of:
+ * - "resume": the user may continue the session. Normally only its owner may.
+ * - "replace": the user may start a new session, but gets none of the old messages. This happens,
+ *   for example, if the owner's account was removed.
+ * - "none": the user may not use the client id.
  */
 export function rightTo(
   held: Session | undefined,

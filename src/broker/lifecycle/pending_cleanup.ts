@@ -3,8 +3,8 @@ import { retryLater } from "../../platform/retry.ts";
 import type { Context } from "../context.ts";
 
 /**
- * One pending deletion of an ended session's stored state: a read position, a QoS 2 message that
- * waits for its PUBREL, or the session itself.
+ * One deletion from storage that is still needed after a session has ended. It deletes a read
+ * position, an unfinished incoming QoS 2 message, or the session itself.
  */
 class Drop {
   #attempt: Promise<boolean> | undefined;
@@ -31,9 +31,9 @@ class Drop {
 type ErrorCallback = (error: unknown) => void;
 
 /**
- * Deletes the stored state of ended sessions, and retries every second if storage fails. A CONNECT
- * with the same client id is refused unless the deletion succeeds first, so that a new session
- * never inherits old state.
+ * Deletes the stored state of ended sessions, and retries every second if storage fails. A new
+ * session must never inherit old state. So a CONNECT with the same client id is refused while the
+ * deletion keeps failing.
  */
 export class PendingCleanup {
   readonly #left = new Map<string, Set<Drop>>();

@@ -6,15 +6,15 @@ import { logReaders } from "../broadcast/log_reader.ts";
 import { sessionRecord } from "../broadcast/session_record.ts";
 
 /**
- * The empty client id, which no session has. It is passed to the session store for writes that
- * change only shared subscriptions.
+ * The client id to pass to the session store when a write changes only shared subscriptions. No
+ * real session has an empty client id.
  */
 const NO_SESSION = "";
 
 /**
- * The replacement of an old session by a new one with the same client id, until the CONNACK is
- * sent. Nothing is written for the old session meanwhile. This object remembers the old session's
- * state, to write it back to storage if the CONNACK cannot be sent.
+ * Tracks the replacement of an old session by a new one with the same client id. The replacement is
+ * final only when the CONNACK is sent. Until then, nothing is stored for the old session. If the
+ * CONNACK fails, this object writes the old session back to storage.
  */
 export class Replacing {
   private constructor(
@@ -32,8 +32,12 @@ export class Replacing {
   ) {}
 
   /**
-   * Prepares to replace the session `old`. Locks its shared subscriptions, requeues its
-   * unacknowledged messages from them in storage, and stops further writes for the session.
+   * Prepares to replace the session `old`, in three steps:
+   *
+   * 1. Locks the session's shared subscriptions.
+   * 2. Gives unacknowledged messages back to those subscriptions, in storage.
+   * 3. Stops further storage writes for the session.
+   *
    * @throws StorageFailure, which leaves the session unchanged
    */
   static async begin(
@@ -103,9 +107,9 @@ export class Replacing {
 }
 
 /**
- * Requeues, in storage, the QoS 1 messages that `old` received from shared subscriptions and has
- * not acknowledged. Other members then get these messages even if the broker crashes while `old` is
- * being replaced.
+ * Gives the unacknowledged QoS 1 messages of the session `old` back to their shared subscriptions,
+ * in storage. Other members will then get these messages, even if the broker crashes while it
+ * replaces `old`.
  */
 async function storeReturns(
   old: Session,

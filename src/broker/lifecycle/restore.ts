@@ -19,8 +19,9 @@ import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
 /**
- * After a restart, the broker waits for a client to reconnect before it publishes the client's
- * Will. By default it waits 1.5 times the client's Keep Alive, but at least this many ms.
+ * The minimum time in ms that a restarted broker waits for a client to reconnect. If the client
+ * does not return, its Will is published. The default wait is 1.5 times the client's Keep Alive,
+ * but never less than this minimum.
  */
 const MIN_WILL_GRACE_MS = 5_000;
 const MAX_WILL_GRACE_MS = 60_000;
@@ -29,8 +30,8 @@ const READ_RECORDS = 512;
 const READ_BYTES = 4 * 1024 * 1024;
 
 /**
- * The empty client id, which no session has. It is passed to the session store for writes that
- * change only shared subscriptions.
+ * The client id to pass to the session store when a write changes only shared subscriptions. No
+ * real session has an empty client id.
  */
 const NO_SESSION = "";
 
@@ -87,8 +88,8 @@ export class Restoration {
   }
 
   /**
-   * Restores a session's user and permissions from storage. An older storage format kept the user
-   * only as part of the Will, so a session in that format without a Will gets no user.
+   * Restores a session's user and permissions from storage. An older storage format recorded the
+   * user only inside the Will. If such an old session has no Will, its user stays unknown.
    */
   #identify(session: Session, record: SessionImage["record"]): void {
     const login = record.login ??
@@ -108,8 +109,7 @@ export class Restoration {
 
   /**
    * Restores one session from storage. `cut` is true if the client was connected when the broker
-   * crashed. In that case, some messages may have been sent although storage does not list them as
-   * in flight.
+   * crashed. Storage may then be missing some of the messages that were in flight.
    */
   #restoreSession(image: SessionImage, cut: boolean): void {
     const { record } = image;
@@ -147,9 +147,9 @@ export class Restoration {
   // ------------------------------------------------------------------------------------------- log
 
   /**
-   * Rebuilds the queue of every restored session and shared subscription from the broadcast log
-   * (the stored messages of ordinary topics). A message is queued if it follows the reader's stored
-   * position and matched the reader's filters when it was published. Messages that were in flight
+   * Rebuilds the message queues of all sessions and shared subscriptions at startup. It reads the
+   * stored messages of ordinary topics. A subscriber gets each message after its stored read
+   * position, if it was subscribed when the message was published. Messages that were in flight
    * keep their packet identifiers.
    */
   async #readLog(): Promise<void> {
@@ -234,9 +234,9 @@ export class Restoration {
   // --------------------------------------------------------------------------------------- settling
 
   /**
-   * At startup, ends each restored session that expired while the broker was stopped, or that has a
-   * subscription which is no longer allowed. Starts the expiry and Will timers of the other
-   * sessions.
+   * Checks the restored sessions at startup. A session is ended if it has expired, or if one of its
+   * subscriptions is no longer allowed. For the other sessions, the expiry and Will timers are
+   * started.
    */
   async settle(): Promise<void> {
     const { disconnects } = this.sessions;

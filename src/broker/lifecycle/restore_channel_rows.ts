@@ -52,11 +52,11 @@ export interface SessionRow extends InFlight {
 }
 
 /**
- * At startup, restores every session's unacknowledged deliveries from channels. Returns the
- * deliveries that consumer groups had sent.
+ * Restores every session's unacknowledged deliveries from channels, at startup. Returns the
+ * deliveries that came from consumer groups.
  *
- * Call it after the sessions' queues of ordinary (non-channel) messages are restored, because it
- * also stores each session's position in that queue.
+ * Restore the sessions' queues of ordinary messages first. This function stores each session's
+ * position in its queue, so the queue must be complete.
  */
 export async function restoreChannelRows(
   all: readonly SessionRow[],
@@ -95,8 +95,8 @@ export async function restoreChannelRows(
 }
 
 /**
- * Reads from the channel the messages that must be resent after a restart: those whose stored
- * delivery still awaits PUBACK or PUBREC. `rows` must be sorted by offset.
+ * Reads from the channel the messages that must be resent after a restart. These are the messages
+ * without a PUBACK or PUBREC. `rows` lists the stored deliveries, and must be sorted by offset.
  */
 async function readUnanswered(
   channel: AppendChannel | LatestChannel,
@@ -169,10 +169,12 @@ class ChannelRestoration {
   }
 
   /**
-   * Restores a session's reader of an append channel from the stored in-flight deliveries (`rows`).
-   * Every record before the last of these deliveries was already sent, and was acknowledged unless
-   * it is in `rows`. The rows therefore give the true read position even if the stored position is
-   * older.
+   * Restores a session's read position in an append channel at startup. `rows` are the deliveries
+   * that were in flight.
+   *
+   * The stored position may be out of date, so `rows` is used to correct it. Records are sent in
+   * order, so all records up to the last row were sent. The ones that are not in `rows` were also
+   * acknowledged.
    */
   async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
     const position = await channel.store.position(sessionReader(session.clientId));
@@ -194,8 +196,8 @@ class ChannelRestoration {
   }
 
   /**
-   * Returns true if the PUBLISH of a stored in-flight delivery would have to be resent, but the
-   * channel no longer has the message.
+   * Returns true if a stored delivery must be resent, but its message has been deleted from the
+   * channel.
    */
   #isGone({ state, offset }: SessionRow): boolean {
     return state === "sent" && !this.messages.has(offset);

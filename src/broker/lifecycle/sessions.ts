@@ -147,9 +147,9 @@ export class Sessions {
   }
 
   /**
-   * Handles the Will of a CONNECT that lost its session to a newer CONNECT with the same client id.
-   * As in any session takeover, the Will is published, unless it has a delay and the session was
-   * resumed.
+   * Publishes the Will of a CONNECT that lost its session to a newer CONNECT with the same client
+   * id. There is one exception, as in any session takeover: a delayed Will is discarded if the
+   * session was resumed.
    */
   #passedWill({ clientId, will, login }: ConnectRequest, sessionPresent: boolean): void {
     if (will === undefined || (sessionPresent && will.delay > 0)) return;

@@ -49,9 +49,11 @@ export class Sweeps {
   readonly #retainedPeriodMs: number | undefined;
   readonly #startedAt: number;
   /**
-   * The stores of last values (latest channels and retained messages) that were not empty at
-   * startup, with their retention periods. Each is scanned once for timestamps in the future,
-   * because retention by age would miss those values.
+   * The stores that still need one scan for timestamps in the future. Such a timestamp would stop
+   * retention from deleting the value on time.
+   *
+   * These are the stores of latest channels and retained messages that held values at startup. Each
+   * has its retention period.
    */
   readonly #inherited = new Map<
     LatestStore,

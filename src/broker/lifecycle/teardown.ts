@@ -105,9 +105,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Removes an ending session from all its shared subscriptions, so that its requeued messages go
-   * to other members. Also collects its unacknowledged messages from shared subscriptions,
-   * including subscriptions that it had already left.
+   * Removes an ending session from all its shared subscriptions. Returns the names of those
+   * subscriptions, and the session's unacknowledged messages that must go to other members. The
+   * messages may also come from subscriptions that the session left earlier.
    */
   #leaveGroups(session: Session) {
     const groups: string[] = [];
@@ -150,9 +150,9 @@ export class SessionTeardown {
   // --------------------------------------------------------------------------------- shared groups
 
   /**
-   * Deletes an ended session and its in-flight messages from storage. A shared subscription in
-   * which it was the last member is deleted too. In the other shared subscriptions, its
-   * unacknowledged messages are requeued.
+   * Deletes an ended session and its in-flight messages from storage. If the session was the last
+   * member of a shared subscription, that subscription is deleted too. Otherwise the subscription
+   * gets the session's unacknowledged messages back.
    */
   async #endRecord(retired: Retired): Promise<void> {
     const { session, groups, handed } = retired;

@@ -14,8 +14,8 @@ const MAX_BYTES = 64 * 1024 * 1024;
 export interface RetriedWill {
   readonly clientId: string;
   /**
-   * A key for the store that the Will is written to. Wills with the same key fail for the same
-   * reason, so only one of them is retried until the store works again.
+   * Identifies the store that the Will is written to. While a store is failing, only one of its
+   * Wills is retried. The other Wills follow when that one succeeds.
    */
   readonly destination: string;
   readonly bytes: number;
@@ -73,9 +73,9 @@ export class WillRetries {
   }
 
   /**
-   * Retries the unpublished Will of a reconnecting client at once, so that the Will precedes the
-   * client's new messages. Even if this attempt fails, the client may start a new session. Returns
-   * undefined if no Will is waiting.
+   * Called when a client reconnects while its Will still waits for a retry. Retries the Will at
+   * once, so that it comes before the client's new messages. A failure does not block the new
+   * session. Returns undefined if no Will is waiting.
    */
   reconnecting(clientId: string): Promise<unknown> | undefined {
     const entry = this.#entries.get(clientId);

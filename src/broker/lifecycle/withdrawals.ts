@@ -41,8 +41,8 @@ export class Withdrawals {
   }
 
   /**
-   * Checks a session that has just connected against the current permissions. The ACL file may have
-   * been reloaded while the CONNECT was processed, or since a resumed session was created.
+   * Checks a session against the current permissions, just after its client has connected. The
+   * check is needed because the ACL file may have been reloaded since the session was last checked.
    */
   connected(session: Session): void {
     const ended = new WithdrawalCounts();
@@ -96,8 +96,9 @@ export class Withdrawals {
 }
 
 /**
- * Returns true if the session holds shared-subscription deliveries that other members of the group
- * can get only after the session ends.
+ * Returns true if the session blocks messages that other members of a shared subscription could
+ * receive. These are its unacknowledged messages. They go to another member only when the session
+ * ends.
  */
 function holdsUpGroup(session: Session): boolean {
   const handed = logReaders.of(session)?.window.handed() ?? [];

@@ -24,8 +24,8 @@ export class RefusedClients {
   /** The ids of the clients that were refused exactly once. */
   readonly #once = new Set<string>();
   /**
-   * How many times a new client found the table full, so that either this client or an older entry
-   * is missing from the table.
+   * The number of times that a client was left out of the table, or removed from it, because the
+   * table was full.
    */
   untracked = 0;
 

@@ -1,6 +1,6 @@
 /**
- * Records refusals in the counters by reason, in the tables by client, and in the list of recent
- * refusals.
+ * Records each refused request in three places: a counter for its reason, a table of refused
+ * clients, and a list of recent refusals.
  */
 import type { OverRate, Spender } from "../../auth/publish_rates.ts";
 import type { Log } from "../../platform/log.ts";
@@ -16,8 +16,8 @@ import { cutToBytes } from "./refused_clients.ts";
 const LONGEST_TEXT_BYTES = 512;
 
 /**
- * The reason codes for closing a connection that are not counted as refusals, because they reject
- * no request of the client.
+ * The reason codes that do not count as refusals. With these codes the broker closes a connection,
+ * but not because it rejects a request.
  */
 const NO_REFUSALS: ReadonlySet<ReasonCode> = new Set([
   Reason.ServerShuttingDown,

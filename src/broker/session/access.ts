@@ -12,8 +12,8 @@ export class SessionAccess {
   #wasListed: boolean;
   #version = -1;
   /**
-   * Caches, by queue name, whether the ACL lets the client consume from the queue, because the
-   * check takes several lookups.
+   * Caches whether the ACL lets the client consume from each queue, by queue name. The check is
+   * cached because it takes several lookups.
    */
   #consumes: Map<string, boolean> | undefined;
 

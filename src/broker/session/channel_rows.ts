@@ -6,8 +6,9 @@ import type { Outbox } from "./outbox.ts";
 import type { WindowEntry, WindowSource } from "./window.ts";
 
 /**
- * A special offset for a stored in-flight QoS 2 delivery that no longer refers to a message. After
- * a restart, the broker only sends PUBREL for such a delivery.
+ * A special offset that means "no message". It is stored for an unfinished QoS 2 delivery whose
+ * message is no longer needed. After a restart, the broker sends only the PUBREL of such a
+ * delivery.
  */
 export const NO_RECORD: Offset = 0;
 
@@ -20,8 +21,9 @@ export interface RowOrigin {
   /** The name of the consumer group, or empty if the session reads the channel on its own. */
   readonly group: string;
   /**
-   * Stores the reader's position in the channel. The position must be stored before a finished
-   * in-flight delivery is deleted from storage, or a restart would deliver the message again.
+   * Stores the reader's position in the channel. Call it before deleting the stored state of a
+   * finished delivery. In the opposite order, a crash between the two writes would deliver the
+   * message again.
    */
   flush?(priority: Priority): Promise<void>;
   /**
@@ -82,9 +84,9 @@ export class ChannelRows {
   }
 
   /**
-   * Adds a delivery to the in-flight window, and sends its PUBLISH after the session's in-flight
-   * state has been stored. Only a QoS 2 delivery is itself stored. A QoS 1 delivery waits only to
-   * keep the order.
+   * Sends a QoS 1 or 2 delivery and adds it to the in-flight window. A QoS 2 delivery is stored
+   * before its PUBLISH is sent. A QoS 1 delivery is not stored, but waits behind earlier deliveries
+   * to keep the order.
    * @return undefined if the message exceeds the client's Maximum Packet Size
    */
   send(
@@ -143,9 +145,11 @@ export class ChannelRows {
   }
 
   /**
-   * Makes a stored in-flight delivery forget its offset, so that it no longer affects the reader's
-   * position in the channel. An unfinished QoS 2 exchange stays stored to keep its packet
-   * identifier in use. The client would treat a new message with that identifier as a duplicate.
+   * Stops a stored delivery from affecting the reader's position in the channel. Normally the
+   * delivery is deleted from storage.
+   *
+   * An unfinished QoS 2 delivery stays stored without its offset, so that its packet identifier is
+   * not reused. The client would discard a new message with that identifier as a duplicate.
    */
   disown(entry: WindowEntry): void {
     const row = this.#rowOf(entry);

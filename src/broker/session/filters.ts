@@ -49,9 +49,8 @@ const NO_SUBSCRIPTIONS: ReadonlyMap<string, StoredSubscription> = new Map();
 const CACHED_TOPICS = 1_024;
 
 /**
- * The maximum number of topics whose match result an offline session caches. The limit is small
- * because there may be very many offline sessions, and messages that are published for them fill
- * their caches.
+ * The maximum number of topics for which an offline session caches its matching subscriptions. Each
+ * offline session has its own cache, and there may be very many of them. So the limit is small.
  */
 const CACHED_WHILE_OFFLINE = 16;
 
@@ -64,18 +63,19 @@ const SCANNED_FILTERS = 32;
 /** Holds one session's subscriptions, and computes their combined options for a topic. */
 export class SessionFilters {
   /**
-   * The number of partitioned subscriptions. Such a subscription receives only the topics whose
-   * hash falls in the partitions that the client chose.
+   * The number of subscriptions that use partitions. Partitions split a filter's topics into groups
+   * by hash, so that a subscription can receive only some of the topics.
    */
   partitioned = 0;
   /**
-   * The total number of partitions that the session's subscriptions have chosen. A partition is a
-   * subset of a filter's topics, selected by a hash of the topic.
+   * The number of partitions that the session's subscriptions have chosen, in total. Partitions
+   * split a filter's topics into groups by hash.
    */
   slices = 0;
   /**
-   * A counter that increases whenever the session's subscriptions or permissions change. If it
-   * changes during a storage read, the read must be repeated.
+   * The version number of the session's subscriptions and permissions. It increases with every
+   * change. Callers compare it before and after a storage read, to see whether the result is out of
+   * date.
    */
   version = 0;
   /**
@@ -86,9 +86,10 @@ export class SessionFilters {
   #several: Set<string> | undefined;
   #grants: Map<string, TopicGrants> | undefined;
   /**
-   * An index for matching a topic against the session's filters. It is built only when there are
-   * too many filters to compare one by one. Shared subscriptions and queue names are in the index
-   * too, but match no topic.
+   * An index that finds the session's filters that match a topic. It is built only when there are
+   * too many filters to compare one by one.
+   *
+   * It also holds `$share/` and queue filters, which never match a topic here.
    */
   #tree: SubscriptionTree<string, string> | undefined;
 
@@ -168,9 +169,9 @@ export class SessionFilters {
   }
 
   /**
-   * Returns true if `topic` must not match any subscription because the client may not read it.
-   * This applies only if the ACL file accepts broad subscriptions from the client and filters out
-   * the forbidden topics.
+   * Returns true if `topic` must be hidden from the client's subscriptions. The ACL file can let a
+   * client subscribe to a broad filter, such as `#`, but read only some of its topics. In that
+   * mode, the other topics are hidden.
    */
   #narrowedAway(topic: string): boolean {
     const { access } = this.session;

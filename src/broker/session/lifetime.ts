@@ -57,16 +57,16 @@ export class Lifetime {
   /** True if the session store holds a record of this session. */
   stored = false;
   /**
-   * True while a new session with the same client id is stored to replace this session, until the
-   * new client's CONNACK. Nothing is written for this session meanwhile, because a write could
-   * overwrite the new session.
+   * True while this session is being replaced by a new session with the same client id. That lasts
+   * until the new client's CONNACK. Nothing is stored for this session meanwhile, because the write
+   * could overwrite the new session.
    */
   frozen = false;
   /** True once the session has ended. */
   ended = false;
   /**
-   * True if the session is registered as a reader of the channels that its topic filters match.
-   * False from a broker restart until the client first reconnects.
+   * True if the session is registered as a reader of its subscribed channels. After a broker
+   * restart, it is false until the client reconnects.
    */
   joined = true;
   /**
@@ -76,8 +76,8 @@ export class Lifetime {
    */
   ready: Promise<boolean> = NOTHING_LEFT;
   /**
-   * The read positions that the session took over from the client's previous session, by channel
-   * name. A position is left out if retention has deleted the record at that position.
+   * The read positions that this session took over from the client's previous session, by channel
+   * name. A position that points to a deleted record is not taken over.
    */
   inherited: ReadonlyMap<string, Offset> | undefined;
 }

@@ -25,14 +25,15 @@ export interface DeliverySource extends WindowSource {
 }
 
 /**
- * A session's message sources, such as its channel readers, take turns to send. This is the number
- * of messages that one source may send in one turn.
+ * The maximum number of messages that one sender may send in a row. A session has several senders,
+ * such as one for each channel that it reads, and they take turns.
  */
 export const QUANTUM = 64;
 
 /**
- * When this many bytes wait to be written to a socket, no more PUBLISH packets are added, only
- * other packets. Half of `limits.session_queue_bytes` is used instead if that is smaller.
+ * The number of unwritten bytes at which a socket counts as congested. A congested socket gets no
+ * more PUBLISH packets, but other packets are still sent. The threshold is never more than half of
+ * `limits.session_queue_bytes`.
  */
 const CONGESTED_BYTES = 256 * 1024;
 
@@ -64,8 +65,8 @@ export class Outbox implements Taker {
   #resends: WindowEntry[] = [];
   #pumping: DeliverySource | undefined;
   /**
-   * True if the message source that is now sending found the in-flight window or the socket buffer
-   * full. That source runs again only when space is freed.
+   * True if the current sender had to stop because the in-flight window or the socket buffer was
+   * full. That sender runs again only when there is space.
    */
   #roomRefused = false;
 
@@ -136,8 +137,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Called after a reload of the ACL file. Runs every message source of the session again, because
-   * a source that stopped at a forbidden record may now be allowed to send it.
+   * Restarts sending after the ACL file was reloaded. Sending may have stopped at a message that
+   * the client was not allowed to read, and the new rules may allow that message.
    */
   permissionsChanged(): void {
     if (this.#link === undefined) return;
@@ -159,16 +160,13 @@ export class Outbox implements Taker {
     this.#waiting?.delete(source);
   }
 
-  /**
-   * Registers `source` for another turn to send, because it could not send all its messages in the
-   * last turn.
-   */
+  /** Gives the sender `source` another turn later, because it still has messages to send. */
   wait(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
     if (source !== this.#pumping && this.canSend()) this.#schedulePump();
   }
 
-  /** Suspends `source` until capacity is freed in the window or the socket buffer. */
+  /** Pauses the sender `source` until the in-flight window or the socket buffer has space again. */
   park(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
     if (source === this.#pumping) this.#roomRefused = true;
@@ -239,8 +237,7 @@ export class Outbox implements Taker {
 
   /**
    * Returns true once all unacknowledged deliveries of an earlier connection have been resent.
-   * Channels send no new message before that, even at QoS 0, so that the client gets records in
-   * order.
+   * Until then, channels send no new messages, not even at QoS 0. That keeps the messages in order.
    */
   resent(): boolean {
     const resent = this.#resends.length === 0;
@@ -321,10 +318,10 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Sends an in-flight entry that was waiting for its packet identifier to be stored. If the client
-   * is offline, the entry is sent on the next connection, without the DUP flag.
-   * @return false if the entry exceeds the client's Maximum Packet Size; the caller must then
-   *   remove the entry from the in-flight window
+   * Sends a delivery after its packet identifier has been stored. If the client is offline, the
+   * delivery is sent on the next connection, without the DUP flag.
+   * @return false if the delivery exceeds the client's Maximum Packet Size. The caller must then
+   *   remove it from the in-flight window.
    */
   sendStored(entry: WindowEntry): boolean {
     if (this.#link !== undefined) {
@@ -353,8 +350,9 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Ends a withheld entry without sending it again. The client may hold the packet identifier of a
-   * QoS 2 entry, so that exchange continues as if its PUBREC had arrived.
+   * Finishes an unacknowledged delivery without resending it, because the ACL now forbids the
+   * client to read it. At QoS 1, the delivery counts as acknowledged. At QoS 2, a PUBREL is sent,
+   * so that the client frees the packet identifier.
    */
   skipWithheld(entry: WindowEntry): void {
     if (entry.qos === 1) {
@@ -398,7 +396,10 @@ export class Outbox implements Taker {
     this.#receive(entry);
   }
 
-  /** Lets the source store that `entry` needs no further PUBLISH, and then sends the PUBREL. */
+  /**
+   * Handles the PUBREC of the QoS 2 delivery `entry`. The new state is stored first if necessary,
+   * and then the PUBREL is sent.
+   */
   #receive(entry: WindowEntry): void {
     entry.state = "received";
     entry.source.received(entry, () => {
@@ -481,9 +482,11 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Drops the unacknowledged deliveries from `source` that have not been resent yet, because the
-   * client has moved to another read position. A QoS 2 delivery is ended with PUBREL instead,
-   * because the client may remember its packet identifier.
+   * Cancels the deliveries of the sender `source` that still wait to be resent. It is called when
+   * the client moves to another read position.
+   *
+   * If the client may already have a QoS 2 delivery, a PUBREL is sent to free its packet
+   * identifier.
    */
   dropUnsent(source: WindowSource): void {
     for (const entry of this.window.entries()) {
@@ -515,8 +518,9 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Called when the connection has closed. In-flight messages are kept for the next connection,
-   * except those that will go to another client instead.
+   * Called when the connection has closed. In-flight messages are kept, to be resent on the next
+   * connection. The exceptions are messages that go to another client instead, such as another
+   * member of a consumer group.
    */
   detach(): void {
     this.#link = undefined;

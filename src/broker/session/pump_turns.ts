@@ -1,7 +1,7 @@
 /**
- * The time in ms that sessions may spend sending before the event loop gets to handle sockets,
- * timers and storage results. However many messages are pending, other clients wait at most this
- * long plus the time of one session's batch.
+ * The time in ms that all sessions together may spend sending in one event-loop turn. After that,
+ * the event loop handles sockets, timers and storage results. A batch that has already started is
+ * finished first.
  */
 const BUDGET_MS = 10;
 

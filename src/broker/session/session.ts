@@ -77,24 +77,25 @@ export class Session {
   }
 
   /**
-   * The number of partitioned subscriptions. Such a subscription receives only the topics whose
-   * hash falls in the partitions that the client chose.
+   * The number of subscriptions that use partitions. Partitions split a filter's topics into groups
+   * by hash, so that a subscription can receive only some of the topics.
    */
   get partitioned(): number {
     return this.#filters.partitioned;
   }
 
   /**
-   * The total number of partitions that the session's subscriptions have chosen. A partition is a
-   * subset of a filter's topics, selected by a hash of the topic.
+   * The number of partitions that the session's subscriptions have chosen, in total. Partitions
+   * split a filter's topics into groups by hash.
    */
   get slices(): number {
     return this.#filters.slices;
   }
 
   /**
-   * A counter that increases whenever the session's subscriptions or permissions change. If it
-   * changes during a storage read, the read must be repeated.
+   * The version number of the session's subscriptions and permissions. It increases with every
+   * change. Callers compare it before and after a storage read, to see whether the result is out of
+   * date.
    */
   get filterVersion(): number {
     return this.#filters.version;
@@ -125,8 +126,8 @@ export class Session {
 
   /**
    * Returns the delivery options for `topic`, such as the QoS, merged from all matching
-   * subscriptions. Because of No Local, there is one result for the client's own messages and one
-   * for other clients' messages.
+   * subscriptions. The client's own messages get separate options, because No Local may exclude
+   * them.
    */
   grants(topic: string): TopicGrants {
     return this.#filters.grants(topic, this.link === undefined);
@@ -163,8 +164,8 @@ export class Session {
   }
 
   /**
-   * Called after a reload of the ACL file. Clears the cached topic matches, and lets readers that
-   * stopped at a forbidden record check the permission again.
+   * Called after a reload of the ACL file. Clears the cached topic matches. Also restarts any
+   * sending that stopped at a message which the client was not allowed to read.
    */
   permissionsChanged(): void {
     this.#filters.changed();

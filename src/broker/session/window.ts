@@ -8,8 +8,9 @@ import type { Delivery } from "./link.ts";
  */
 export interface WindowSource {
   /**
-   * Decides what happens to a delivery that exceeds the Maximum Packet Size of a resumed
-   * connection. If true, the connection is closed. Otherwise the delivery is dropped.
+   * True if this sender's messages must never be skipped. It matters when a client reconnects with
+   * a Maximum Packet Size that is too small for an unacknowledged message. If true, the connection
+   * is closed. If false, the message is dropped.
    */
   readonly neverSkips?: boolean;
   /**
@@ -67,9 +68,9 @@ export interface WindowEntry {
   source: WindowSource;
   readonly offset: Offset;
   /**
-   * The generation number of the channel reader when the delivery was sent. The number changes when
-   * the reader jumps to another position. Acknowledging a delivery of an older generation does not
-   * advance the position.
+   * A number that identifies outdated deliveries. A channel reader changes its own number whenever
+   * it jumps to another position. This field is the reader's number at the time of sending. If the
+   * two differ, the acknowledgement does not advance the read position.
    */
   epoch: number;
   delivery: Delivery;
@@ -78,8 +79,8 @@ export interface WindowEntry {
   /** A sequence number that gives the order in which the session's deliveries were sent. */
   order: number;
   /**
-   * The previous entry in a doubly linked list of in-flight deliveries. The object that supplied
-   * the deliveries, such as a channel reader, maintains the list.
+   * The previous delivery in a doubly linked list of in-flight deliveries. The list belongs to the
+   * sender of the deliveries, such as a channel reader.
    */
   older: WindowEntry | undefined;
   newer: WindowEntry | undefined;
@@ -126,8 +127,8 @@ export function restoredEntry(
  */
 const FEWEST_PLACES = 8;
 /**
- * When a session has no more in-flight deliveries, the array that held them is freed if it is
- * longer than this.
+ * The maximum length of an empty array of in-flight deliveries that a session keeps for reuse. A
+ * longer array is freed when it becomes empty.
  */
 const KEPT_PLACES = 256;
 
@@ -220,9 +221,9 @@ export class Window {
   }
 
   /**
-   * Derives a packet identifier from the offset of a stored message. A resend after a crash thus
-   * has the original identifier (MQTT-4.4.0-1), even if the identifier was never stored. Returns
-   * undefined if another delivery is using that identifier.
+   * Computes a packet identifier from the offset of a stored message. The same offset always gives
+   * the same identifier. So a resend after a crash can use the original identifier (MQTT-4.4.0-1)
+   * without storing it. Returns undefined if the identifier is in use.
    */
   idOf(offset: Offset): number | undefined {
     const id = 1 + offset % LARGEST_PACKET_ID;
@@ -240,8 +241,9 @@ export class Window {
   }
 
   /**
-   * Doubles the array of in-flight deliveries, which is indexed by the low bits of the packet
-   * identifier, to avoid collisions. The array never has more than one slot for each identifier.
+   * Doubles the array of in-flight deliveries, when two deliveries would need the same slot. The
+   * slot is chosen by the low bits of the packet identifier. So the array never needs more than
+   * 65,536 slots.
    */
   #grow(): void {
     const old = this.#places;
@@ -275,9 +277,9 @@ export class Window {
   }
 
   /**
-   * Holds back an unacknowledged delivery that the ACL now forbids the client to read. The delivery
-   * stops counting towards the in-flight limits. It must be in the state `sent`, and not yet resent
-   * on the current connection.
+   * Holds back an unacknowledged delivery, because the ACL now forbids the client to read it. The
+   * delivery no longer counts towards the in-flight limits. Call it only for a delivery in the
+   * state `sent` that has not been resent yet.
    */
   withhold(entry: WindowEntry): void {
     entry.state = "withheld";
@@ -286,8 +288,8 @@ export class Window {
   }
 
   /**
-   * Makes a delivery that was held back because of the ACL count towards the in-flight limits
-   * again. Does nothing for any other delivery.
+   * Counts a delivery towards the in-flight limits again. It had stopped counting while the ACL
+   * forbade the client to read it. Does nothing if the delivery already counts.
    */
   readmit(entry: WindowEntry): void {
     if (entry.state !== "withheld") return;

@@ -9,9 +9,9 @@ interface SliceDeclarations {
 }
 
 /**
- * Detects clients that divide the topics of one filter into different numbers of hash partitions.
- * Clients that share a stream in this way must use the same number, but they cannot see each
- * other's choice.
+ * Detects clients that disagree about the number of partitions of a topic filter. Clients can share
+ * the work on one filter by splitting its topics into partitions by hash. They must all use the
+ * same number of partitions, but cannot check that themselves.
  */
 export class DeclaredSlices {
   readonly #filters = new Map<string, SliceDeclarations>();

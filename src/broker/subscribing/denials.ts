@@ -22,9 +22,9 @@ const QOS2: Refusal = {
 };
 
 /**
- * Returns a refusal if a CONNECT's Will uses a feature that the ACL denies to the client: Wills,
- * retained messages or QoS 2. `route` says where the Will's topic leads, because the retain flag is
- * denied only outside channels.
+ * Returns a refusal if a CONNECT's Will uses a feature that the ACL denies to the client. The
+ * features are Wills, retained messages and QoS 2. The retain flag is not checked if `route` shows
+ * that the Will's topic belongs to a channel.
  */
 export function deniedWill(
   rules: ClientRules,

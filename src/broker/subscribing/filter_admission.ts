@@ -44,8 +44,8 @@ export class FilterAdmission {
 
   /**
    * Validates the User Properties of a SUBSCRIBE. Returns a refusal, or the partitions that the
-   * `saguin-filter` property selects. With partitions, the client receives only the topics whose
-   * hash falls in one of them.
+   * `saguin-filter` property selects. Partitions split topics into groups by hash, so that a client
+   * can receive only some of the topics.
    */
   packet(
     userProperties: Headers | undefined,
@@ -84,9 +84,8 @@ export class FilterAdmission {
   }
 
   /**
-   * Validates an ordinary topic filter, or the part of a shared subscription that follows
-   * `$share/<name>/`. `inside` is true in the second case, which skips the checks for queue
-   * subscriptions.
+   * Validates one topic filter. `inside` is true if the filter is part of a shared subscription,
+   * after `$share/<name>/`. Such a filter is never treated as a subscription to a queue.
    */
   #plain(
     session: Session,

@@ -46,9 +46,11 @@ const NO_GRANT: Refusal = {
 };
 
 /**
- * The maximum total number of topic-hash partitions that one session's subscriptions may select. It
- * is ten times the default limit on filters. The selection is stored with every filter, so without
- * a limit one SUBSCRIBE could store millions of partitions.
+ * The maximum number of partitions that one session's subscriptions may select in total. Partitions
+ * split a filter's topics into groups by hash.
+ *
+ * Each filter stores its own list of partitions. Without this limit, one SUBSCRIBE with many
+ * filters could store millions of entries.
  */
 const MOST_SLICES = 100_000;
 const TOO_MANY_SLICES: Refusal = {
@@ -57,9 +59,11 @@ const TOO_MANY_SLICES: Refusal = {
 };
 
 /**
- * The maximum number of filters accepted from one SUBSCRIBE, unless `limits.max_subscriptions` is
- * higher. That setting alone does not limit the work, because it counts a repeated filter only
- * once. A 1 MB packet can hold 150,000 repeats.
+ * The maximum number of filters that are accepted from one SUBSCRIBE packet. If
+ * `limits.max_subscriptions` is higher, that setting applies instead.
+ *
+ * The setting alone is not enough, because it counts only different filters. A 1 MB packet could
+ * repeat one filter 150,000 times.
  */
 const MOST_AT_ONCE = 10_000;
 
@@ -170,9 +174,9 @@ export class Subscriptions {
   }
 
   /**
-   * Logs a warning, at most once for each SUBSCRIBE, if a shared subscription matches only topics
-   * of a queue channel. Such a subscription is granted but receives no jobs, so only the log can
-   * explain why the client is idle.
+   * Warns if a shared subscription matches only topics that belong to a queue channel. Such a
+   * subscription is granted but never receives a message, so the log must explain why. One
+   * SUBSCRIBE causes at most one warning.
    */
   #warnOfQueue(session: Session, shared: readonly string[]): void {
     for (const filter of shared) {
@@ -246,9 +250,11 @@ export class Subscriptions {
   }
 
   /**
-   * Returns the offset of the first stored message that a new subscription may receive, normally
-   * the next message to be published. If it replaces a QoS 1 or 2 subscription, the old offset is
-   * kept, so that a restart does not lose undelivered messages.
+   * Returns the offset of the first stored message that a new subscription may receive. Normally
+   * that is the next message to be published.
+   *
+   * A subscription that replaces a QoS 1 or 2 subscription keeps the old offset. Otherwise a
+   * restart would lose the old subscription's undelivered messages.
    */
   #owedFrom(replaced: StoredSubscription | undefined): Offset {
     return replaced !== undefined && replaced.qos > 0
