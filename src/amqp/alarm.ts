@@ -10,8 +10,8 @@ import { type StorageFailure, Unstorable } from "../storage/contract.ts";
 const PROBE_MS = 1_000;
 
 /**
- * The size of the test write that checks whether storage accepts publishes again. It is large so
- * that a single free database page does not unblock publishers.
+ * The size of the test write that checks whether storage accepts publishes again. A small write
+ * could succeed on an almost full disk, and would unblock publishers too early.
  */
 const PROBE_BYTES = 64 * 1024;
 

@@ -98,11 +98,11 @@ export const AMQP_COUNTERS = {
 };
 
 /**
- * The reason why the ACL check stopped a message from following a matching binding.
+ * The reason why the ACL stopped a message from following a matching binding.
  *
- * - `dotted_level`: the binding matched only because a dot inside an MQTT topic level became a
- *   separator in the routing key
- * - `not_authorized`: the user may not publish with this routing key
+ * - `not_authorized`: the user may not publish with this routing key.
+ * - `dotted_level`: the MQTT topic contains a dot. The binding matched only because AMQP treats
+ *   that dot as a separator.
  */
 export type WithheldCause = LabelOf<typeof AMQP_COUNTERS.withheld>;
 

@@ -127,9 +127,11 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the broker's configuration shows that `topic` is really used for MQTT. That is the case
-   * if the broker stores the topic in a channel, or if an ACL allow rule names the topic's first
-   * level. This helps to tell a Response Topic from a queue of the same name.
+   * Whether the configuration suggests that `topic` is an MQTT topic and not an AMQP queue name. It
+   * does so in two cases:
+   *
+   * - The broker is configured to store the topic's messages.
+   * - An ACL allow rule names the topic's first level.
    */
   namesBranchOf(topic: string): boolean {
     return this.routes.holder(topic) !== undefined ||
@@ -154,9 +156,8 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the user who declared a queue or an exchange may write to its dead-letter or alternate
-   * exchange. This is checked for each message, because another user may have declared an exchange
-   * of that name in the meantime.
+   * Whether the owner of a queue or exchange may write to its dead-letter or alternate exchange.
+   * This is checked for each message, because another user can declare the target exchange later.
    */
   passesOn(declaredBy: string | null, exchange: string, key?: string): boolean {
     return this.toPassOn(declaredBy, exchange, key) === undefined;
@@ -195,9 +196,12 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether a queue that has the same name as an MQTT Response Topic may receive the answers in
-   * place of that topic. This is allowed in three cases: the queue's owner may read the topic, an
-   * `amqp` rule in the ACL file names the queue, or the broker generated the name.
+   * Whether an AMQP queue may receive answers that are addressed to an MQTT Response Topic of the
+   * same name. One of these conditions must hold:
+   *
+   * - The queue's owner may read the topic.
+   * - An `amqp:` rule in the ACL file names the queue.
+   * - The broker generated the queue's name.
    */
   mayShadow(
     queue: { readonly name: string; readonly declaredBy: string | null },
@@ -210,10 +214,11 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether a queue or an exchange needs a new owner, who will be the next user to declare it.
-   * `exchange` is its dead-letter or alternate exchange, which is used with the permissions of the
-   * owner `declaredBy`. Returns true if that owner is no longer in the ACL file or may not write to
-   * `exchange`.
+   * Whether the owner of a queue or exchange can no longer use its dead-letter or alternate
+   * exchange. This happens when the owner loses the write permission or is removed from the ACL
+   * file. The next user who declares the queue or exchange then becomes its owner.
+   * @param declaredBy the current owner
+   * @param exchange the dead-letter or alternate exchange
    */
   isAbandoned(declaredBy: string | null, exchange: string | undefined, key?: string): boolean {
     return exchange !== undefined &&

@@ -116,8 +116,8 @@ export class VirtualHost implements QueueHost {
    */
   readonly jobQueues = new Map<string, ConsumerSource>();
   /**
-   * The bindings that route nothing because the ACL no longer allows them for the user who created
-   * them. Each is mapped to the reason.
+   * The suspended bindings, each with the reason. A binding is suspended when its creator loses the
+   * ACL permission for it. It then routes no messages.
    */
   readonly suspendedBindings = new Map<Binding, string>();
   /**

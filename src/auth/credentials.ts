@@ -66,8 +66,8 @@ export function* loadingCredentials(
 }
 
 /**
- * Reads a password file that one or more listeners use. A file without users is an error if one of
- * these listeners has no other way for clients to log in.
+ * Reads a password file that one or more listeners use. A file without users is an error if it
+ * leaves a listener where no client can log in.
  */
 function* readUsers(
   path: string,
@@ -127,9 +127,9 @@ function* readPermissions(
 }
 
 /**
- * Returns the listeners on which unauthenticated clients get the permissions that the ACL file
- * gives to the user pattern `*`. The broker warns about these listeners at startup and in
- * `--check-config`.
+ * Returns the MQTT listeners that let clients in without authentication, although there is an ACL
+ * file. These clients get the permissions of the user pattern `*`. The broker warns about these
+ * listeners at startup and in `--check-config`.
  */
 export function listenersWithoutIdentity(
   { mqtt }: Configuration,

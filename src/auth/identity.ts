@@ -30,9 +30,15 @@ export interface Claimed {
 
 /**
  * The result of a login: the user name, or a refusal. `user` is empty for an anonymous client, even
- * if it sent a name. An MQTT client gets reason code `0x86` for `bad credentials` and `0x89` for
- * `server busy`. `gone` means that the client has disconnected, so it gets no reply. `cause` is
- * only logged, because the client must not learn these details.
+ * if it sent a name.
+ *
+ * The refusals are:
+ *
+ * - `bad credentials`: an MQTT client gets reason code `0x86`
+ * - `server busy`: an MQTT client gets reason code `0x89`
+ * - `gone`: the client has disconnected and gets no reply
+ *
+ * `cause` gives details for the log. It must never be sent to the client.
  */
 export type Identification =
   | { readonly user: string; readonly passwordMark?: string }

@@ -9,9 +9,9 @@ import type { PasswordFile } from "./password_file.ts";
 export const CHECKS_AT_ONCE = 2;
 
 /**
- * The maximum number of password checks that may wait. With hashes of 1,000 iterations, a full
- * queue is less than a second of work. It is twice the largest burst of logins that the broker is
- * designed for.
+ * The maximum number of password checks that may wait in the queue. This is twice the largest
+ * expected burst of logins. With 1,000 iterations for each hash, a full queue takes less than a
+ * second.
  */
 export const WAITING_CHECKS = 4_096;
 

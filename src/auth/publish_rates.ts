@@ -1,7 +1,8 @@
 /**
- * Enforces the rate limits `publish_rate` and `publish_bytes` with a token bucket, called a budget,
- * that holds one second's allowance. Each client id has its own budget, whose size comes from the
- * user's limits. A budget survives reconnects, and is deleted once it has refilled completely.
+ * Enforces the rate limits `publish_rate` and `publish_bytes`. Each client id has a token bucket,
+ * called a budget, which holds the allowance for one second.
+ *
+ * A budget survives reconnects. It is deleted when it has refilled completely.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
@@ -35,18 +36,17 @@ export interface Spender {
 }
 
 /**
- * The maximum number of rate limit budgets (token buckets) in memory, about 10 MiB in total. At
- * this limit the oldest budget is evicted, so its client gets a full allowance early. This does
- * little harm, because a budget refills within a second unless a large message has overdrawn it.
+ * The maximum number of token buckets for rate limits, about 10 MiB in total. At this limit, the
+ * oldest bucket is deleted and its client starts again with a full one. That does little harm,
+ * because most buckets refill within a second anyway.
  */
 export const MOST_BUDGETS = 65_536;
 
 const SWEEP_MS = 1_000;
 
 /**
- * The token bucket of one client's rate limit. It records how many messages and bytes of the
- * allowance were used up at the time `at`. A large message can overdraw it beyond one second's
- * allowance.
+ * The token bucket of one client's rate limit. It counts the messages and bytes that were used, as
+ * of the time `at`. One large message can use more than the bucket holds.
  */
 interface Budget {
   readonly user: string;
@@ -78,10 +78,11 @@ export class PublishBudgets {
   }
 
   /**
-   * Counts one message of `bytes` against the client's rate limits. If a limit would be exceeded,
-   * it counts nothing and returns how long the message must wait. A message larger than one
-   * second's allowance is accepted unless the client is already over its limit, and later messages
-   * then wait longer.
+   * Counts one message against the client's rate limits. If the message must wait, nothing is
+   * counted and the waiting time is returned.
+   *
+   * A message larger than the per-second byte limit could never fit. It is therefore accepted
+   * unless the client is already over its limit. Later messages then wait longer.
    */
   take(spender: Spender, rates: PublishRates, bytes: number): OverRate | undefined {
     const { messagesPerSecond, bytesPerSecond } = rates;
@@ -105,8 +106,10 @@ export class PublishBudgets {
 
   /**
    * Returns the token bucket for a publisher's rate limit, and creates it if needed. Each MQTT
-   * client id has its own bucket. AMQP has no client ids, so all AMQP connections of a user share
-   * the bucket of that user's first MQTT client.
+   * client id has its own bucket.
+   *
+   * AMQP has no client ids, so all AMQP connections of a user share one bucket. The user's first
+   * MQTT client uses that bucket too.
    */
   #budgetOf({ clientId, user }: Spender, rates: PublishRates): Budget {
     const now = this.clock.monotonic();
@@ -162,8 +165,8 @@ function refill(budget: Budget, now: number): void {
 }
 
 /**
- * Returns how much of a rate limit's allowance is still `used` after it has refilled for `seconds`.
- * Returns 0 if there is no limit.
+ * Refills a token bucket: subtracts the allowance for `seconds` from the `used` amount. The result
+ * is never negative, and is 0 if there is no limit.
  */
 function paidOff(used: number, perSecond: number | undefined, seconds: number): number {
   return perSecond === undefined ? 0 : Math.max(0, used - perSecond * seconds);

@@ -47,8 +47,8 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   /** True if the client and the broker sent channel.close at the same time. */
   #crossed = false;
   /**
-   * The number of acknowledgements and rejections that the broker had queued for storage when this
-   * channel added its latest one. Replies on this channel wait until that many are stored.
+   * The position of this channel's latest acknowledgement or rejection in the broker's queue of
+   * storage writes. Replies on this channel wait until the queue is written up to this position.
    */
   #settled = 0;
   readonly deliveries: Deliveries;

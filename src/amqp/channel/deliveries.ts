@@ -110,10 +110,7 @@ export class Deliveries {
   /** The number of unacknowledged deliveries that went to consumers rather than to basic.get. */
   #consumed = 0;
   readonly #consumers = new Map<string, Consumer>();
-  /**
-   * The prefetch limit from basic.qos that each new consumer gets; 0 means no limit. The next field
-   * is the limit for all consumers of the channel together.
-   */
+  /** The prefetch limit from basic.qos that each new consumer gets; 0 means no limit. */
   #consumerLimit = 0;
   #sharedLimit = 0;
   #ended = false;

@@ -30,8 +30,9 @@ export interface ChannelLink {
   /** False once the connection has begun to close, for any reason. */
   readonly open: boolean;
   /**
-   * Updates the connection's count of received but unfinished requests (`steps`) and their size
-   * (`bytes`), which is used for backpressure. Negative values subtract finished requests.
+   * Updates the connection's totals of unfinished requests, which are used for backpressure.
+   * @param steps the number of new requests, or a negative number for finished ones
+   * @param bytes the size of these requests, with the same sign
    */
   waits(steps: number, bytes: number): void;
   /** Closes the connection with an AMQP exception. */

@@ -86,8 +86,10 @@ export class Publishes implements AmqpPublisher {
 
   /**
    * Checks a published message, routes it and begins to store it. Returns the publish in progress,
-   * or a refusal. Returns undefined if the message was only added to a transaction, or if the
-   * channel has already failed.
+   * or a refusal.
+   *
+   * Returns undefined if nothing was started: the message waits for tx.commit, or the channel has
+   * already failed.
    */
   start({ message, notes, publish }: PublishContent): Publication | AmqpRefusal | undefined {
     const { channel, transaction } = this;
@@ -142,8 +144,8 @@ export class Publishes implements AmqpPublisher {
   }
 
   /**
-   * Adds a refused publish to the list of recent refusals that operators can view. A publish that
-   * the broker's MQTT code refused is skipped, because that code has already listed it.
+   * Adds a refused publish to the list of recent refusals that operators can view. Refusals from
+   * forwarding to MQTT are skipped, because the MQTT code lists them itself.
    */
   #trace({ outcome, message }: Publication, refusal: AmqpRefusal): void {
     const { link } = this.channel;

@@ -25,9 +25,9 @@ export interface MethodStep {
 }
 
 /**
- * The work queue of one AMQP channel, which processes requests in order. Consecutive publishes
- * overlap: while one waits for storage, the next one starts. Any other method waits until the
- * publishes before it have finished, and the requests after that method wait for the method.
+ * The work queue of one AMQP channel, which processes requests in order. Several publishes in a row
+ * can wait for storage at the same time. Every other method runs alone, after all earlier requests
+ * have finished.
  */
 export class ChannelSteps {
   readonly #waiting = new Fifo<PublishStep | MethodStep>();

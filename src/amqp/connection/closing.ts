@@ -10,9 +10,8 @@ import type { FieldReader } from "../wire/reader.ts";
 import type { Outbound } from "./outbound.ts";
 
 /**
- * The timeout for closing a connection. The broker waits this long for the client's
- * connection.close-ok. After sending its own close-ok, it waits this long for a silent client to
- * disconnect.
+ * The timeout for the client's part of closing a connection. The client has this long to send
+ * connection.close-ok, or to disconnect after the broker's close-ok.
  */
 const CLOSE_OK_MS = 5_000;
 
@@ -116,8 +115,8 @@ export class Closing {
   }
 
   /**
-   * Called when bytes arrive. If the broker has sent close-ok and waits for the client to
-   * disconnect, this restarts that timeout, up to a maximum total time.
+   * Called when bytes arrive from the client. After close-ok, the broker waits for the client to
+   * disconnect. New bytes extend that wait, up to a fixed limit.
    */
   heard(): void {
     if (this.state !== "lingering") return;

@@ -47,10 +47,14 @@ interface Held {
 }
 
 /**
- * One AMQP connection. It passes each frame to the handshake or to a channel, and applies
- * backpressure. It keeps reading while a limited number of publishes wait for storage. It pauses
- * reading when storage is full, failing or overloaded, when a rate limit is reached, or when the
- * client does not read its socket.
+ * One AMQP connection. It passes each frame to the handshake or to a channel.
+ *
+ * For backpressure, it stops reading from the socket while:
+ *
+ * - too many of its publishes wait for storage
+ * - storage is full, failing or overloaded
+ * - the client has reached a rate limit
+ * - the client does not read what the broker sends
  */
 export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEvents, Closable {
   readonly host: VirtualHost;

@@ -40,8 +40,8 @@ export interface FrameConsumer extends FrameSink {
   undecodable(fault: WireFault): void;
   wrongProtocol(): void;
   /**
-   * Called when the client confirms the close that followed a malformed frame. The input can no
-   * longer be decoded, so the read loop detects connection.close-ok by its bytes.
+   * Called when the client sends connection.close-ok after a malformed frame. Normal decoding has
+   * stopped by then, so this frame has its own callback.
    */
   closeOk(): void;
 }

@@ -1,8 +1,8 @@
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * Limits how many requests of one connection may wait for storage before reading pauses. The limit
- * is this number times the setting `publish_batch`.
+ * The broker stops reading from a connection when this many batches of its requests wait for
+ * storage. The setting `publish_batch` gives the size of one batch.
  */
 const WAITING_BATCHES = 4;
 const WAITING_BYTES = 8 * 1024 * 1024;
@@ -26,9 +26,8 @@ export class Intake {
   }
 
   /**
-   * Applies backpressure. Returns undefined if the broker may read more from the connection. If too
-   * many requests wait for storage, or storage is overloaded, it returns a promise that resolves
-   * when reading may be tried again.
+   * Returns undefined if the broker may read more from the connection, or a promise to wait for
+   * first. Reading must wait while storage is overloaded or too many requests are pending.
    */
   untilRoom(publishing: { saturated: boolean }, provider: Provider): Promise<void> | undefined {
     if (publishing.saturated && this.#steps > 0) {

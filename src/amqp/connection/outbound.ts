@@ -23,8 +23,8 @@ export interface OutboundEvents {
 }
 
 /**
- * The broker stops reading from a client when the unsent output for that client reaches this
- * multiple of `broker.amqp.outbound_high_water`.
+ * The broker stops reading from a client that has too much unsent output. The limit is this number
+ * times the setting `broker.amqp.outbound_high_water`.
  */
 const FULL_AT = 2;
 
@@ -62,9 +62,9 @@ export class Outbound implements WriteEvents {
   }
 
   /**
-   * Returns undefined if the output buffer has space for replies to further requests. If the buffer
-   * is full, returns a promise that resolves when the client has read enough. Deliveries to
-   * consumers stop earlier, at the high-water mark.
+   * Returns a promise if the output buffer is full, and undefined if it has space. The promise
+   * resolves when the client has read enough. The broker waits for it before it handles more
+   * requests, because each reply needs space.
    */
   untilRoom(): Promise<void> | undefined {
     if (this.#socket.buffered < this.highWater * FULL_AT || this.#stopped) return undefined;

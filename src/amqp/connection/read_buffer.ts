@@ -4,12 +4,15 @@
  */
 const SMALLEST_BYTES = 512;
 /**
- * The maximum size of one socket read. All frames of a read are handled without yielding to the
- * event loop. With 64 KiB, a burst of declarations could block other connections for a second.
+ * The maximum size of one socket read. Other connections must wait while the frames of one read are
+ * handled. Larger reads could delay them too long: 64 KiB of declarations can take a second.
  */
 const LARGEST_BYTES = 16 * 1024;
 
-/** The buffer shrinks after this many reads in a row that each used at most a sixteenth of it. */
+/**
+ * The read buffer shrinks after this many small reads in a row. A read is small if it fills at most
+ * 1/16 of the buffer.
+ */
 const SMALL_READS = 64;
 
 /**

@@ -1,7 +1,6 @@
 /**
- * An MQTT topic becomes an AMQP routing key by replacing `/` with `.`, so `a.b/c` and `a/b/c` get
- * the same key. This file finds out whether a binding matches a topic only because of such a dot
- * inside a level.
+ * Detects AMQP bindings that match an MQTT topic only because the topic contains a dot. This can
+ * happen because the topics `a.b/c` and `a/b/c` both become the routing key `a.b.c`.
  */
 
 /**
@@ -14,10 +13,12 @@ export class DottedLevels {
   readonly #known = new Map<string, readonly boolean[] | null>();
 
   /**
-   * Compares a binding key with an MQTT topic that has dots inside its levels, such as `a.b/c`. The
-   * binding must match the topic's routing key. Returns undefined if the binding matches even when
-   * those dots are not treated as separators. In the other case, returns one flag for each topic
-   * level: true if the binding key contains that level literally, without wildcards.
+   * Checks whether a binding matches an MQTT topic only because AMQP treats dots as separators. For
+   * example, the binding key `a.b.*` matches the topic `a.b/c` only for that reason.
+   *
+   * If so, returns one flag for each topic level. A flag is true if the binding key names that
+   * level without wildcards. If not, returns undefined.
+   * @param bindingKey must match the routing key of `topic`
    */
   spelledOut(bindingKey: string, topic: string): readonly boolean[] | undefined {
     const pair = `${topic}\0${bindingKey}`;

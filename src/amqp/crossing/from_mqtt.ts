@@ -48,9 +48,12 @@ export class FromMqtt implements Copying {
 
   /**
    * Checks whether the durable AMQP queues have space for an MQTT publish with QoS 1 or 2. Returns
-   * a refusal if a queue that must receive the message is full. A full queue is ignored if the
-   * configuration says to skip full queues, or if its user may only read the topic and the message
-   * has another receiver.
+   * a refusal if one of the destination queues is full.
+   *
+   * A full queue is ignored in two cases:
+   *
+   * - The configuration says to skip full queues.
+   * - The queue's user may not publish to the topic, and the message has another receiver.
    */
   noRoom(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined {
     const { topic, payload, properties } = publish;
@@ -80,10 +83,11 @@ export class FromMqtt implements Copying {
   }
 
   /**
-   * Returns the full AMQP queues that are skipped instead of causing an MQTT publish to be refused.
-   * These are queues of users who may only read the topic, because a reader must not be able to
-   * block publishers. Queues are skipped only if the message has another receiver; without one the
-   * result is undefined.
+   * Returns the full AMQP queues that an MQTT publish may skip. Normally a full queue makes the
+   * publish fail. But a user with read-only access to a topic must not block its publishers, so
+   * that user's queues are skipped.
+   *
+   * Returns undefined if no queue is full, or if the message has no other receiver.
    */
   #fullReadersQueues(
     { topic, payload, retain }: Pick<OfferedMessage, "topic" | "payload" | "retain">,

@@ -13,9 +13,9 @@ export function isTopic(text: string): boolean {
 }
 
 /**
- * Converts an AMQP binding key to the narrowest MQTT topic filter that matches at least the same
- * topics. The filter can be wider, because AMQP allows `#` at any position and MQTT only at the
- * end.
+ * Converts an AMQP binding key to an MQTT topic filter, for example `a.*.c` to `a/+/c`. MQTT allows
+ * `#` only at the end, so `a.#.c` becomes `a/#`. The filter may therefore match more topics than
+ * the key, but never fewer.
  */
 export function filterOf(bindingKey: string): string {
   const levels: string[] = [];

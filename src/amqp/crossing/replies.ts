@@ -10,16 +10,14 @@ import type { ResponseTopic } from "./response_topics.ts";
 type Sent = Pick<AcceptedPublish, "message" | "user">;
 
 /**
- * Decides whether an AMQP publish to the default exchange is the answer to an MQTT request, or a
- * message for a queue. The routing key alone cannot tell, because an MQTT Response Topic and a
- * queue can have the same name. This class ensures that neither receives messages that are meant
- * for the other.
+ * Decides where an AMQP publish to the default exchange goes. It is either the answer to an MQTT
+ * request, or a message for an AMQP queue. The routing key is not enough to decide, because a
+ * Response Topic and a queue can have the same name.
  */
 export class Replies {
   /**
-   * For each queue, the users who have sent it an ordinary message, not an answer to an MQTT
-   * request. An MQTT client must not be able to divert their messages by choosing the queue's name
-   * as its Response Topic.
+   * The users who have sent ordinary messages to each queue. An MQTT client could try to steal such
+   * messages by using the queue's name as its Response Topic. This record helps to prevent that.
    */
   readonly #senders = new WeakMap<AmqpQueue, Set<string | null>>();
 
@@ -46,8 +44,8 @@ export class Replies {
   }
 
   /**
-   * Decides where an AMQP publish goes when its routing key names both `queue` and the Response
-   * Topic of an MQTT request. Returns true for the Response Topic, and false for the queue.
+   * Chooses the destination of an AMQP publish when `queue` and an MQTT Response Topic have the
+   * same name. Returns true for the Response Topic, and false for the queue.
    */
   #bypasses(queue: AmqpQueue, { topic, restoredKey }: ResponseTopic, { message, user }: Sent) {
     const { permissions, responseTopics } = this.host;
@@ -62,11 +60,11 @@ export class Replies {
   }
 
   /**
-   * Called for a publish to the default exchange that was not forwarded to MQTT.
+   * Records a publish to the default exchange that was not forwarded to MQTT.
    *
-   * - For an ordinary message to a queue, it remembers the sender. A later MQTT request then cannot
-   *   divert that sender's messages to a Response Topic with the queue's name.
-   * - For an answer to an MQTT request that the ACL forbids, it counts and logs the dropped answer.
+   * - If it is an ordinary message for a queue, its sender is remembered. This keeps an MQTT client
+   *   from redirecting that sender's later messages.
+   * - If it is an answer to an MQTT request and the ACL blocked it, it is counted and logged.
    */
   stayedInAmqp({ message, user }: Sent): void {
     const { host } = this;

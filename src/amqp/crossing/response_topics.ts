@@ -19,9 +19,8 @@ export interface RequestingUser {
    */
   readonly name: string;
   /**
-   * Whether the MQTT client that sent the request may read its Response Topic. It is undefined if
-   * the sender is unknown, as for a request that came from a job queue or was stored before a
-   * restart.
+   * Whether the requesting MQTT client may read its own Response Topic. It is undefined if that
+   * client is unknown, for example after a broker restart.
    */
   readonly reads: boolean | undefined;
 }
@@ -32,8 +31,8 @@ export interface ResponseTopic {
   /** The AMQP users who have received a message with this topic as `reply_to`. */
   readonly receivers: Set<string | null>;
   /**
-   * The routing key of the request that named this Response Topic. It is set only if the request
-   * was stored before a broker restart and delivered afterwards.
+   * The routing key of the MQTT request, if the request was restored from storage after a restart.
+   * It is undefined for other requests.
    */
   readonly restoredKey: string | undefined;
 }
@@ -45,10 +44,12 @@ export interface ResponseTopic {
 const UNKNOWN_REQUESTER: RequestingUser = { name: "", reads: undefined };
 
 /**
- * Remembers the Response Topics of recent MQTT requests that were delivered to AMQP consumers. An
- * AMQP service answers through the default exchange, with the request's `reply_to` as the routing
- * key. This class maps that key back to the MQTT topic. An MQTT client can name any topic, so the
- * mapping applies only to AMQP users who have seen the request.
+ * Remembers the Response Topics of recent MQTT requests, so that AMQP services can answer them. A
+ * service publishes its answer with the request's `reply_to` as the routing key. This class maps
+ * that key back to the MQTT topic.
+ *
+ * The mapping applies only to AMQP users who have seen the request. Without this rule, an MQTT
+ * client could capture other messages by naming their key as its Response Topic.
  */
 export class ResponseTopics {
   /** The Response Topics by routing key, oldest first. */
@@ -95,10 +96,10 @@ export class ResponseTopics {
   }
 
   /**
-   * Records that the AMQP user `user` received a message. If its `reply_to` is the Response Topic
-   * of an MQTT request, that user's answers are forwarded to MQTT from now on.
-   * @param restored true if the message was stored before the broker started, so that its Response
-   *   Topic must be remembered again
+   * Records that an AMQP user has received a message. If the message is an MQTT request, the user's
+   * answers to it are then forwarded to MQTT.
+   * @param restored true if the message was stored before a restart. Its Response Topic is then
+   *   registered again.
    */
   delivered(user: string | null, message: AmqpMessage, restored = false): void {
     if (this.#byKey.size === 0 && !restored || !hasProperty(message, "reply_to")) return;
@@ -112,9 +113,13 @@ export class ResponseTopics {
   }
 
   /**
-   * Returns the Response Topic of the MQTT request that an AMQP message answers, or undefined if
-   * the message is not an answer. The routing key must be the request's `reply_to`. In addition,
-   * `user` must have received the request, or the message must have the request's correlation id.
+   * Returns the MQTT Response Topic for an AMQP message that answers an MQTT request. Returns
+   * undefined for any other message.
+   *
+   * A message is an answer if both conditions hold:
+   *
+   * - Its routing key is the request's `reply_to`.
+   * - It has the request's correlation id, or `user` has received the request.
    */
   answeredBy(user: string | null, message: AmqpMessage): ResponseTopic | undefined {
     const { routingKey: key } = message;
@@ -134,9 +139,10 @@ export class ResponseTopics {
 }
 
 /**
- * Chooses between two MQTT Response Topics that map to the same AMQP routing key, such as `a/b` and
- * `a.b`. Returns true to keep the `known` topic, and false to replace it with the newly `named`
- * one. A topic that its requester may read wins. In a tie, the topic with fewer dots wins.
+ * Chooses between two MQTT Response Topics with the same AMQP routing key, such as `a/b` and `a.b`.
+ * Returns true if the old topic (`known`) wins over the new one (`named`).
+ *
+ * A topic wins if the requesting client may read it. In a tie, the topic with fewer dots wins.
  */
 function outranks(known: ResponseTopic, named: ResponseTopic): boolean {
   // A restored request ranks below a job, because it has lost the dots within the levels of its topic.

@@ -15,9 +15,13 @@ import { mqttProperties } from "./properties.ts";
 import { Replies } from "./replies.ts";
 
 /**
- * Forwards AMQP publishes to MQTT. It forwards messages for `amq.topic`. From the default exchange
- * it forwards answers to MQTT requests and jobs for the broker's job queues (`queue` channels). If
- * a message also goes to AMQP queues, it is accepted for both protocols or for neither.
+ * Forwards these AMQP publishes to the MQTT side of the broker:
+ *
+ * - messages for `amq.topic`
+ * - answers to MQTT requests, sent to the default exchange
+ * - jobs for the broker's job queues, sent to the default exchange
+ *
+ * If a message also goes to AMQP queues, it is accepted for both protocols or for neither.
  */
 export class ToMqtt implements Elsewhere {
   readonly #replies: Replies;

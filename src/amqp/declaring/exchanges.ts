@@ -68,9 +68,9 @@ export function declareExchange(
 }
 
 /**
- * Makes `user`, who declares an existing exchange again, its new owner if the old owner has lost
- * the permission to write to its alternate exchange. Ownership matters because messages go to the
- * alternate exchange with the owner's permissions.
+ * Changes the owner of an exchange when another user declares it again. Messages go to the
+ * alternate exchange with the owner's permissions. The owner changes only if the old owner may no
+ * longer write to that alternate exchange.
  */
 async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
   const { name, type, durable, autoDelete, internal, args, declaredBy, alternate } = found;

@@ -134,9 +134,8 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
 }
 
 /**
- * Makes `user`, who declares an existing queue again, its new owner if the old owner has lost the
- * permission to publish its dead letters. Ownership matters because dead letters are routed with
- * the owner's permissions.
+ * Changes the owner of a queue when another user declares it again. Dead letters are published with
+ * the owner's permissions. The owner changes only if the old owner may no longer publish them.
  */
 async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
   const found = host.queues.get(name);
@@ -155,8 +154,8 @@ async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
 }
 
 /**
- * Whether the ACL would block all dead letters of `queue` from entering `amq.topic` if `user` owned
- * the queue. Dead letters are routed with the permissions of the queue's owner.
+ * Returns true if `user` lacks the permission to send this queue's dead letters to `amq.topic`.
+ * Returns false if the dead letters do not go there, or if at least some are allowed.
  */
 function deadLettersLackTopic(host: VirtualHost, queue: AmqpQueue, user: string | null): boolean {
   const { deadLetterExchange: exchange, deadLetterKey: key } = queue.policy;

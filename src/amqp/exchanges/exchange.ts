@@ -14,8 +14,8 @@ export function isExchangeType(type: string): type is ExchangeType {
 }
 
 /**
- * The capacity of an exchange's cache that maps routing keys to matching bindings. It is counted in
- * bindings, and a key that matches no binding counts as one.
+ * The maximum number of bindings in an exchange's routing cache. The cache lists the matching
+ * bindings for each routing key. An empty list counts as one binding.
  */
 const CACHED_PLACES = 16_384;
 
@@ -47,8 +47,8 @@ export interface Binding {
    */
   boundBy: string | null;
   /**
-   * True while the ACL no longer allows the user who created the binding to have it. A suspended
-   * binding routes no messages.
+   * True if the binding's creator has lost the ACL permission for it. A suspended binding routes no
+   * messages.
    */
   suspended: boolean;
 }
@@ -73,8 +73,8 @@ export class Exchange implements ExchangeOptions {
   readonly #headers = new Map<Binding, (headers: ComparableHeaders) => boolean>();
   #routes = new Map<string, readonly Binding[]>();
   /**
-   * The current size of the routing cache, as the number of cached bindings. A key that matches no
-   * binding counts as one.
+   * The number of bindings in the routing cache. A cached routing key without bindings counts as
+   * one.
    */
   #cached = 0;
 

@@ -7,8 +7,8 @@ import type { AmqpPermissions } from "../permissions.ts";
 import type { Binding } from "./exchange.ts";
 
 /**
- * The user whose publish permissions are checked while a message is routed. This is the publisher,
- * or for a dead letter the user who declared the queue that it came from.
+ * The user whose publish permissions are checked while a message is routed. Normally this is the
+ * publisher. For a dead letter, it is the owner of the source queue.
  */
 export interface Author {
   /**
@@ -28,13 +28,13 @@ export interface Author {
  */
 export interface DeadLetterOrigin {
   /**
-   * The original MQTT topic of the message. It is recorded only if a topic level contains a dot,
-   * because the routing key then does not identify the topic.
+   * The original MQTT topic of the message. It is recorded only if it contains a dot. Other topics
+   * can be rebuilt from the routing key.
    */
   readonly topic: string | undefined;
   /**
-   * Whether the message, before it was dead-lettered, passed through `amq.topic` with a routing key
-   * for which `matches` returns true.
+   * Whether the message went through `amq.topic` before it became a dead letter. Only routing keys
+   * that pass the test `matches` count.
    */
   crossedUnder(matches: (key: string) => boolean): boolean;
 }
@@ -49,10 +49,10 @@ export interface WithheldCopy {
 }
 
 /**
- * Checks the ACL file's topic permissions at each step while one message is routed through AMQP
- * exchanges. It is used for MQTT and AMQP publishes, transactions, the management API and dead
- * letters. No guard is created if there is no ACL file, or if forwarding between MQTT and
- * `amq.topic` is turned off.
+ * Checks topic permissions from the ACL file while one message is routed through AMQP exchanges. It
+ * is used for every kind of publish, including dead letters.
+ *
+ * It is needed only if there is an ACL file and MQTT topics are connected to `amq.topic`.
  */
 export class RouteGuard {
   /**
@@ -62,8 +62,8 @@ export class RouteGuard {
   withheld: WithheldCopy[] | undefined;
 
   /**
-   * @param empty true if the message has no body. On a topic that stores only its latest value, an
-   *   empty message deletes the value and needs the `delete` permission.
+   * @param empty true if the message has no body. Such a message can delete a topic's stored value,
+   *   and then needs the `delete` permission.
    */
   constructor(
     private readonly permissions: AmqpPermissions,
@@ -73,8 +73,8 @@ export class RouteGuard {
   ) {}
 
   /**
-   * Returns a new ACL guard for the same message, with an empty list of blocked destinations. It is
-   * used for trial routing.
+   * Returns a copy of this permission checker that has recorded no blocked destinations yet. The
+   * copy is used to simulate routing without changing the original.
    */
   fresh(): RouteGuard {
     return new RouteGuard(this.permissions, this.author, this.empty, this.origin);
@@ -89,10 +89,10 @@ export class RouteGuard {
   }
 
   /**
-   * Whether the ACL lets a message enter `amq.topic` indirectly, through a binding, an alternate
-   * exchange or a dead-letter exchange. `owner` is the user who set up that route. Either the
-   * publisher or `owner` must be allowed to publish with each of `keys`, and neither may have a
-   * deny rule for them.
+   * Whether the ACL lets a message be forwarded to `amq.topic` from another exchange or as a dead
+   * letter. For each routing key, the publisher or `owner` needs the permission to publish. A deny
+   * rule for either user blocks the message.
+   * @param owner the user who set up the forwarding, for example by creating a binding
    */
   entersTopics(owner: string | null, keys: readonly string[], destination: string): boolean {
     const { permissions, author, empty } = this;
@@ -120,8 +120,8 @@ export class RouteGuard {
   }
 
   /**
-   * Whether the user who created a binding has a deny rule for reading the message's topic. It is
-   * checked on exchanges that the message reaches after it has passed through `amq.topic`.
+   * Whether a deny rule forbids the binding's creator to read the message's topic. This check is
+   * for exchanges that receive the message from `amq.topic`, directly or indirectly.
    */
   deniesReading({ boundBy }: Binding, key: string): boolean {
     const topic = this.author.topic ?? topicOf(key);
@@ -129,8 +129,8 @@ export class RouteGuard {
   }
 
   /**
-   * Whether a dead letter must not follow a binding, because the binding's creator has a deny rule
-   * for reading the message's original topic.
+   * Whether a deny rule forbids the binding's creator to read the original topic of a dead letter.
+   * If so, the dead letter must not follow the binding.
    */
   deniesOrigin({ boundBy }: Binding): boolean {
     const { origin } = this;
@@ -141,10 +141,11 @@ export class RouteGuard {
   }
 
   /**
-   * Whether a dead letter may follow a binding although its original MQTT topic has a dot inside a
-   * level. Such a dot becomes a separator in the routing key, so a binding for a different topic
-   * can match. The publisher's permissions are no longer known. A binding that matches only because
-   * of such dots must therefore name each dotted level literally, without wildcards.
+   * Whether a dead letter may follow a binding, if its original MQTT topic contains dots.
+   *
+   * The topics `a.b/c` and `a/b/c` have the same routing key, so a binding can match by accident.
+   * The publisher is no longer known, so its permissions cannot be checked. Such a match is allowed
+   * only if the binding key names `a.b` without wildcards.
    */
   #deadLetterPassesDots({ exchange, routingKey, destination }: Binding, key: string): boolean {
     const topic = this.origin?.topic;
@@ -156,10 +157,12 @@ export class RouteGuard {
   }
 
   /**
-   * Whether a message may follow a binding that matches its routing key `key`. The MQTT topics
-   * `a.b/c` and `a/b/c` have the same key, so a publisher could use dots to reach bindings for a
-   * forbidden topic. If the binding matches only because of such dots, the publisher must also be
-   * allowed to publish with that key.
+   * Stops a publisher from using dots in a topic to bypass the ACL. Returns true if the message may
+   * follow the binding.
+   *
+   * The MQTT topics `a.b/c` and `a/b/c` have the same routing key. A message on the first could
+   * therefore reach a binding for the second. In that case, the publisher also needs permission for
+   * the routing key.
    */
   passesDots(binding: Binding, key: string): boolean {
     const { topic } = this.author;
@@ -175,9 +178,11 @@ export class RouteGuard {
   }
 
   /**
-   * Whether a message may go to a destination that is selected by the exact routing key, as in a
-   * direct exchange. The MQTT topics `a.b/c` and `a/b/c` have the same key. So if the topic
-   * contains a dot, the publisher must also be allowed to publish with that key.
+   * Whether a message may go to a destination that matches its routing key exactly, as in a direct
+   * exchange.
+   *
+   * Only MQTT topics with dots are checked, because `a.b/c` has the same key as `a/b/c`. For such a
+   * topic, the publisher also needs permission for the routing key.
    */
   passesByName(key: string, destination: string): boolean {
     const { topic } = this.author;

@@ -67,9 +67,9 @@ export function routeDeadLetter(
 }
 
 /**
- * Whether the original MQTT topic must be stored with a message that enters `queues`. The routing
- * key does not show which of its dots were inside a topic level. The topic is needed if the message
- * could later be dead-lettered to a binding that the ACL forbids for this exact topic.
+ * Whether a message must be stored together with its original MQTT topic. This is needed if a deny
+ * rule for that topic could apply when the message is dead-lettered. The routing key cannot replace
+ * the topic, because `a.b/c` and `a/b/c` have the same key.
  */
 export function deadLettersNeedTopic(
   topology: Topology,
@@ -121,10 +121,10 @@ function deadLettersKeepKeys({ policy }: AmqpQueue): boolean {
 }
 
 /**
- * Whether a message may enter the queue `first`, given where it could be dead-lettered later.
- * Returns false if the dead letter would be published with a routing key that the ACL forbids for
- * the original publisher. This must be checked now, because a queue does not record who published a
- * message.
+ * Checks in advance that dead-lettering cannot bypass the publisher's ACL rules. Returns false if a
+ * dead letter from the queue `first` would go to a forbidden topic.
+ *
+ * The check runs at publish time, because a queue does not record who published a message.
  */
 function staysPermitted(
   topology: Topology,
@@ -150,9 +150,9 @@ function staysPermitted(
 }
 
 /**
- * Whether the ACL lets a message be forwarded to the exchange `name`. `owner` is the user who set
- * up the binding, alternate exchange or dead-letter exchange that leads there. Only forwarding to
- * `amq.topic` is checked.
+ * Whether the ACL lets a message be forwarded to the exchange `name`. Only forwarding to
+ * `amq.topic` is restricted.
+ * @param owner the user who set up the forwarding, for example by creating a binding
  */
 function mayGoOn(
   { exchanges }: Topology,

@@ -1,10 +1,9 @@
 /**
- * A node in the tree of a topic exchange's binding keys. A key consists of words separated by dots.
- * At any position, `*` matches exactly one word and `#` matches zero or more. An empty key has no
- * words.
+ * A node in the tree that holds the binding keys of a topic exchange. Each node stands for one word
+ * of a key. `*` matches exactly one word, and `#` matches zero or more. An empty key has no words.
  *
- * A routing key is matched against all patterns at once, by tracking the set of nodes that its
- * words have reached. The cost is at most words times nodes, with no backtracking.
+ * Matching reads the routing key word by word, and keeps a list of the nodes that still match. It
+ * never backtracks, so its cost is at most words times nodes.
  */
 interface KeyNode<T> {
   readonly children: Map<string, KeyNode<T>>;
@@ -17,8 +16,8 @@ interface KeyNode<T> {
   readonly stays: boolean;
   readonly values: Map<T, number>;
   /**
-   * The number of the last matching step that visited this node. Matching takes one step for each
-   * word of the routing key, and this number prevents a second visit in the same step.
+   * Marks this node as visited, so that it is not visited twice for one word of a routing key. The
+   * value comes from a counter that increases with each word.
    */
   reached: number;
 }
@@ -107,8 +106,8 @@ export class TopicKeys<T> {
   }
 
   /**
-   * Adds the tree node `from` to `reached`, the list of nodes that match the routing key so far.
-   * The `#` nodes directly after it are added too, because `#` can match zero words.
+   * Adds the node `from` to the list of nodes that match the routing key so far. Any `#` nodes
+   * directly below it are added too, because `#` can match zero words.
    */
   #reach(from: KeyNode<T>, reached: KeyNode<T>[]): void {
     for (let at: KeyNode<T> | undefined = from; at !== undefined; at = at.many) {

@@ -20,10 +20,7 @@ import {
   wordFrom,
 } from "./json.ts";
 
-/**
- * The maximum number of messages in one response of the management API. A response also ends after
- * the message that exceeds its size limit in bytes.
- */
+/** The maximum number of messages in one response of the management API. */
 const MOST_MESSAGES = 10_000;
 const MOST_BYTES = 16 * 1024 * 1024;
 

@@ -66,8 +66,9 @@ export class DeadLetters {
   }
 
   /**
-   * Returns promises that resolve when the broker has tried to route every dead letter that clients
-   * have caused so far, for example by a reject. Messages that expired are not waited for.
+   * Returns promises to wait for the pending dead letters that clients have caused, for example by
+   * a reject. Each promise resolves after the broker has tried to route them. Expired messages are
+   * not included.
    */
   caused(): Promise<void>[] {
     return [...this.#lines.values()].flatMap((line) => line.tried(line.caused) ?? []);
@@ -102,8 +103,8 @@ class DeadLetterBacklog {
   #held: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
   /**
-   * The total number of dead letters that were added to this backlog. A caller notes this count,
-   * and can then wait until the broker has tried to route that many.
+   * The total number of dead letters that were ever added to this backlog. Callers use it as a
+   * position in the backlog to wait for.
    */
   added = 0;
   caused = 0;
@@ -131,8 +132,8 @@ class DeadLetterBacklog {
   }
 
   /**
-   * Returns a promise that resolves when the broker has tried to route the first `mark` dead
-   * letters of this queue. Returns undefined if that has already happened.
+   * Waits until the broker has tried to route the first `mark` dead letters of this queue. Returns
+   * undefined instead of a promise if there is nothing to wait for.
    */
   tried(mark: number): Promise<void> | undefined {
     return this.#tried >= mark ? undefined : this.#batch?.then(() => this.tried(mark));

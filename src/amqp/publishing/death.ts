@@ -19,15 +19,15 @@ export interface DeadLetter {
   readonly message: AmqpMessage;
   readonly keys: readonly string[];
   /**
-   * The names of the queues that have dead-lettered the message since a client last rejected it.
-   * The message is not routed to these queues again, because that would create an endless loop.
+   * The queues that this dead letter must not enter again, to prevent an endless loop. These are
+   * the queues that have dead-lettered it since a client last rejected it.
    */
   readonly circle: readonly (string | undefined)[];
 }
 
 /**
- * Whether a queue must keep the `BCC` header of its messages, which consumers never see. The header
- * is needed if the queue dead-letters messages with their original routing keys.
+ * Whether a queue must keep the `BCC` header of its messages. The header holds extra routing keys.
+ * They are needed again for dead-lettering, unless the queue sets its own dead-letter routing key.
  */
 export function keepsBlindKeys(policy: QueuePolicy | undefined): boolean {
   return policy?.deadLetterExchange !== undefined && policy.deadLetterKey === undefined;

@@ -11,8 +11,8 @@ import type { AmqpPermissions } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 
 /**
- * The inputs that were used to route a message, kept so that the routing can be repeated as a
- * trial.
+ * The inputs for routing one message. They are kept so that the broker can simulate the routing
+ * again without delivering anything.
  */
 export interface Routing {
   readonly message: AmqpMessage;
@@ -35,8 +35,9 @@ function routeAlong(
 }
 
 /**
- * Returns the queues that a message did not reach only because a user has lost the permission for a
- * binding or an alternate exchange. `routed` lists the queues that the message did reach.
+ * Returns the queues that missed a message because of a lost permission. The permission can be for
+ * a binding or for an alternate exchange.
+ * @param routed the queues that the message did reach
  */
 export function behindSuspendedBindings(
   topology: Topology,
@@ -53,10 +54,11 @@ export function behindSuspendedBindings(
 }
 
 /**
- * Whether `queue`, when it is full, is skipped instead of causing the publish to be refused. A user
- * who may only read a topic must not be able to block its publishers with a `reject-publish` queue.
- * Returns true if such a user declared the queue, or created a binding that the message needs to
- * reach it. The caller skips the queue only if the message has another receiver.
+ * Whether `queue` is a `reject-publish` queue of a user who may only read the message's topic. A
+ * queue counts as that user's if the user declared it, or created a binding that the message needs.
+ *
+ * Such a user must not be able to block publishers. The caller therefore skips this queue when it
+ * is full, if the message has another receiver.
  */
 export function isReadersBoundedQueue(
   host: Topology & {

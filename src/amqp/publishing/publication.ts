@@ -67,14 +67,11 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   handOver: (() => void) | undefined;
   /** True if the message has a receiver outside AMQP, such as an MQTT subscriber. */
   takenElsewhere = false;
-  /**
-   * The publisher's user name. It is recorded if the message is refused when it is forwarded to
-   * MQTT.
-   */
+  /** The publisher's user name. It is used to report the error if forwarding to MQTT is refused. */
   user = "";
   /**
-   * True if the message reached no queue only because the bindings that match it are suspended for
-   * lack of permission. The publish is then refused.
+   * True if the message reached no queue because its bindings are suspended. A binding is suspended
+   * when its creator loses the permission for it. The publish is then refused.
    */
   onlySuspended = false;
   /**
@@ -118,9 +115,10 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * The full queue to name in the error for the publisher, or undefined if no queue refused the
-   * message. A queue at a broker-wide limit is chosen before one at its own `x-max-length`. Queues
-   * that are not full still receive the message.
+   * The full queue that refused the message, or undefined if there is none. It is named in the
+   * error for the publisher. Queues that are not full still receive the message.
+   *
+   * If several queues are full, one that reached a broker-wide limit is preferred.
    */
   get full(): Full | undefined {
     return this.#full?.findLast(({ bound }) => bound !== "x-max-length") ?? this.#full?.[0];

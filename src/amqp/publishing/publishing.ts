@@ -54,8 +54,8 @@ export interface Elsewhere {
    */
   takes(publish: AcceptedPublish): boolean;
   /**
-   * Checks whether the message must also be forwarded to MQTT. If so, it stores the function that
-   * forwards the message in `publication`.
+   * Prepares the forwarding to MQTT, if the message needs it. The function that does the forwarding
+   * is saved in `publication` and is called later.
    */
   claim(publication: Publication, user: string | null): void;
   /**
@@ -176,10 +176,11 @@ export class Publishing {
   }
 
   /**
-   * Commits an AMQP transaction: stores its messages and deletes its acknowledged messages
-   * (`drops`) in one storage transaction. Returns the failure, if there is one. Messages that also
-   * go to MQTT are stored first, each in its own storage transaction. If one of them fails, the
-   * remaining work is not attempted.
+   * Commits an AMQP transaction, and returns the failure if there is one. It works in two steps:
+   *
+   * 1. Messages that also go to MQTT are stored, each separately. A failure here ends the commit.
+   * 2. One storage transaction stores the other messages and deletes the acknowledged ones
+   *   (`drops`).
    */
   async commit(publications: readonly Publication[], drops: readonly AmqpDropRow[]) {
     const crossing = publications.filter(({ handOver }) => handOver !== undefined);

@@ -6,18 +6,15 @@ import type { QueueEntry } from "./entry.ts";
 const RESIDENT_BYTES = 64 * 1024 * 1024;
 
 /**
- * The size of the in-memory message cache for one queue, in bytes. It is more than a consumer
- * receives between two reads from storage.
+ * The size of the in-memory message cache for one queue, in bytes. It is large enough to supply a
+ * consumer until the next read from storage.
  */
 const RESIDENT_BYTES_PER_QUEUE = 4 * 1024 * 1024;
 
 /** The estimated memory overhead of one message, in bytes. */
 const OBJECT_BYTES = 256;
 
-/**
- * The maximum number of messages in one batch that is read from storage or dead-lettered. The next
- * constant limits the total size of their bodies.
- */
+/** The maximum number of messages in one batch that is read from storage or dead-lettered. */
 const BATCH_MESSAGES = 256;
 const BATCH_BYTES = 512 * 1024;
 

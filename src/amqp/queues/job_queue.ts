@@ -33,9 +33,9 @@ class JobItem implements QueueItem {
 }
 
 /**
- * Represents an AMQP consumer as a worker of a job queue. A worker holds only one job at a time, so
- * a consumer needs several of these slots. With a prefetch of ten it has up to ten busy slots and
- * one free slot.
+ * A slot that holds one job for an AMQP consumer. The job queue treats each slot as a separate
+ * worker, because a worker holds only one job at a time. A consumer that holds several jobs
+ * therefore has several slots.
  */
 class WorkerSlot implements Worker {
   readonly acknowledges = false;
@@ -258,9 +258,9 @@ export class JobQueue implements ConsumerSource {
   }
 
   /**
-   * Puts jobs back into the queue. `failed` is true after a nack or reject, and only that can count
-   * as a failed attempt. A disconnect does not count, because the consumer may never have started
-   * the job.
+   * Puts jobs back into the queue.
+   * @param failed true after a nack or reject, which can count as a failed attempt. It is false
+   *   after a disconnect, because the consumer may never have started the job.
    */
   requeue(items: readonly QueueItem[], failed = false): void {
     const counts = failed && this.host.settings.requeueCountsAttempt;

@@ -170,9 +170,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   // -------------------------------------------------------------------------------------- arrival
 
   /**
-   * Checks whether a new message with a body of `bytes` fits into the queue. Returns the name of
-   * the limit that it would exceed, or undefined if it fits. The broker-wide limits are multiplied
-   * by `slack`, which gives dead letters extra space.
+   * Returns the name of the queue limit that a new message would exceed, or undefined if the
+   * message fits.
+   * @param bytes the size of the message body
+   * @param slack multiplies the broker-wide limits, to give dead letters extra space
    */
   boundReached(bytes: number, persistent: boolean, slack = 1): Bound | undefined {
     const bound = this.#bound(bytes, persistent, slack);
@@ -343,9 +344,9 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Removes a ready message from any position in the queue, and marks it as delivered but
-   * unacknowledged. Returns a new entry for the message, because an entry that was removed from the
-   * middle cannot be requeued.
+   * Takes a ready message from any position in the queue and marks it as delivered. Returns a new
+   * entry for the message. The old entry stays in the list, marked as removed, and must not be
+   * reused.
    */
   takeOut(entry: QueueEntry): QueueEntry {
     const out = new QueueEntry(this, entry.seq, entry.bytes, entry.durable, entry.priority);
@@ -504,8 +505,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Removes a message from memory after it was moved to the dead-letter exchange. That move has
-   * already deleted the message from this queue's storage.
+   * Removes a dead-lettered message from this queue's memory. The message has already been deleted
+   * from this queue in storage.
    */
   buried(entry: QueueEntry): void {
     tally(this.dying, entry, -1);

@@ -8,9 +8,8 @@ import type { QueueEntry } from "./entry.ts";
 const COMPACT_AT = 1024;
 
 /**
- * If at most this many messages are requeued together, each is inserted at its position. A larger
- * batch is appended, and the list is sorted. Sorting every time would be slow when a consumer
- * requeues thousands of messages one by one.
+ * The largest batch of requeued messages that is inserted one message at a time. A larger batch is
+ * appended, and then the whole list is sorted. Sorting for every small batch would be too slow.
  */
 const FEW = 8;
 
@@ -19,10 +18,7 @@ const FEW = 8;
  * new message goes to the end, and a requeued message returns to its original position.
  */
 export class ReadyEntries {
-  /**
-   * One list of ready messages for each priority, indexed by priority. The last list belongs to the
-   * highest priority that may have messages.
-   */
+  /** One list of ready messages for each priority. The array index is the priority. */
   #lanes: (PriorityLevel | undefined)[] = [];
   #struck = 0;
   count = 0;
@@ -105,8 +101,8 @@ export class ReadyEntries {
 class PriorityLevel {
   readonly #fresh = new Fifo<QueueEntry>();
   /**
-   * The requeued messages, sorted by sequence number. The array may begin with entries that were
-   * already delivered again and are skipped.
+   * The requeued messages, sorted by sequence number. Delivered entries are not removed at once,
+   * but are skipped at the start of the array.
    */
   #returned: QueueEntry[] = [];
   #head = 0;

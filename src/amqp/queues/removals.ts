@@ -19,8 +19,8 @@ export class Removals implements Flushable {
   readonly #seqs: number[] = [];
   readonly #fates: Fate[] = [];
   /**
-   * The total number of message deletions and updates that were queued for storage so far. They are
-   * written in order, so a caller can note this count and wait until that many are written.
+   * The total number of message deletions and updates that were ever queued for storage. They are
+   * written in order, so callers use this count as a position to wait for.
    */
   added = 0;
   #written = 0;
@@ -51,8 +51,8 @@ export class Removals implements Flushable {
   }
 
   /**
-   * Returns a promise that resolves when the first `mark` queued deletions and updates are in
-   * storage. Returns undefined if they already are.
+   * Waits until the first `mark` queued deletions and updates are in storage. Returns undefined
+   * instead of a promise if there is nothing to wait for.
    * @throws StorageFailure
    */
   gone(mark: number): Promise<void> | undefined {

@@ -24,14 +24,13 @@ export interface ConsumerSource {
   /** A copy of the list of the queue's AMQP consumers. */
   readonly takers: readonly QueueConsumer[];
   /**
-   * The error for a client that asks to be the exclusive consumer, if this queue does not allow
-   * one. It is undefined if the queue allows an exclusive consumer.
+   * The error for a client that asks to be this queue's exclusive consumer. It is undefined if the
+   * queue allows exclusive consumers.
    */
   readonly shared: AmqpRefusal | undefined;
   /**
-   * For a job queue, a promise that resolves when its pending acknowledgements are stored. It is
-   * undefined if none is pending, and for ordinary AMQP queues, whose acknowledgements are tracked
-   * together elsewhere.
+   * A promise that resolves when the pending job acknowledgements are stored, or undefined if there
+   * are none. Only job queues set it. Ordinary AMQP queues track their acknowledgements elsewhere.
    */
   readonly settling?: Promise<void> | undefined;
   /** True once the queue is deleted. A deleted queue accepts and delivers no messages. */

@@ -270,8 +270,7 @@ export class FrameWriter {
 
 /**
  * Returns how many bytes to reserve in the output buffer for a message's content header and body. A
- * body that is large or needs several frames is not counted, because its space is reserved when it
- * is written.
+ * large body is not counted, because it is not copied into this space.
  */
 function contentRoom(message: AmqpMessage): number {
   const size = bodyBytes(message);

@@ -57,13 +57,15 @@ export interface FrameSink {
 export class WrongProtocol extends Error {}
 
 /**
- * Splits the incoming bytes of one connection into AMQP frames. The stream begins with an 8-byte
- * protocol header. Each frame then has a type (1 byte), a channel (2), a payload size (4), the
- * payload and the end byte 0xCE.
+ * Splits the incoming bytes of one connection into AMQP frames. Complete frames are passed on
+ * without copying.
  *
- * Complete frames are passed on without copying. An incomplete frame is copied into a separate
- * buffer, which starts at 64 bytes and grows only after the declared size has been validated. That
- * buffer never exceeds the declared size, or twice the bytes received.
+ * The stream begins with an 8-byte protocol header. Each frame then has a type (1 byte), a channel
+ * (2), a payload size (4), the payload and the end byte 0xCE.
+ *
+ * An incomplete frame is collected in a separate buffer of 64 bytes. The buffer grows only after
+ * the frame's size has been validated. It grows to at most that size, and to at most twice the
+ * bytes received.
  */
 export class FrameDecoder {
   /** The maximum size of a frame's payload in bytes. */

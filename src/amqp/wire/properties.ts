@@ -9,8 +9,8 @@ import { walkTable } from "./table.ts";
 import { decodeText } from "./text.ts";
 
 /**
- * The size that the table of message properties lists for a short string. Such a value has no fixed
- * size, and begins with a one-byte length.
+ * A marker that is used instead of a size for properties that are short strings. A short string has
+ * no fixed size, and begins with a one-byte length.
  */
 const SHORT_STRING = 0;
 const TABLE = -1;

@@ -147,9 +147,10 @@ export class Acl {
 }
 
 /**
- * Whether a client id matches an ACL pattern, in which `%u` stands for the user name. If the user
- * name contains `*`, a pattern with `%u` matches nothing, because the inserted `*` would act as a
- * wildcard.
+ * Whether a client id matches an ACL pattern, in which `%u` stands for the user name.
+ *
+ * A user name with `*` would become a wildcard in the pattern. For such a user, patterns with `%u`
+ * match nothing.
  */
 function clientIdMatches(pattern: string, user: string, clientId: string): boolean {
   if (!pattern.includes("%u")) return new Pattern(pattern).matches(clientId);

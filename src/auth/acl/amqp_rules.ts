@@ -17,8 +17,8 @@ import { Implicit } from "./implicit_rights.ts";
 import { Pattern } from "./pattern.ts";
 
 /**
- * The ACL rule that allows everything on all queues and exchanges. A file without any `amqp:` rule
- * implies this rule, and a warning suggests writing it explicitly.
+ * The ACL rule that allows everything on all queues and exchanges. It applies by default if the ACL
+ * file has no `amqp:` rule. The broker then warns, and suggests adding this text to the file.
  */
 const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
 
@@ -53,8 +53,9 @@ export class AmqpRules {
    */
   #branches: ReadonlySet<string> | undefined;
   /**
-   * The patterns of queue and exchange names that appear in `amqp:` rules. A user without such
-   * rules may not declare these names, because that user could then read messages meant for others.
+   * The patterns of queue and exchange names that appear in `amqp:` rules. These names are
+   * reserved: users without an `amqp:` rule may not declare them. Such a user could otherwise read
+   * messages that are meant for others.
    */
   readonly #claimed: readonly Pattern[];
 
@@ -89,8 +90,8 @@ export class AmqpRules {
   }
 
   /**
-   * The roles that get AMQP permissions by default because they lack rules, while other AMQP users
-   * in the same ACL file are restricted by rules.
+   * The roles that have no rules to limit their AMQP access, and so get default permissions. They
+   * are listed only if the ACL file does limit other AMQP users.
    */
   get implicitBesideRules(): string[] {
     if (!this.document.implicitAmqpRights) return [];
@@ -102,8 +103,9 @@ export class AmqpRules {
   }
 
   /**
-   * Returns the level of AMQP permissions that a user gets by default, where the ACL file has no
-   * rule. The result ignores the setting `implicit_amqp_rights`, which can turn these defaults off.
+   * Returns the level of a user's implicit AMQP permissions. These are the defaults that apply
+   * where the ACL file has no rule. The result is the same even if the setting
+   * `implicit_amqp_rights` turns the defaults off.
    */
   implicitLevel({ roles }: UserEntry): Implicit {
     if (roles.some((role) => this.#byRole.get(role)?.length)) return Implicit.Nothing;
@@ -114,18 +116,20 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the users of an ACL entry may log in to AMQP and would get more default permissions
-   * than `limit` allows. Default (implicit) permissions are those that a user gets where the ACL
-   * file has no rule.
+   * Whether the default AMQP permissions of an ACL entry are above `limit`. Default permissions
+   * apply where the ACL file has no rule. The result is false for users who may not log in to AMQP.
    */
   exceeds(entry: UserEntry, limit: Implicit): boolean {
     return this.implicitLevel(entry) > limit && entry.roles.some(connects);
   }
 
   /**
-   * Whether the user may bind a queue to any topic of `amq.topic`. This is the default if the user
-   * has no topic rule and the ACL file has no `amqp:` rule. A lower `limit` on default permissions
-   * turns it off.
+   * Whether the user may bind queues to every topic of `amq.topic` by default. All of these
+   * conditions must hold:
+   *
+   * - The ACL file has no `amqp:` rule.
+   * - The user has no topic rule.
+   * - `limit`, the user's maximum for default permissions, allows it.
    */
   bindsEveryTopic(entry: UserEntry | undefined, limit: Implicit = Implicit.EveryTopic): boolean {
     return this.#silent && entry !== undefined && limit === Implicit.EveryTopic &&
@@ -133,10 +137,12 @@ export class AmqpRules {
   }
 
   /**
-   * Whether `topic` has several levels and some allow rule of the ACL names its first level. For
-   * example, a rule for `replies/%u` names the first level of `replies/d1`. If a rule begins with
-   * `%u` or `%c`, its second level is compared instead. A rule that begins with a wildcard does not
-   * count.
+   * Whether some allow rule of the ACL starts with the same level as `topic`. For example, a rule
+   * for `replies/%u` gives true for `replies/d1`.
+   *
+   * - A topic with only one level gives false.
+   * - Rules that start with a wildcard are ignored.
+   * - If a rule starts with a placeholder (`%u` or `%c`), the second levels are compared.
    */
   namesBranchOf(topic: string): boolean {
     const levels = topic.split("/");
@@ -179,9 +185,9 @@ export class AmqpRules {
 }
 
 /**
- * Returns the roles that may use every queue and exchange only because the ACL file has no `amqp:`
- * rule. Each role comes with the explicit rules that would allow the same. The broker warns about
- * these roles at startup and in `--check-config`.
+ * Returns the roles that have full AMQP access because the ACL file has no `amqp:` rule. The broker
+ * warns about them at startup and in `--check-config`. For each role, the result includes the rules
+ * to add for the same access.
  */
 export function rolesWithEveryAmqpName(
   { amqp, channels }: Configuration,
@@ -214,8 +220,9 @@ export function isTopicGrant(rule: Rule): rule is ChannelRule | TopicRule {
 }
 
 /**
- * Returns the first level of a topic filter. If that level contains the placeholder `%u` or `%c`,
- * it returns `%/` followed by the second level.
+ * Returns the first level of a topic filter, such as `replies` for `replies/#`. A first level with
+ * a placeholder (`%u` or `%c`) differs for each client. The second level is then used, so
+ * `%u/replies` gives `%/replies`.
  */
 function branchOf(filter: string): string {
   const [first, second] = filter.split("/");

@@ -11,14 +11,14 @@ import { Pattern } from "./pattern.ts";
 type GrantingRule = ChannelRule | TopicRule;
 
 /**
- * Returns one warning for each role whose AMQP users probably lack the `read` permission that
- * binding to `amq.topic` needs. Each warning lists the rules to add. The ACL file does not show
- * which bindings clients will create, so only likely cases are reported:
+ * Returns warnings about roles that probably cannot bind queues to `amq.topic`. Binding needs the
+ * `read` permission on the topics. Each warning lists the rules to add.
  *
- * - In a file without `amqp:` rules: users who may read nothing, or who may write topics that they
- *   may not read.
- * - In any other file: users who may read AMQP queues but no topic, and who either write topics or
- *   have a rule that names `amq.topic`.
+ * The broker cannot know which bindings clients will create, so it reports only likely cases:
+ *
+ * - The file has no `amqp:` rule. A user may read nothing, or may write topics but not read them.
+ * - The file has `amqp:` rules. A user may read AMQP queues but no topic. The user also writes
+ *   topics or has a rule for `amq.topic`.
  */
 export function bindingWarnings(
   { amqp, channels }: Configuration,

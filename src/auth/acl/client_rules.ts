@@ -26,28 +26,29 @@ export interface ClientRules {
    */
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
   /**
-   * Whether the client may publish with the AMQP routing key of `topic`, an MQTT topic with dots
-   * inside a level. Such a key is ambiguous: `a.b/c` and `a/b/c` both become `a.b.c`. The ACL
-   * filters are therefore matched against the key. `whole` selects the topic levels that one `+` in
-   * an allow rule may match completely, including their dots.
+   * Whether the client may publish with the AMQP routing key of `topic`. This extra check is for
+   * topics with dots, because `a.b/c` and `a/b/c` both become the key `a.b.c`.
+   * @param whole selects the levels, such as `a.b`, that a single `+` in an allow rule may match
    */
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean;
   /**
-   * Whether a deny rule for writing matches `topic` when both are converted to AMQP routing keys,
-   * where `/` and `.` are the same separator.
+   * Whether a deny rule forbids writing to the AMQP routing key of `topic`. In this comparison, `/`
+   * and `.` count as the same separator.
    */
   deniesKey(topic: string): boolean;
   deniesReading(topic: string): boolean;
   /**
-   * Whether a deny rule for reading matches `topic` when both are converted to AMQP routing keys,
-   * where `/` and `.` are the same separator.
+   * Whether a deny rule forbids reading the AMQP routing key of `topic`. In this comparison, `/`
+   * and `.` count as the same separator.
    */
   deniesReadingKey(topic: string): boolean;
   /**
-   * Whether the client may subscribe to `filter`, which must be valid. The client must be allowed
-   * to read every topic that the filter matches, unless the ACL file sets `wide_filters: narrow`.
-   * For a shared subscription, pass the filter without its `$share` prefix. The broker's own
-   * `$saguin/` topics for job queues and seek replies need the `consume` and `seek` permissions.
+   * Whether the client may subscribe to `filter`. Normally the client must be allowed to read every
+   * topic that the filter matches. The ACL setting `wide_filters: narrow` removes this requirement.
+   *
+   * The `$saguin/` topics for job queues need the `consume` permission, and those for seek replies
+   * need `seek`.
+   * @param filter a valid topic filter, without any `$share` prefix
    */
   maySubscribe(filter: string): boolean;
   /**

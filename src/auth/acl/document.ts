@@ -25,8 +25,8 @@ export const FEATURES = ["persistent", "will", "share", "retained", "qos2"] as c
 export type Feature = typeof FEATURES[number];
 
 /**
- * The broker-level permissions that a `broker:` rule in the ACL file can give. Each key is the
- * rule's target, and its value is the only action allowed for that target.
+ * The permissions that a `broker:` rule in the ACL file can give: to disconnect sessions, and to
+ * connect by AMQP. Each key is a rule's target, and its value is the action.
  */
 export const BROKER_VERBS = { sessions: "disconnect", amqp: "connect" } as const;
 export type BrokerSubject = keyof typeof BROKER_VERBS;

@@ -1,8 +1,9 @@
 /**
- * Compiles the rules of an ACL file for fast permission checks. Each role is compiled once, into
- * the topic filters that it allows for each action. A client may do what any of its roles allows,
- * unless one of them denies it. To save memory, only filters with the placeholders `%u` or `%c` are
- * stored separately for each client.
+ * Compiles the rules of an ACL file for fast permission checks. A client may do what any of its
+ * roles allows, unless one of them denies it.
+ *
+ * To save memory, all clients of a role share its compiled rules. Only rules with `%u` (user name)
+ * or `%c` (client id) are stored for each client.
  */
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { covers, matches } from "../../topics/filter.ts";
@@ -159,25 +160,26 @@ export class Grants {
   }
 
   /**
-   * Whether a deny rule for reading matches `topic` when both are converted to AMQP routing keys,
-   * where `/` and `.` are the same separator.
+   * Whether a deny rule forbids reading the AMQP routing key of `topic`. In this comparison, `/`
+   * and `.` count as the same separator.
    */
   deniesReadingKey(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("read")?.includesKey(topic, EVERY_LEVEL));
   }
 
   /**
-   * Whether a deny rule for writing matches `topic` when both are converted to AMQP routing keys,
-   * where `/` and `.` are the same separator.
+   * Whether a deny rule forbids writing to the AMQP routing key of `topic`. In this comparison, `/`
+   * and `.` count as the same separator.
    */
   deniesKey(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("write")?.includesKey(topic, EVERY_LEVEL));
   }
 
   /**
-   * Whether an allow rule for the action `verb` matches `topic` when both are converted to AMQP
-   * routing keys, where `/` and `.` are the same separator. Only the rules for `channel` are
-   * checked, or the rules for ordinary topics if `channel` is undefined.
+   * Whether a rule allows the action `verb` on the AMQP routing key of `topic`. In this comparison,
+   * `/` and `.` count as the same separator.
+   * @param channel the configured group of stored topics whose rules are checked, or undefined to
+   *   check the rules for ordinary topics
    */
   includesKey(
     verb: Verb,

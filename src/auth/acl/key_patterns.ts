@@ -5,9 +5,8 @@
  */
 
 /**
- * A topic level with dots, such as `a.b`, becomes several words in an AMQP routing key. This
- * function returns true if one `+` in a filter may match all words of the level with the given
- * index.
+ * Decides whether a single `+` in an ACL filter may match a topic level with dots, such as `a.b`.
+ * This matters because AMQP treats `a.b` as two words. `level` is the index of the level.
  */
 export type WholeLevels = (level: number) => boolean;
 
@@ -19,15 +18,15 @@ export function splitAtDots(topicOrFilter: string): string {
 }
 
 /**
- * Whether an ACL topic filter matches the AMQP routing key of `topic`, in which dots also separate
- * words. A `+` matches one word. It can also match a complete topic level with dots, if `whole`
- * returns true for that level.
+ * Whether an ACL topic filter matches the AMQP routing key of `topic`. Both `/` and `.` separate
+ * words, and a `+` matches one word.
+ * @param whole selects the levels, such as `a.b`, that a single `+` may also match
  */
 export function matchesKey(filter: string, topic: string, whole: WholeLevels): boolean {
   const words: string[] = [];
   /**
-   * The topic levels that one `+` may match completely. Each entry maps the index of the level's
-   * first word to the index after its last word.
+   * The start and end of each topic level that a single `+` may match. Both are indexes into the
+   * list of words, and the end is exclusive.
    */
   const ends = new Map<number, number>();
   topic.split("/").forEach((level, index) => {

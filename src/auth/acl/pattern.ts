@@ -101,8 +101,10 @@ export class PatternIndex<T> {
   }
 
   /**
-   * Yields the values of the patterns that might match a name. The text before a pattern's first
-   * `*` must be a prefix of `first`, and the text after its last `*` a suffix of `last`.
+   * Yields the values of the patterns that might match a name. Only the fixed text at both ends of
+   * each pattern is compared.
+   * @param first must start with the text before the pattern's first `*`
+   * @param last must end with the text after the pattern's last `*`
    */
   *within(first: string, last: string): Generator<T> {
     for (const ends of this.#beginnings.of(first, "beginning")) {
@@ -112,8 +114,8 @@ export class PatternIndex<T> {
 }
 
 /**
- * The maximum number of other patterns that one pattern is compared with when looking for ambiguous
- * patterns. An ACL file with more candidates already produces enough errors.
+ * Limits the search for ambiguous patterns: each pattern is compared with at most this many others.
+ * A file with more similar patterns gets enough error messages anyway.
  */
 const MOST_RIVALS = 64;
 

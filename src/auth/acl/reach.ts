@@ -16,14 +16,15 @@ export const REMEMBERED_TOPICS = 1_024;
 const SCANNED_FILTERS = 32;
 
 /**
- * The set of topics on which ACL rules allow or deny one action, such as `read`. The set is given
- * as topic filters. It belongs either to one channel (a configured group of stored topics) or to
- * the ordinary MQTT topics.
+ * A set of topics, given as topic filters. It holds the topics on which ACL rules allow or deny one
+ * action, such as `read`.
+ *
+ * Ordinary MQTT topics and each channel (a configured group of stored topics) have separate sets.
  */
 export class Reach {
   /**
-   * True if the ACL rule names a channel (a configured group of stored topics) without a filter, so
-   * that all its topics are included.
+   * True if the set includes all topics of its channel (a configured group of stored topics). This
+   * happens when an ACL rule names the channel and gives no filter.
    */
   whole = false;
   readonly #filters: string[] = [];
@@ -52,7 +53,7 @@ export class Reach {
 
   /**
    * Returns the filters of this set that might match `topic`, so that the caller need not test all
-   * of them. `topic` may also be a filter, to find the filters that might include it.
+   * of them. The argument can be a topic or a topic filter.
    */
   #near(topic: string): readonly string[] {
     if (this.#tree === undefined) return this.#filters;

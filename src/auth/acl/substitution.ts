@@ -61,9 +61,8 @@ export function substitute(filter: string, { user, clientId }: Subject): string 
 }
 
 /**
- * Returns a topic filter that matches everything that `filter` could match for any user name and
- * client id, even one with a `/`. The filter is cut at the first level with `%u` or `%c`, and ends
- * with `#` there.
+ * Widens an ACL filter so that it matches for every user name (`%u`) and client id (`%c`). For
+ * example, `home/%u/temp` becomes `home/#`. The result uses `#` because a name can contain `/`.
  */
 export function forEveryName(filter: string): string {
   return filter.replace(/[^/]*%[uc].*/s, "#");
