@@ -16,8 +16,8 @@ import { IngestMaintenance } from "./maintenance.ts";
 
 interface TableRoute {
   /**
-   * The position of this route in the configuration's `ingest.routes` list. The earliest matching
-   * route for a table decides how the payload is decoded.
+   * The position of this route in the configured list `ingest.routes`. If several routes send a
+   * message to one table, the first route's payload format is used.
    */
   readonly order: number;
   readonly table: number;
@@ -95,9 +95,9 @@ export class Ingest implements Copying {
   }
 
   /**
-   * Returns the table rows to store for a published message: one for each table that has a matching
-   * topic filter. If several routes lead to one table, the first route decodes the payload. Returns
-   * undefined if no filter matches, or if the message only deletes a retained message.
+   * Returns the rows to store for a published message: one row for each table whose topic filter
+   * matches. Returns undefined if no filter matches, or if the message only deletes a retained
+   * message.
    */
   copies(message: Message, origin: Protocol): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;

@@ -17,9 +17,9 @@ import { KeptRollup } from "./rollup.ts";
 const ROLLUP_EVERY_MS = 2_000;
 
 /**
- * The periodic update of a rollup (a table of aggregates) is skipped while queries read the rollup,
- * at most this many times in a row. An update would have to wait for those queries, and would block
- * new queries meanwhile.
+ * The maximum number of consecutive times that the periodic update of a rollup (a table of
+ * aggregates) is skipped. The update is skipped while queries read the rollup. It would have to
+ * wait for those queries, and new queries would wait behind it.
  */
 const MOST_TURNS_PASSED = 15;
 
@@ -63,9 +63,11 @@ export class IngestMaintenance {
   }
 
   /**
-   * Updates a table's rollups (tables of aggregates), and returns true if the table's expired rows
-   * may now be deleted. They may be deleted if every update succeeded, or failed only because
-   * storage is full.
+   * Adds a table's new rows to its rollups (tables of aggregates), so that expired rows are counted
+   * before they are deleted. Returns true if the deletion may go ahead.
+   *
+   * A failed update prevents the deletion, unless storage is full. Deleting is then the way to free
+   * space.
    */
   async mayTrim(table: number): Promise<boolean> {
     return (await this.#rollUp(table)).every((error) =>
@@ -74,8 +76,8 @@ export class IngestMaintenance {
   }
 
   /**
-   * Deletes the rows that match `choice`, in small transactions. Their values are first removed
-   * from the table's rollups (tables of aggregates), because that step needs to read the rows.
+   * Deletes the rows that match `choice`, in small transactions. The rows are first removed from
+   * the table's aggregates, because the aggregates can only be corrected while the rows exist.
    */
   erase(table: number, choice: RowChoice): Promise<{ rows: number; figures: number }> {
     const { name } = this.store.tables[table];

@@ -21,8 +21,8 @@ import { Groups, Tally } from "./tally.ts";
 const LONGEST_MS = 20_000;
 
 /**
- * The size limit of one query result, in data points. A data point is one column's value, or its
- * aggregates, at one time. A long text counts as several points.
+ * The maximum number of data points in one query result. Each value counts as one point, and so do
+ * the aggregates of one column in one time interval. A long text counts as several points.
  */
 const MOST_POINTS = 200_000;
 const MOST_POINTS_OF_ALL = 600_000;
@@ -134,12 +134,12 @@ class Inquiry implements Disposable {
   }
 
   /**
-   * Answers an aggregate query with the help of a rollup, a table of precomputed aggregates per
-   * time bucket. Buckets that lie fully inside the time range are read from the rollup. The two
-   * ends of the range, and rows newer than the rollup, are read from the raw table.
+   * Answers an aggregate query from a rollup, a table of precomputed aggregates per time interval.
+   * Returns undefined if the rollup cannot be used, for example if its intervals do not line up
+   * with those of the query.
    *
-   * Returns undefined if the rollup cannot be used, for example because one of its buckets spans
-   * two buckets of the query.
+   * The rollup supplies only the intervals that lie fully inside the query's time range. The rest
+   * is computed from the original rows. So are the rows that the rollup does not include yet.
    */
   async #fromRollup(
     buckets: Buckets,

@@ -20,8 +20,8 @@ export interface TableQuery {
   readonly by: readonly string[];
   readonly values: readonly string[];
   /**
-   * Applies to queries for the latest values (`last`). If true, each column gives its newest
-   * non-NULL value instead of the value in the newest row.
+   * If true, a query for the latest values returns each column's newest non-NULL value. If false,
+   * the query returns the newest row as it is.
    */
   readonly skipsNull: boolean;
   /**

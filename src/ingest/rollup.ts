@@ -15,10 +15,13 @@ import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "./removal.ts";
 import { Tally } from "./tally.ts";
 
 /**
- * Maintains one rollup, a table of aggregates per time bucket that is computed from a source table.
- * Source rows are added in id order, and the last id is stored in the same transaction. Each row is
- * therefore counted once, even if it arrives late or the broker crashes. Callers must not run two
- * methods that write at the same time.
+ * Maintains one rollup: a table of aggregates per time interval, computed from a source table.
+ *
+ * Source rows are added in id order. The last added id is stored in the same transaction as the
+ * aggregates. Each row is therefore counted exactly once, even if it arrives late or the broker
+ * crashes.
+ *
+ * The caller must run only one writing method at a time.
  */
 export class KeptRollup {
   readonly buckets: Buckets;
@@ -61,8 +64,9 @@ export class KeptRollup {
   }
 
   /**
-   * Converts a filter on the source table's rows into an equivalent filter on the rollup's rows of
-   * aggregates. Returns undefined if the filter needs a column that the rollup does not group by.
+   * Converts a filter for the source table into the same filter for its rollup (a table of
+   * aggregates). The rollup can be filtered only by its GROUP BY columns. Returns undefined if the
+   * filter needs another column.
    */
   translate(choice: RowChoice): RowChoice | undefined {
     const { by } = this.rollup;

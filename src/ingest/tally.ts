@@ -30,8 +30,8 @@ export class Groups<T> {
 }
 
 /**
- * The aggregates of one time bucket, with the ids of its first and last rows. If several rows have
- * the same time, the ids decide which is first or last, because rows are read in any order.
+ * The aggregates of one time interval, with the ids of its first and last rows. The ids break ties
+ * between rows that have the same time.
  */
 type Kept = Figures & { firstId?: number; lastId?: number };
 

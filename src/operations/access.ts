@@ -31,9 +31,9 @@ export interface Caller {
  */
 export type AccessDecision =
   /**
-   * The request is allowed. `operator` is the user's name if the user may also change the broker's
-   * state with this request. That is the case for a user without path restrictions (scopes), or
-   * whose scopes include the requested action.
+   * The request is allowed. `operator` is set to the user's name only if the user may also change
+   * the broker's state. A user may do so if the password file does not restrict the user's paths,
+   * or lists the requested action.
    */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
@@ -42,8 +42,8 @@ export type AccessDecision =
     readonly text: string;
     readonly why: string;
     /**
-     * The user name to log with the refusal. Undefined if the request has no user name, or if the
-     * name is unknown and might be a mistyped password.
+     * The user name to log with the refusal, or undefined if there is none. An unknown name is not
+     * logged, because it might be a password typed into the wrong field.
      */
     readonly user: string | undefined;
   };
@@ -51,8 +51,8 @@ export type AccessDecision =
 const SERVED: AccessDecision = { served: true };
 
 /**
- * The only path that a client may read if a certificate or proxy identifies it, but the password
- * file has no entry for it.
+ * The only path open to a client that is identified but is not in the password file. Such a client
+ * is identified by its TLS certificate or by a proxy.
  */
 const OPEN_TO_NAMED = "/metrics";
 
@@ -137,9 +137,8 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
 }
 
 /**
- * Decides on a request to a listener that has no password file. The request is served only if its
- * Host header is an IP address or localhost. This prevents DNS rebinding, in which another website
- * points its own name at this machine.
+ * Decides whether to serve a request on a listener that has no password file. The Host header must
+ * be an IP address or localhost. This rule prevents DNS rebinding attacks from other websites.
  */
 function byHost(head: RequestHead): AccessDecision {
   const host = single(head, "host") ?? "";

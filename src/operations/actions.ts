@@ -18,8 +18,8 @@ export const PAYLOAD_SCOPE = "/v1/operations/topics";
 
 export class Actions {
   /**
-   * The views of message payloads that were already logged in the current interval, so that repeats
-   * are not logged again. Each entry is the JSON of the user, path and queue.
+   * Remembers which users have recently viewed message payloads, so that a repeated request is not
+   * logged again. Each entry is the JSON of the user, path and queue.
    */
   readonly #looks = new Set<string>();
   #looksFrom = 0;
@@ -48,8 +48,8 @@ export class Actions {
   }
 
   /**
-   * Returns true if the user has permission to see message payloads, and logs that the user has
-   * viewed them. This check ignores the setting `broker.operations.actions`.
+   * Returns true if the user has permission to see message payloads, and then logs the access. Only
+   * the user's permission counts: the setting `broker.operations.actions` need not be on.
    */
   lookAs({ path, query }: HttpRequest, caller: Caller): boolean {
     if (!scopesReach(caller.scopes, PAYLOAD_SCOPE)) return false;

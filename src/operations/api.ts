@@ -37,8 +37,8 @@ const LARGEST_PAGE = 500;
 
 /**
  * Builds the route that serves everything below `/api`.
- * @param unguarded returns true if any client may consume from any queue, so that payloads need no
- *   protection
+ * @param unguarded returns true if every client may consume from every queue. Message payloads are
+ *   then shown without a login.
  */
 export function apiRoute(
   routes: readonly ApiRoute[],

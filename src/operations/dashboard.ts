@@ -148,8 +148,8 @@ export class Dashboard {
   }
 
   /**
-   * Returns the total of the MQTT and AMQP counters behind one chart of the web page, counted since
-   * the broker started. The chart shows the rate of this total.
+   * Returns the sum of the MQTT and AMQP counters for one chart of the web page. The counters start
+   * at zero when the broker starts. The chart shows how fast the sum grows.
    */
   #total(plot: Plot, { counters, amqpCounters }: BrokerStats): number {
     const { amqp } = this.deps;

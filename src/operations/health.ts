@@ -12,11 +12,11 @@ const OK = jsonResponse(200, { status: "ok" });
 const UNAVAILABLE = jsonResponse(503, { status: "unavailable" });
 
 /**
- * Answers `/health`. Checks that publishes are being processed, by waiting in line behind the
- * publishes that have already arrived. The check reports only failures that a restart would fix, so
- * it ignores storage, bridges and slow consumers.
+ * Answers `/health`. The check waits in line behind the pending publishes, and fails if that takes
+ * too long. It ignores storage, bridges and slow consumers, because a restart would not fix their
+ * problems.
  *
- * @param turn resolves when the publishes that arrived earlier have had their turn
+ * @param turn resolves when the earlier publishes have been processed
  */
 export async function health(
   turn: () => Promise<void>,

@@ -13,8 +13,8 @@ import {
 export interface HttpRoute {
   readonly methods: readonly ("GET" | "HEAD" | "POST" | "PUT" | "DELETE")[];
   /**
-   * Handles a request. `rest` is the variable part of the path, still percent-encoded, or empty for
-   * a fixed path.
+   * Handles a request. `rest` is the part of the URL path after the route's prefix, still
+   * percent-encoded. `rest` is empty if the route has a fixed path.
    */
   readonly answer: (
     request: HttpRequest,
@@ -30,8 +30,8 @@ export interface HttpRoute {
    */
   readonly deep?: true;
   /**
-   * If true, this route handles paths that add one or two segments to its prefix, such as
-   * `ingest/<table>` and `ingest/<table>/last`. The prefix must end in `/`.
+   * If true, the route's path is a prefix that one or two more segments may follow. For example,
+   * `ingest/` handles `ingest/<table>` and `ingest/<table>/last`. The prefix must end in `/`.
    */
   readonly nested?: true;
 }

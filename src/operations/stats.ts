@@ -53,8 +53,8 @@ export interface AppendStats extends ChannelStatsBase {
   readonly consumers: number;
   readonly lowestPosition: number;
   /**
-   * The name of the channel's slowest reader, if retention has deleted messages that this reader
-   * had not read yet. Undefined if no reader has lost messages.
+   * The name of the channel's slowest reader, if retention has deleted some of its unread messages.
+   * Undefined if no reader has lost messages.
    */
   readonly passedReader: string | undefined;
   readonly positionsLost: number;
@@ -107,8 +107,8 @@ export interface BrokerStats {
   readonly takenAt: number;
   readonly sessions: SessionTotals;
   /**
-   * For each channel, the number of sessions that subscribe to only some of its partitions. A
-   * message's partition is derived from its topic.
+   * For each channel, the number of sessions with a partitioned subscription. Such a subscription
+   * receives only a share of the matching topics.
    */
   readonly partitioned: ReadonlyMap<string, number>;
   readonly counters: CountersCopy;
@@ -204,8 +204,8 @@ export function queuedFor(session: Session): number {
 }
 
 /**
- * Computes the totals over all sessions. Also appends to `slicing` each session that has a
- * subscription limited to some partitions of the topics.
+ * Computes the totals over all sessions. Also collects in `slicing` the sessions with a partitioned
+ * subscription, which receives only a share of the matching topics.
  */
 function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals {
   let v5 = 0;
@@ -236,9 +236,9 @@ function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals 
 }
 
 /**
- * Returns the names of the channels in which a session subscribes to only some partitions of the
- * topics.
- * @param reached a cache of the channel names that each topic filter overlaps
+ * Returns the names of the channels that a session reads with a partitioned subscription. Such a
+ * subscription receives only a share of the matching topics.
+ * @param reached a cache of the matching channel names for each topic filter
  */
 function reachedBySlices(
   session: Session,

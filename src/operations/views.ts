@@ -17,8 +17,8 @@ export interface WaitingMessage {
    */
   readonly state: string;
   /**
-   * The consumer that is processing the message, or the AMQP queue that dead-lettered the message.
-   * Empty if neither applies.
+   * The consumer that is processing the message. For a dead letter, the AMQP queue that it came
+   * from. Empty if neither applies.
    */
   readonly by: string;
   readonly attempts: number;
@@ -32,9 +32,10 @@ export interface WaitingMessage {
 }
 
 /**
- * An operation such as purge or retry on a queue's message with the id `only`, or on all its
- * messages if `only` is undefined. It calls `done` with the number of messages handled, and returns
- * a reason if some were skipped.
+ * An operation on the messages of a queue, such as purge or retry.
+ * @param only the id of one message, or undefined for all messages
+ * @param done called with the number of messages handled
+ * @return the reason why some messages were skipped, if any were
  */
 export type QueueAction = (
   only: number | undefined,
@@ -62,8 +63,9 @@ export interface AmqpQueueRow {
   readonly consumers: number;
   readonly dropped: number;
   /**
-   * The number of messages that were not added to this queue since the broker started. The queue
-   * was full, or the user who created a binding had lost the permission for it.
+   * The number of messages that were routed to this queue but not added, since the broker started.
+   * This happens when the queue is full, or when a binding's creator has lost the necessary
+   * permission.
    */
   readonly missed: number;
 }

@@ -16,7 +16,10 @@ const BYTES_OF_AN_ENTRY = 150;
 /** The width in bits of each signed data type. Sparkplug transmits these as unsigned numbers. */
 const SIGNED_BITS = new Map([[1, 8], [2, 16], [3, 32], [4, 64]]);
 
-/** The array data types, from type 22 on. Their elements are packed little-endian. */
+/**
+ * The JavaScript array class for each numeric array type of Sparkplug. The first entry is Sparkplug
+ * data type 22. The elements are packed little-endian.
+ */
 const NUMBER_ARRAYS = [
   Int8Array,
   Int16Array,
@@ -44,9 +47,9 @@ export class Sparkplug {
   #bytes = 0;
 
   /**
-   * Loads each device's newest Sparkplug birth message from a table at startup, to decode later
-   * data messages. A device that is connected through a bridge does not resend its birth message
-   * when this broker restarts.
+   * Loads each device's newest Sparkplug birth message from a table at startup. Birth messages
+   * define the metric names, which are needed to decode data messages. A device behind a bridge
+   * does not notice this broker's restart, so it sends no new birth message.
    */
   async recall(store: IngestStore, table: number): Promise<void> {
     const scan = store.scan({

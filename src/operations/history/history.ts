@@ -15,8 +15,11 @@ const DAY_MS = 86_400_000;
 const SAMPLES_A_WRITE = 15;
 
 /**
- * The maximum number of stored chunks of samples; older chunks are deleted. Deleting by age is not
- * enough, because every shutdown adds a chunk, and with a wrong clock no chunk would expire.
+ * The maximum number of stored chunks of chart samples. Above this number, the oldest chunks are
+ * deleted.
+ *
+ * An age limit alone is not enough. Every shutdown adds a chunk, and chunks may never expire if the
+ * clock is wrong.
  */
 const MOST_PIECES = 400;
 
@@ -43,9 +46,9 @@ interface Sample {
 }
 
 /**
- * A chunk of samples as it is stored: one array of values for each time series. Each sample's time
- * is stored as its age relative to the chunk's timestamp. Only that one timestamp then needs
- * correcting when the system clock jumps.
+ * A stored chunk of chart samples, with one array of values for each time series. The chunk has one
+ * timestamp, and the samples' times are relative to it. After a jump of the system clock, only that
+ * timestamp needs correcting.
  */
 interface Columns {
   readonly agesMs: readonly number[];
@@ -189,9 +192,9 @@ export class History {
   }
 
   /**
-   * Returns the samples of the last `hours` hours for the charts. The result has a list of
-   * ascending Unix times in milliseconds and, for each time series, a value or null at each time.
-   * The last point is the present.
+   * Returns the chart data for the last `hours` hours, up to now. The result has one array of times
+   * (Unix milliseconds, ascending) and one array of values for each series. A missing value is
+   * null.
    */
   async body(hours: number, wanted: (series: string) => boolean) {
     const present = this.#sample(await this.read());

@@ -12,8 +12,8 @@ import type { Session } from "../../broker/session/session.ts";
 export const FAR_BEHIND = 1_000;
 
 /**
- * Returns true if a connected client is too slow. That means it has more than 1,000 pending
- * messages, or they fill more than a quarter of its queue's size limit.
+ * Returns true if a connected client receives its messages too slowly. A client is too slow if it
+ * has over 1,000 pending messages, or if its queue is over a quarter full.
  */
 export function isClogged(session: Session, { context }: Broker): boolean {
   return session.link !== undefined &&
@@ -22,8 +22,8 @@ export function isClogged(session: Session, { context }: Broker): boolean {
 }
 
 /**
- * Yields each reader of a channel with the offset that it has read up to. The current offset in
- * memory is used if there is one, and the stored offset if not.
+ * Yields each reader of a channel with its read offset. An active reader's offset comes from
+ * memory. The offsets of the other readers come from storage.
  */
 function* positionsIn({ store, consumers }: AppendChannel, { sessions }: Broker) {
   for (const [session, { position, paused }] of consumers) {

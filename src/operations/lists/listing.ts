@@ -14,9 +14,9 @@ const LONGEST_FILTER = 1_024;
 const ROWS_A_STEP = 256;
 
 /**
- * To save memory, a sorted list discards rows that come after the requested page while it is still
- * being read. This is done only if the page ends within this many rows, because discarding needs a
- * sort that blocks the event loop.
+ * The maximum number of rows that a list sorts at once, because sorting blocks the event loop. If
+ * the requested page ends within this many rows, the rows after that page are discarded early to
+ * save memory. For a later page, all rows are kept.
  */
 export const DEEPEST_SORT = 10_000;
 
@@ -166,8 +166,8 @@ export class Listing<T extends object = object> {
   };
 
   /**
-   * Returns the rows from `from` to `end` in sorted order. It uses quickselect, so only partitions
-   * that overlap this range are sorted.
+   * Returns the rows at the positions `from` to `end` of the sorted list. Uses quickselect to avoid
+   * sorting the whole list.
    */
   async #select(rows: T[], from: number, end: number): Promise<T[]> {
     if (end <= 0 || from >= rows.length) return [];

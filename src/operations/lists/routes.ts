@@ -1,7 +1,7 @@
 /**
- * The HTTP routes from which the web page loads its data. Each path extends the API path that shows
- * the same data, as `sessions/list` extends `sessions`. A user's permission for the API path
- * therefore includes the page's path.
+ * The HTTP routes from which the web page loads its data. Each route lies below the API path for
+ * the same data: for example, `sessions/list` is below `sessions`. Permission for the API path
+ * therefore also covers the route.
  */
 import { ACTION_NAMES, ACTIONS, scopesReach } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";

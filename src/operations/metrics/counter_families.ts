@@ -4,9 +4,11 @@ import type { Family } from "./exposition.ts";
 import type { Scrape } from "./family.ts";
 
 /**
- * Returns the Prometheus metrics in `families`, plus one metric for each counter in `table` that
- * has a metric name. Each new metric is placed after the metric named in the counter's `after`
- * field, or else after the previous counter.
+ * Returns the Prometheus metrics in `families`, with a new metric for each counter in `table`.
+ * Counters without a metric name are skipped.
+ *
+ * The new metrics keep the order of `table`. A counter can choose its position instead: its field
+ * `after` names the metric that it follows.
  * @throws Error if `after` names an unknown metric
  */
 export function withCounters(

@@ -54,9 +54,11 @@ export async function answerResponse(
 }
 
 /**
- * Formats one CSV cell. Text that a spreadsheet would run as a formula gets a leading apostrophe.
- * Such text also gets an apostrophe after a semicolon, tab or line break, because some spreadsheets
- * start a new cell there despite the quotes.
+ * Formats one CSV cell. To prevent formula injection in spreadsheets, an apostrophe is put before
+ * text that looks like a formula.
+ *
+ * Some spreadsheets start a new cell at a semicolon, tab or line break, even inside quotes. Text
+ * after those characters is therefore protected too.
  */
 function csvCell(cell: Cell): string {
   if (typeof cell !== "string") return String(cell ?? "");

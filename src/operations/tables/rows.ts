@@ -56,9 +56,8 @@ export function readQuery(
 }
 
 /**
- * Keeps text values from matching `>` and `>=` conditions on numeric columns, by adding a condition
- * for each such column. A numeric column can hold text, and SQLite treats any text as greater than
- * every number.
+ * Adds conditions so that `>` and `>=` on a numeric column match only numbers. In SQLite a numeric
+ * column can hold text, and any text is greater than every number.
  */
 function bound(conditions: IngestCondition[], types: ReadonlyMap<string, ColumnType>): void {
   const open = new Set<string>();

@@ -21,8 +21,8 @@ const NO_BYTES = new Uint8Array(0);
 
 export class SeenTopic {
   /**
-   * The monotonic time of the topic's last message, in seconds. For a message that was stored
-   * before the broker started, the time lies before the start of the process.
+   * The monotonic time of the topic's last message, in seconds. The time can be negative for a
+   * message that was stored before the broker started.
    */
   at = -(2 ** 30);
   /**
@@ -32,8 +32,8 @@ export class SeenTopic {
   bytes = 0;
   buffer = NO_BYTES;
   /**
-   * The number of messages on this topic since the broker started. `inMinute` counts those in the
-   * minute of the last message, and `inMinuteBefore` those in the minute before.
+   * The number of messages on this topic since the broker started. The next two fields count the
+   * messages in the topic's last active minute, and in the minute before it.
    */
   messages = 0;
   inMinute = 0;
@@ -75,7 +75,7 @@ export class SeenTopics {
 
   /**
    * The monotonic time in seconds. The value is cached for 250 ms, so that most publishes do not
-   * read the clock. No timer runs while nobody asks for the time.
+   * read the clock.
    */
   get now(): number {
     if (this.#now < 0) {
@@ -103,8 +103,8 @@ export class SeenTopics {
   }
 
   /**
-   * Records a message that was loaded from storage as the last message of its topic, unless the
-   * topic has had a publish since startup. Returns false if the list of topics is full.
+   * Records a message loaded from storage as the last message of its topic. A message published
+   * since startup is newer and is not replaced. Returns false if the list of topics is full.
    */
   stored(topic: string, payload: Uint8Array, ageSeconds: number): boolean {
     const seen = this.topics.get(topic) ?? this.#admit(topic);

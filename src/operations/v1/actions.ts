@@ -86,9 +86,9 @@ function textIn(body: Body, key: string): string {
 }
 
 /**
- * Builds an administrative action on a single object, such as a client or a session. The fields
- * `keys` of the request body identify the object. `act` performs the action, and returns false if
- * the object does not exist.
+ * Builds an administrative action on one object, such as a client or a session.
+ * @param keys the fields of the request body that identify the object
+ * @param act performs the action, and returns false if the object does not exist
  */
 function onOne(
   what: string,
@@ -107,9 +107,9 @@ function onOne(
 }
 
 /**
- * Builds an administrative action, such as purge or retry, on one message of a queue or on all its
- * messages. The request body must contain either an `id` or `"all": true`, so that a forgotten id
- * does not empty the queue.
+ * Builds an administrative action, such as purge or retry, on the messages of a queue. The request
+ * must give either one message's `id` or `"all": true`. A forgotten id therefore cannot empty the
+ * queue.
  */
 function onMessages(queueActionOf: (queue: string) => QueueAction): Action {
   return {
@@ -168,9 +168,9 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
 }
 
 /**
- * Deletes the stored read offset of a channel's reader (a client, a consumer group or a bridge).
- * Returns false if there is no such offset. Throws for a reader that is still active, because that
- * reader would store its offset again.
+ * Deletes the stored read offset of a client, consumer group or bridge in a channel. Returns false
+ * if there is no such offset. Throws if the reader is still active, because it would store its
+ * offset again.
  */
 async function forgetReader(
   { broker, bridges }: DashboardDependencies,

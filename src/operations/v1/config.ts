@@ -58,8 +58,8 @@ function at(tree: Tree, path: readonly string[]): unknown {
 }
 
 /**
- * Adds the default MQTT listener to the displayed configuration if the file configures no listener,
- * because the broker opens the default in that case.
+ * Adds the default MQTT listener to the displayed configuration, if no MQTT listener is configured.
+ * The display then shows the listener that the broker really opens.
  */
 function withDefaultListener(tree: Tree): Tree {
   if (Object.keys(at(tree, ["broker", "mqtt", "listen"]) as Tree).length > 0) return tree;

@@ -9,9 +9,8 @@ import { FirstFew } from "../../storage/first_few.ts";
 const MOST_GROUPS = 1_000;
 
 /**
- * The state of one consumer group (a shared subscription) in one `append` channel. If `channel` is
- * null, the row describes the group's pending messages on ordinary topics, which belong to no
- * channel.
+ * The state of one consumer group (a shared subscription) in one channel of stored messages. A row
+ * whose `channel` is null describes the group's messages on topics outside all channels.
  */
 export interface GroupRow {
   /** The ShareName of `$share/<ShareName>/<filter>`. */

@@ -31,9 +31,9 @@ const noExchange = (column: string) =>
   `NOT ${column} ^@ 'amq.' AND ${none(`amqp_exchange WHERE name = ${column}`)}`;
 
 /**
- * The definition of one consistency check. The check reports each row of `table` (SQL alias `t`)
- * that meets the SQL `condition`. The optional function `wrong` narrows those rows further in
- * JavaScript.
+ * The definition of one consistency check. Each row of `table` that meets the SQL `condition` is
+ * reported as a problem. In the SQL, the table has the alias `t`. If the function `wrong` is given,
+ * it must also return true for the row.
  */
 type FaultQuery = readonly [
   table: string,
@@ -283,9 +283,8 @@ async function checkChannel(
 }
 
 /**
- * Checks that a channel's topic and time index contains each of the given messages. The index is
- * stored in segments, one per range of offsets. The newest segments may not be stored yet, which is
- * not an error.
+ * Checks that each of the given messages is in its channel's index of topics and times. The newest
+ * messages may not be indexed yet, which is not an error.
  */
 async function checkSegments(
   runner: Runner,

@@ -6,9 +6,9 @@ import { rowsOf, type Runner } from "./statement.ts";
 export const LOOK_EVERY_MS = 100;
 
 /**
- * The lease time that a data migration uses while it owns the schema. A broker renews its lease
- * with heartbeats, but a migration sends none, so its lease must never expire. The migration's lock
- * is released when its connection closes.
+ * A lease time that never expires, used while a data migration owns the schema. A migration sends
+ * no heartbeats, so it could not renew a normal lease. Its lock is released when its connection
+ * closes.
  */
 export const ENDLESS_LEASE_MS = 2 ** 31 - 1;
 
@@ -17,21 +17,21 @@ export const TRY_LOCK = `pg_try_advisory_lock(${Lock.Owner}, ${THIS_SCHEMA}::int
 export interface LockWaitOptions {
   readonly signal?: AbortSignal;
   /**
-   * True if the PostgreSQL server was unreachable just before. The active broker lost its lock in
-   * that outage, so this broker waits one lease period to let the active broker take the lock
-   * again.
+   * True if the PostgreSQL server has just come back from an outage. The outage released the active
+   * broker's lock. This broker then waits one lease period, so that the active broker can take its
+   * lock back first.
    */
   readonly afterOutage?: boolean;
   /**
-   * Called each time that the broker which holds the schema's lock is seen to be alive. Throw to
-   * stop waiting for the lock.
+   * Called while this broker waits for the schema's lock, whenever the lock's holder is seen to be
+   * alive. The callback can throw to stop the wait.
    */
   alive(holder: string): void;
 }
 
 /**
- * Options for taking the schema's lock that throw an error, instead of waiting, if another running
- * broker holds the lock.
+ * Lock options for a caller that does not want to wait. Taking the schema's lock throws an error if
+ * another running broker holds it.
  */
 export const AT_ONCE: LockWaitOptions = {
   alive(holder) {
@@ -42,9 +42,11 @@ export const AT_ONCE: LockWaitOptions = {
 };
 
 /**
- * Waits for and takes the advisory lock that allows one broker to write to the schema. If the
- * lock's holder has sent no heartbeat for one lease period, the holder's connection is terminated.
- * The period is measured in this process, so the clocks of two machines are never compared.
+ * Takes the advisory lock that lets only one broker write to the schema, and waits for it if
+ * necessary.
+ *
+ * A holder that sends no heartbeat for one lease period is disconnected. This process measures that
+ * period itself, so the clocks of the machines need not agree.
  */
 export async function takeLock(
   session: Runner,
@@ -80,9 +82,11 @@ export async function takeLock(
 }
 
 /**
- * Stores and returns a new owner number, a fencing token that every write transaction checks. After
- * this, a broker with an earlier number can no longer write. The number is at least the server's
- * time in milliseconds, so it is not reused after a backup is restored.
+ * Stores and returns a new fencing token, a number that identifies the schema's current owner.
+ * Every write transaction checks the token, so a previous owner can no longer write.
+ *
+ * The token is at least the server's time in milliseconds. Restoring an old backup therefore cannot
+ * cause a token to be reused.
  */
 export async function takeNumber(
   session: Runner,

@@ -16,8 +16,8 @@ import { rowsOf, type Runner } from "./statement.ts";
 const LONGEST_PAUSE_MS = 500;
 
 /**
- * The timeout for the server's responses at startup. Later the timeout is the lease time, which can
- * be too short for creating the tables.
+ * How long to wait for a response from the server during startup. Startup has its own timeout
+ * because creating the tables can be slow. After startup, the timeout equals the lease time.
  */
 const SILENCE_AT_START_MS = 10_000;
 
@@ -117,10 +117,10 @@ export class Ownership {
   }
 
   /**
-   * Opens another connection to the primary server, with retries. The retries end when the
-   * configured wait time has passed since the time `since`, or since the start of the outage if
-   * that is earlier. If `since` is `Infinity`, the retries continue for as long as this broker owns
-   * the schema.
+   * Opens another connection to the primary server, and retries for the configured wait time.
+   * @param since the time at which the wait began. If a server outage began earlier, the wait is
+   *   counted from the outage. `Infinity` means to retry for as long as this broker owns the
+   *   schema.
    */
   async connect(options: ConnectionOptions, since: number): Promise<PostgresqlConnection> {
     for (;; await sleep(LOOK_EVERY_MS)) {

@@ -33,8 +33,9 @@ import { countUsage, USED } from "./usage.ts";
 import { PostgresqlWriter } from "./writes/writer.ts";
 
 /**
- * The maximum numbers of publishes (`entries`) and of other writes in one transaction. They are
- * higher than for SQLite, because a transaction costs a round trip and usually a disk flush.
+ * The size limits of one transaction: the number of publishes (`entries`) and the number of other
+ * writes. Large batches are worthwhile, because each transaction costs a network round trip and
+ * usually a disk flush.
  */
 const GROUP_SIZES = { entries: 1024, writes: 64 };
 
@@ -43,9 +44,11 @@ const MEASURE_EVERY_MS = 10_000;
 const RETRY_MS = 500;
 
 /**
- * Planner settings that force index lookups, since every statement selects by key. A queue can be
- * empty when it is analysed and long a minute later, so plans based on statistics would scan whole
- * tables.
+ * Query planner settings that force index lookups. Every statement selects by key, so an index is
+ * always the right choice.
+ *
+ * The planner's statistics can mislead it. A queue may be empty when it is analysed and long a
+ * minute later. The planner would then scan the whole table.
  */
 const BY_INDEX = {
   plan_cache_mode: "force_generic_plan",
@@ -90,14 +93,14 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   #bytesOnDisk = 0;
   #measuring: Timer | undefined;
   /**
-   * True while the running transaction has waited for the server's response for longer than the
-   * configured wait time.
+   * True while the server's response to the running transaction is overdue. The response is overdue
+   * after the configured wait time.
    */
   #stalled = false;
   /**
-   * The postponed callback that acknowledges the last committed batch of writes. Under load it is
-   * postponed so that the next batch is sent first. It always runs before the next batch is
-   * acknowledged.
+   * A postponed callback that acknowledges the last committed batch of writes. Under load, the
+   * broker first sends the next batch to the server, and then runs this callback. Batches are still
+   * acknowledged in order.
    */
   #telling: (() => void) | undefined;
   #stopping = false;
@@ -231,8 +234,8 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /**
-   * Runs `tell`, which acknowledges a committed batch of writes. Under load, `tell` is postponed
-   * until the next batch has been sent, so that the server works while the broker sends the
+   * Runs `tell`, the callback that acknowledges a committed batch of writes. Under load, the next
+   * batch is sent to the server first. The server can then work while the broker sends the
    * acknowledgements.
    */
   #afterSending(tell: () => void): void {
@@ -248,9 +251,8 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /**
-   * Returns the adapter through which the queue of pending writes passes its batches to `writer`.
-   * If the server does not answer a transaction within the configured wait time, the writes queued
-   * behind that transaction are refused.
+   * Returns an adapter that connects the queue of pending writes to `writer`. If a transaction gets
+   * no response within the configured wait time, the writes still in the queue are refused.
    */
   #writeLink(writer: PostgresqlWriter, transactions: PostgresqlTransactions): Link<WriteRequest> {
     const { timers, waitMs } = this.options;

@@ -25,16 +25,19 @@ const MESSAGE = `topic ${KEY}, message_id text NOT NULL, timestamp bigint NOT NU
   qos smallint NOT NULL, size integer NOT NULL`;
 
 /**
- * Vacuum settings for tables in which new rows are appended and the oldest are deleted. With the
- * defaults, a fifth of the rows would be dead before a vacuum starts. The default vacuum would also
- * block all publishes while it truncates pages that are needed again at once.
+ * Vacuum settings for tables that are used like a queue: new rows are appended and the oldest are
+ * deleted.
+ *
+ * - Vacuum starts when 2% of the rows are dead, instead of the default 20%.
+ * - Vacuum does not truncate the table. Truncating blocks all publishes, and the space is soon
+ *   needed again.
  */
 export const FLOWING = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
   autovacuum_vacuum_cost_limit = 2000, vacuum_truncate = false, toast.vacuum_truncate = false`;
 
 /**
- * Settings for tables whose rows are updated. No indexed column changes, so an update needs no
- * vacuum if its page has free space.
+ * Settings for tables whose rows are often updated. Each page keeps 30% free, so that a row's new
+ * version fits on the same page. Such an update needs no vacuum, because no indexed column changes.
  */
 const REWRITTEN = `fillfactor = 70, ${FLOWING}`;
 
@@ -257,8 +260,8 @@ export async function columnTypes(runner: Runner, table: string): Promise<Map<st
 export const THIS_SCHEMA = "quote_ident(current_schema())::regnamespace::oid";
 
 /**
- * Returns the FROM and WHERE clauses that select the other sessions holding this advisory lock of
- * the schema.
+ * Returns SQL (FROM and WHERE) that finds the other connections which hold the schema's advisory
+ * lock `lock`.
  */
 export function holdersOf(lock: number): string {
   return `FROM pg_locks WHERE locktype = 'advisory' AND granted AND classid = ${lock}

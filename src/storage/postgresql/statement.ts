@@ -80,12 +80,14 @@ export function unnest(first: number, types: readonly string[]): string {
 }
 
 /**
- * Returns an SQL condition that selects rows of `table` by a list of keys, with one index lookup
- * per key. `arrays` are the SQL arrays of keys, and the SQL in `test` refers to their elements as
- * `one` and `two`.
+ * Returns an SQL condition that finds rows of `table` by a list of keys, with one index lookup per
+ * key.
  *
- * A plain `= ANY` on the second column of a primary key is avoided. It would scan all of a
- * channel's rows if its plan was made while the table was empty.
+ * A plain `= ANY` could be much slower on the second column of a primary key. A plan made for an
+ * empty table would scan all rows of the channel.
+ * @param test the SQL that matches one key. It refers to the key's parts by the names `one` and
+ *   `two`.
+ * @param arrays one SQL array for each part of the key
  */
 export function keyed(table: string, test: string, ...arrays: string[]): string {
   const names = ["one", "two"].slice(0, arrays.length);

@@ -107,9 +107,11 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs `work` on the writing connection. After a lost connection, reconnects and retries until
-   * the configured wait time has passed. If this method throws, nothing was stored, except when the
-   * broker has lost the right to write: then the outcome is unknown.
+   * Runs `work` on the writing connection. If the connection is lost, reconnects and retries for
+   * the configured wait time.
+   *
+   * An error normally means that nothing was stored. The exception is when this broker has lost
+   * ownership of the schema. The outcome is then unknown.
    */
   async #attempt<T>(work: (connection: PostgresqlConnection) => Promise<T>): Promise<T> {
     const { ownership } = this;
@@ -147,8 +149,10 @@ export class PostgresqlTransactions implements Runner {
 
   /**
    * Runs statements that end in a commit. If replication is required, throws when the commit may
-   * not have reached the standby server. PostgreSQL reports a cancelled wait for the standby as a
-   * success with a warning, so any warning counts as a failure.
+   * not have reached the standby server.
+   *
+   * PostgreSQL reports success even if its wait for the standby was cancelled, and only adds a
+   * warning. Any warning therefore counts as a failure.
    */
   async #durably(
     connection: PostgresqlConnection,
@@ -162,9 +166,12 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Finds out, after a lost connection, whether the transaction with the sequence number `mark`
-   * committed. Returns the rows of `reads` if it did, and undefined if not. Retries without a time
-   * limit, because the write can be neither acknowledged nor refused while its outcome is unknown.
+   * Finds out whether a transaction committed before its connection was lost. `mark` is the
+   * transaction's sequence number. Returns the rows of `reads` if it committed, and undefined if
+   * not.
+   *
+   * The check retries without a time limit. Until the outcome is known, the broker can neither
+   * acknowledge nor refuse the write.
    */
   async #settle(mark: number, reads: readonly Statement[]): Promise<Rows[] | undefined> {
     const { ownership } = this;

@@ -27,8 +27,8 @@ export interface OpenWriter {
   readonly lowSpace?: boolean;
   readonly lockTimeoutMs?: number;
   /**
-   * One Int32 in shared memory that is nonzero while a publish waits for the writer thread. The
-   * writer thread then commits a running transaction of session writes early.
+   * A flag (one Int32) in shared memory, which is nonzero while a publish waits for the writer
+   * thread. If that thread is busy writing sessions, it commits early so that the publish can run.
    */
   readonly publishWaits: SharedArrayBuffer;
   /** Whether the AMQP tables are kept in this file. */

@@ -1,14 +1,13 @@
 /**
- * Detects setups in which a database file can be separated from its write-ahead log or its lock
- * file.
+ * Detects unsafe locations of a database file, such as a bind mount of the file without its folder.
  */
 import { removeIfThere } from "../../platform/files.ts";
 import type { Log } from "../../platform/log.ts";
 
 /**
- * Logs a warning if the database file is a bind mount or has a hard link. In both cases the
- * database can be separated from its write-ahead log. The file must exist, and the caller must hold
- * its lock.
+ * Logs a warning if the database file is a bind mount or has a hard link. The file then has a
+ * second path, where SQLite would not find the write-ahead log. The file must exist, and the caller
+ * must hold its lock.
  */
 export function warnOfPlace(path: string, provider: string, log: Log): void {
   if (isMountOfItsOwn(path)) {
@@ -25,9 +24,11 @@ export function warnOfPlace(path: string, provider: string, log: Log): void {
 }
 
 /**
- * Returns whether the file is a mount point. It tries to create a hard link beside the file, which
- * fails across mounts. Device numbers do not reveal a bind mount, and this process may not read the
- * mount table.
+ * Returns true if the file itself is a mount point, as with a bind mount. The test creates a hard
+ * link beside the file, which fails across mounts.
+ *
+ * Simpler tests do not work: device numbers do not reveal a bind mount, and this process may not
+ * read the mount table.
  */
 function isMountOfItsOwn(path: string): boolean {
   const probe = `${path}.lock-probe`;

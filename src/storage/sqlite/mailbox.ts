@@ -15,8 +15,8 @@ const NO_SIZES = -1;
 const MAILBOX_BYTES = 64 * 1024;
 
 /**
- * The main thread busy-waits for the commit of a batch only if the batch has at most this many
- * rows. A larger commit takes longer than the busy-wait may last.
+ * The largest batch, in rows, for which the main thread busy-waits until the commit is done. A
+ * larger batch takes too long to commit.
  */
 const AWAITED_ROWS = 32;
 
@@ -88,8 +88,8 @@ export class Mailbox {
   }
 
   /**
-   * Wakes the writer thread, which may be blocked on shared memory, because the main thread is
-   * sending it a request with `postMessage`.
+   * Tells the writer thread that a request is coming by `postMessage`. That thread may be blocked
+   * waiting on shared memory, so this call wakes it.
    * @param count the total number of requests sent with `postMessage` so far
    */
   posted(count: number): void {
@@ -99,7 +99,7 @@ export class Mailbox {
 
   /**
    * Marks the shared memory as ready for the next batch of publishes. The writer thread calls this
-   * before it replies, and must then wait for that batch with `take`.
+   * before it replies to the previous batch. It must then call `take` to wait for the next batch.
    */
   open(): void {
     Atomics.store(this.#head, STATE, OPEN);

@@ -4,8 +4,8 @@
  */
 const LONGEST_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
 /**
- * After a busy-wait has timed out, some of the following waits do not busy-wait at all. This is the
- * maximum number of such waits in a row.
+ * The maximum number of busy-waits that are skipped in a row. Busy-waits are skipped after one has
+ * timed out, to avoid wasting CPU time.
  */
 const MOST_SKIPPED = 64;
 /**

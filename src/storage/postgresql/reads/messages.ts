@@ -13,8 +13,9 @@ export const MESSAGE = messageColumns(FLAGS_SQL);
 export const RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
 
 /**
- * Returns a SELECT for up to `$2` rows ordered by `key`, with at most `$3` bytes of payload. The
- * first row is included whatever its size. The last column is true if another matching row follows.
+ * Returns a SELECT for one page of messages, ordered by `key`. The SQL parameter `$2` limits the
+ * number of rows, and `$3` limits the payload bytes. The first row is always included, however
+ * large. The last column is true if another matching row follows.
  */
 export function page(table: string, columns: string, condition: string, key = '"offset"'): string {
   return `SELECT "offset", ${columns}, more FROM (
@@ -26,8 +27,8 @@ export function page(table: string, columns: string, condition: string, key = '"
 }
 
 /**
- * Takes one page of a SELECT's rows, and returns the page's last row if more rows follow. Returns
- * undefined if this is the final page.
+ * Returns the last row of a page of results, so that the next page can start after that row.
+ * Returns undefined if no more rows follow.
  */
 export function cutAt(rows: ResultRow[]): ResultRow | undefined {
   return rows.at(-1)?.at(-1) ? rows.at(-1) : undefined;

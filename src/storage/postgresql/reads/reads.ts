@@ -77,9 +77,8 @@ const SQL = {
 };
 
 /**
- * Executes all reads of a PostgreSQL storage provider. Channels and queues are read only up to the
- * last offset whose commit the server has confirmed. Later rows may already be visible, but not yet
- * as durable as the `acknowledge` setting promises.
+ * Executes all reads from PostgreSQL storage. A read returns only messages whose commit the server
+ * has confirmed. Newer rows may already be visible, but they may not be durable yet.
  */
 export class PostgresqlReads {
   constructor(
@@ -194,9 +193,9 @@ export class PostgresqlReads {
   }
 
   /**
-   * Executes several reads of one channel, each for the messages that match some topic filters. The
-   * reads run in order until a work limit is reached, and the rest are left out. All messages are
-   * fetched in one round trip.
+   * Executes several reads of one channel, each with its own topic filters. All messages are
+   * fetched in one round trip. One call does limited work, so the last reads in the list may be
+   * left out.
    */
   async #matching(
     runner: Runner,

@@ -11,13 +11,13 @@ import type { PostgresqlTransactions } from "../transactions.ts";
 
 const CACHED_BYTES = 16 * 1024 * 1024;
 /**
- * The maximum number of index segments that one query fetches, or that one transaction stores for a
- * channel. A segment indexes the messages in a fixed range of offsets.
+ * The maximum number of index segments to fetch in one query, or to store per channel in one
+ * transaction. An index segment lists the topics of the messages in a fixed range of offsets.
  */
 const AT_ONCE = 32;
 /**
- * The work limit of one filtered read, so that the read does not block the event loop. One unit of
- * work is searching one segment of the message index for one topic filter.
+ * Limits the index searches of one read with topic filters, so that the read does not block the
+ * event loop. The searches are counted as index segments times topic filters.
  */
 export const WORK_A_READ = 1024;
 
@@ -46,8 +46,8 @@ export class PostgresqlSegments {
   readonly #growing = new Map<number, Growing[]>();
 
   /**
-   * @param unsealed for each channel, the number of the first segment of its message index that is
-   *   not stored in the database yet
+   * @param unsealed shows how much of each channel's message index is stored. The index is stored
+   *   in numbered segments, and each entry is the number of the first missing segment.
    */
   constructor(
     private readonly states: readonly ChannelState[],
@@ -92,8 +92,8 @@ export class PostgresqlSegments {
   }
 
   /**
-   * Returns the statements that store the finished segments of the channels' message indexes. A
-   * segment is finished when all messages in its range of offsets exist. The caller adds the
+   * Returns the statements that store the finished segments of the message index. Each segment
+   * covers a fixed range of offsets, and is finished when that range is full. The caller adds the
    * statements to its next transaction, which saves a commit.
    */
   async seal(
@@ -167,8 +167,8 @@ export class PostgresqlSegments {
 
   /**
    * Searches for the first message with a timestamp at or after `time`, starting at offset `from`.
-   * One call searches only one index segment (a fixed range of offsets): the first that may contain
-   * such a message.
+   * One call searches a limited range of offsets. If no message is found, the result gives the
+   * offset to continue from.
    */
   async firstAtOrAfter(
     runner: Runner,
@@ -234,17 +234,16 @@ export class PostgresqlSegments {
 }
 
 /**
- * Returns true if a channel's messages are indexed by topic and time, which is the case for
- * `append` channels. The internal log of messages for persistent sessions needs no index, because
- * it is read only by offset.
+ * Returns true if a channel's messages are indexed by topic and time. Only `append` channels are
+ * indexed. The broker's internal log for persistent sessions is an exception, because it is read
+ * only by offset.
  */
 function isSegmented({ kind, channel }: ChannelState): boolean {
   return kind === "append" && channel !== BROADCAST_LOG;
 }
 
 /**
- * Reads the messages below the offset `end` that an index segment still lacks, and adds them to the
- * segment.
+ * Extends a segment of the message index up to the offset `end`, by reading the missing messages.
  * @return the newest timestamp among the added messages
  */
 async function fill(

@@ -13,9 +13,11 @@ export const EXPIRY =
   `timestamp + 1000000000 * substring(props FROM '[{,]"messageExpiry":([0-9]+)')::bigint`;
 
 /**
- * Caches the oldest timestamps of each channel that keeps the latest value per topic. The periodic
- * check for expired values then needs no query while nothing has expired. A database index on the
- * timestamps would instead create vacuum work for every new value.
+ * Caches the age of the oldest value in each latest-value channel. With this cache, the periodic
+ * expiry check needs no query until a value is old enough to expire.
+ *
+ * A database index on the timestamps is avoided, because it would add vacuum work for every new
+ * value.
  */
 export class ValueAges {
   readonly #summaries = new Map<number, { readonly summary: ValueSummary; whole: boolean }>();

@@ -42,8 +42,9 @@ export function storable<T>(cell: T, indexed = false): T | string | null {
 }
 
 /**
- * The limit on the total bytes of text in the GROUP BY columns of a table of aggregates. PostgreSQL
- * limits an index entry to about 2,700 bytes, and the numeric columns and the time need the rest.
+ * The maximum total bytes of text in the GROUP BY columns of one row of aggregates. These columns
+ * must fit in one PostgreSQL index entry, which holds about 2,700 bytes. The remaining 400 bytes
+ * are left for numbers and the time.
  */
 const LONGEST_GROUP = 2_304;
 

@@ -82,8 +82,8 @@ export class TableMaintenance {
   }
 
   /**
-   * Returns the statements that compute the values of newly added columns for one batch of existing
-   * rows, newest rows first. Running the returned plan gives the progress of the whole task.
+   * Returns the statements that fill newly added columns in one batch of existing rows. The newest
+   * rows are filled first. The result of the statements tells how far the filling has progressed.
    */
   async fill(runner: Runner): Promise<Plan> {
     const { table, unfilled, lowestId, highestId } = this;

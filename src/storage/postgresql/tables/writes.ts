@@ -22,9 +22,9 @@ const TRIM_ROWS = 1000;
  */
 export class TableWrites {
   /**
-   * The highest row id of each table at the start of each epoch, which is the time between two
-   * jumps of the system clock. These ids show which rows need their timestamps corrected after a
-   * jump.
+   * The highest row id of each table, recorded at each jump of the system clock. The key numbers
+   * the periods between jumps. The ids show which rows were written before a jump and need their
+   * timestamps corrected.
    */
   readonly #beforeEpoch = new Map<bigint, number[]>();
   readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
@@ -88,9 +88,9 @@ export class TableWrites {
   }
 
   /**
-   * Returns the highest row id of each table before `epoch` began. An epoch is the time between two
-   * jumps of the system clock. A row's timestamp does not show its epoch, so row ids are used
-   * instead.
+   * Returns each table's highest row id at the start of `epoch`. An epoch is the period between two
+   * jumps of the system clock. The ids show which rows need their timestamps corrected after a
+   * jump.
    */
   async #before(epoch: bigint): Promise<number[]> {
     if (!this.#beforeEpoch.has(epoch)) {

@@ -54,9 +54,15 @@ const VALUES =
   bridge, client, flags >> 1 & 3, size`;
 
 /**
- * SQL that turns parameter arrays, one per column, into rows, one per message. `$1` is the channel,
- * `$2` holds all payloads, and `$3` to `$14` are the other columns. `$15` has one more number for
- * each row, whose meaning depends on the statement.
+ * SQL that turns array parameters into one row per message. Each array holds one column of all
+ * messages.
+ *
+ * The statements that use this SQL have these parameters:
+ * - `$1`: the channel's name.
+ * - `$2`: all payloads, joined into one value.
+ * - `$3` to `$14`: the arrays of message columns.
+ * - `$15`: the array for the column `number`. For a topic's latest value, it holds the relative
+ *   offset. For a QoS 2 publish that awaits PUBREL, it holds the time at which the wait began.
  */
 const GIVEN = `${
   unnest(3, [
@@ -174,10 +180,7 @@ export function appendDeadLetter(
 
 export interface PublishPlan {
   readonly statements: Statement[];
-  /**
-   * For each channel, the published messages that will get new offsets in that channel, in offset
-   * order.
-   */
+  /** The messages that this batch adds to each channel, in the order of their new offsets. */
   readonly takers: Map<number, readonly PackedRow[]>;
 }
 
@@ -224,9 +227,11 @@ export async function planPublishes(
 }
 
 /**
- * Adds to `statements` the SQL that stores the latest value of each topic, and returns the messages
- * that get an offset. If a topic has several messages in `rows`, only the last is written. An empty
- * message (a deletion) gets an offset only if the topic has a value.
+ * Adds to `statements` the SQL that stores the latest value of each topic. If a topic has several
+ * messages in `rows`, only the last is written.
+ *
+ * Returns the messages that are assigned an offset. An empty message deletes the topic's value, and
+ * is assigned no offset if there is nothing to delete.
  */
 async function planValues(
   channel: string,

@@ -1,7 +1,8 @@
 /**
- * Deletes stored messages in small batches, so that publishes can run between the batches. Every
- * scan starts at the channel's floor, the oldest offset that is still stored. Below that offset,
- * the index is full of dead rows that wait for the vacuum.
+ * Deletes stored messages in small batches, so that publishes can run between the batches.
+ *
+ * Every scan starts at the channel's oldest stored offset. This skips the index entries of deleted
+ * rows, which remain until the next vacuum.
  */
 import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
@@ -27,8 +28,9 @@ const COUNTED = {
 };
 
 /**
- * Returns the statements that delete a channel's messages which meet the SQL `condition`, in which
- * `$1` is the channel's name. Their result is the number of messages and bytes deleted.
+ * Returns the statements that delete messages from a channel. Their result is the number of
+ * messages and bytes deleted.
+ * @param condition the SQL that selects the messages. Its parameter `$1` is the channel's name.
  */
 function removal(
   { channel, kind, index }: ChannelState,
@@ -78,8 +80,8 @@ export function erase({ channel, index }: ChannelState, offsets: readonly Offset
 }
 
 /**
- * Returns the SQL that selects a channel's oldest messages which meet `condition`. In each row, the
- * column `earlier` is the total size of the selected messages before that row.
+ * Returns SQL that selects a channel's oldest messages, filtered by `condition`. The result column
+ * `earlier` is a running total: the size of all previous rows.
  */
 const oldest = (condition: string) =>
   `(SELECT ctid AS place, "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier

@@ -9,9 +9,9 @@ import type { Plan } from "./plan.ts";
 const PAGES_A_PIECE = 64;
 
 /**
- * A special page number that marks the final batch of a timestamp correction. The earlier batches
- * each update a range of table pages. The final batch scans the whole table, because rows can move
- * between pages meanwhile.
+ * A special page number that marks the final batch of a timestamp correction. Timestamps are
+ * corrected after a clock jump, a few table pages per batch. Rows can move to other pages during
+ * that work, so the final batch scans the whole table.
  */
 const LAST_PIECE = -1;
 

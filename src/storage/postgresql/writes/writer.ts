@@ -25,8 +25,9 @@ import { makeRoom } from "./removals.ts";
 import { planWrite } from "./writes.ts";
 
 /**
- * The bytes of old undelivered messages to delete when a write other than a publish reaches the
- * storage size limit. Such writes are small, so a fixed amount is enough.
+ * The number of bytes to free when storage is too full for a write other than a publish. The space
+ * is freed by deleting old undelivered messages. Such writes are small, so a fixed amount is
+ * enough.
  */
 const ROOM_FOR_WRITES = 64 * 1024;
 
@@ -56,8 +57,8 @@ export interface WriterDependencies {
  */
 export class PostgresqlWriter {
   /**
-   * The channel counters (offsets and sizes) that the transactions of the current batch have
-   * returned, in commit order.
+   * The new offsets and sizes of the channels that the current batch of writes has changed, in
+   * commit order.
    */
   #counters: number[] = [];
   /**
@@ -189,9 +190,8 @@ export class PostgresqlWriter {
   }
 
   /**
-   * Returns the statement that fails a transaction if storage exceeds its size limit, or no
-   * statement if there is no limit. A transaction that does not increase the usage passes even if
-   * storage is already over the limit.
+   * Returns a statement that fails the transaction if storage exceeds its size limit. Returns an
+   * empty list if there is no limit. A transaction that does not increase the usage always passes.
    */
   #bound(reserve: boolean, more = 0): Statement[] {
     const { maxBytes, reserveBytes } = this.deps;

@@ -13,8 +13,8 @@ const COPY_AFTER_BYTES = 16 * MIB;
  */
 const RESET_AFTER_BYTES = 64 * MIB;
 /**
- * Writes are paused if the write-ahead log exceeds its restart size (64 MiB) by this many bytes
- * during a checkpoint. Such growth means that the disk cannot keep up with the writes.
+ * Writes are paused during a checkpoint if the write-ahead log grows this far beyond its normal
+ * limit of 64 MiB. Such growth means that the disk cannot keep up with the writes.
  */
 const HOLD_AFTER_BYTES = 48 * MIB;
 /**
@@ -23,8 +23,9 @@ const HOLD_AFTER_BYTES = 48 * MIB;
  */
 const RETRY_AFTER_BYTES = 16 * MIB;
 /**
- * The most bytes that the writer thread checkpoints itself when it restarts the write-ahead log. If
- * more bytes are left to copy, another background checkpoint runs first.
+ * The maximum number of bytes that the writer thread may checkpoint itself, because no write can
+ * run meanwhile. If the write-ahead log has more left to copy, the background thread runs another
+ * checkpoint first.
  */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;

@@ -28,8 +28,8 @@ const MOST_CHARACTERS = 4 * 1024 * 1024;
 const LONGEST_QUERY_MS = 2_000;
 
 /**
- * A query runs in short steps, and this is the target duration of one step. Other reads and a
- * restart of the write-ahead log must wait until a step ends.
+ * The target duration of one step of a query. Queries run in short steps, because a running step
+ * can delay other reads and the reuse of the write-ahead log.
  */
 const PIECE_MS = 20;
 const FIRST_SCAN = 500;

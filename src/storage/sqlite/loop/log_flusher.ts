@@ -20,9 +20,11 @@ export interface LogFlusherOptions {
   readonly timers: Timers;
   readonly log: Log;
   /**
-   * Recovers from a failed flush by checkpointing the write-ahead log and syncing the database
-   * file. Calls `done` with true on success. Another flush would not be enough, because the blocks
-   * of the failed flush may stay unwritten.
+   * Recovers from a failed fsync of the write-ahead log, by running a checkpoint and syncing the
+   * database file. Calls `done` with true on success.
+   *
+   * Repeating the fsync is not enough. After a failure, the operating system may never write the
+   * affected blocks.
    */
   recover(done: (recovered: boolean) => void): void;
 }
@@ -45,8 +47,8 @@ export class LogFlusher {
    */
   #unflushedSince: number | undefined;
   /**
-   * The monotonic time in ms of the first commit after the running flush began. That commit needs
-   * another flush.
+   * The monotonic time in ms of the first commit since the current flush began. The current flush
+   * does not include that commit, so another flush is needed.
    */
   #newerSince: number | undefined;
   #closed = false;

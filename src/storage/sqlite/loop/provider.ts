@@ -29,9 +29,9 @@ import type { IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 
 /**
- * The maximum number of publishes per transaction when ingest tables (SQL tables of published
- * messages) have indexes. Each commit writes one index page for every publishing device, so large
- * transactions clear a backlog faster.
+ * The maximum number of publishes per transaction when messages are also stored in indexed SQL
+ * tables. Each commit writes about one index page per publishing device, however many messages the
+ * device sent. Larger transactions therefore write fewer pages per message.
  */
 const ENTRIES_WITH_INDEXES = 2048;
 

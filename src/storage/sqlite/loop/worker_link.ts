@@ -5,9 +5,9 @@ import { post } from "../post.ts";
 import { Fifo } from "../../../platform/fifo.ts";
 
 /**
- * The maximum number of replies from the writer thread that the main thread busy-waits for in one
- * event-loop turn. Without a limit, each reply could start another write and the sockets would not
- * be served.
+ * The maximum number of times per event-loop turn that the main thread busy-waits for the writer
+ * thread's reply. Each reply can start another write and another wait. Without a limit, the main
+ * thread might never return to its sockets.
  */
 const AWAITED_A_TURN = 8;
 

@@ -12,8 +12,8 @@ const EXTRACT = "json_extract(doc,'$.";
 const LEVELS = `json_extract('['||replace(json_quote(_topic),'/','","')||']',`;
 
 /**
- * The prefixes of the expressions that this module generates. They distinguish the broker's columns
- * from those that an operator added.
+ * The possible beginnings of the SQL expression of a column that the broker generated. A column
+ * with any other expression was added by a user.
  */
 const BEGINNINGS = [EXTRACT, `coalesce(${EXTRACT}`, LEVELS]
   .flatMap((value) => [value, `CASE WHEN CAST(${value}`]);
@@ -76,8 +76,7 @@ function fitting({ type, source }: Column, value: string): string {
 }
 
 /**
- * Returns a SQL WHEN clause that matches if `value` is a number, or a text that consists only of a
- * number. The clause tests this by comparing the value with its numeric cast.
+ * Returns a SQL WHEN clause that matches if `value` is a number or a numeric text, such as "12.5".
  */
 function whenNumber(value: string, then: string): string {
   return `WHEN CAST(${value} AS NUMERIC) = ${value} THEN ${then}`;
@@ -91,9 +90,10 @@ function epoch(value: string): string {
 }
 
 /**
- * Returns a SQL WHEN clause that converts an ISO 8601 time to Unix milliseconds. The clause first
- * checks the format of the text, because SQLite's date functions raise an error for "now" in a
- * generated column.
+ * Returns a SQL WHEN clause that converts an ISO 8601 time to Unix milliseconds.
+ *
+ * The clause checks the text's format first. A payload could contain the text "now", which makes
+ * SQLite's date functions fail in a generated column.
  */
 function whenMoment(value: string): string {
   const text = `upper(${value})`;

@@ -1,12 +1,14 @@
 /**
- * Builds an index in many short transactions, because CREATE INDEX would hold the write lock for
- * the whole time.
+ * Builds an index in many short transactions. A plain CREATE INDEX would block all writes until it
+ * finished.
  *
- * The indexed columns and row ids are copied into a helper table, called the scaffold, which has an
- * index on those columns. Triggers keep the copied rows up to date. An index entry consists only of
- * its columns and the row id, so the scaffold's index is identical to the wanted index. At the end,
- * `sqlite_schema` is edited to move that index to the real table. All progress is stored in the
- * database, so a build continues after a restart.
+ * 1. A helper table, called the scaffold, is created with the wanted index.
+ * 2. The indexed columns and row ids are copied into the scaffold in batches. Triggers keep the
+ *   copies up to date.
+ * 3. `sqlite_schema` is edited to move the scaffold's index to the real table.
+ *
+ * The move works because an index entry holds only the indexed columns and the row id. All progress
+ * is stored in the database, so a build continues after a restart.
  */
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -68,8 +70,7 @@ class Scaffold {
   readonly #name: string;
   readonly #tree: string;
   /**
-   * The SQL expression for the highest row id that has been copied to the helper table in which the
-   * index is being built.
+   * An SQL expression that gives the progress of the index build: the highest row id copied so far.
    */
   readonly #reached: string;
 

@@ -7,8 +7,8 @@ import { Where } from "./where.ts";
 import { arraysOf } from "../workers/connection.ts";
 
 /**
- * A query uses a column's index only if at most this many rows match. The matching rows must be
- * sorted by time in one statement, and that statement must be quick.
+ * A query uses a column's index only if at most this many rows match. All matching rows must be
+ * sorted by time at once, which would be too slow for more rows.
  */
 const MOST_INDEXED = 2_000;
 
@@ -22,9 +22,11 @@ type DocumentRow = [
 ];
 
 /**
- * Runs one short step of a query on an ingest table. If a column's index narrows the query to few
- * rows, one step answers the whole query. If not, the step examines the next `read.scan` rows,
- * newest first. The cost of a step is therefore limited for every query.
+ * Runs one step of a query on a table of stored messages. A query is split into short steps, so
+ * that it never blocks other reads for long.
+ *
+ * If an index finds few matching rows, one step answers the whole query. If not, each step examines
+ * the next `read.scan` rows, newest first.
  */
 export function readIngested(database: DatabaseSync, read: IngestRead): IngestPiece {
   const { table, conditions } = read;
@@ -78,8 +80,9 @@ function within({ topic, from, to, before }: IngestRead): Where {
 }
 
 /**
- * Reads the matching rows, newest first, up to the query's row and size limits.
- * @param end the last row that this step examines, or undefined if it reaches the end of the table
+ * Reads the rows that match a query, newest first, up to the query's row and size limits.
+ * @param end the oldest row that `where` includes, after which a later call continues. Undefined if
+ *   no older rows are left to examine.
  */
 function take(
   database: DatabaseSync,

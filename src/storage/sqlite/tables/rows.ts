@@ -16,8 +16,9 @@ import type { Unpacker } from "../../database/packing.ts";
 const TRIM_ROWS = 1000;
 
 /**
- * The size of SQLite's page cache when the database has ingest tables. A commit changes one page of
- * each index for every publishing device, and those pages do not fit in the default 2 MiB.
+ * The size of SQLite's page cache when messages are also stored in SQL tables. In each index of
+ * those tables, a commit changes about one page per publishing device. With many devices, those
+ * pages do not fit in the default 2 MiB.
  */
 const CACHE_KIB = 16 * 1024;
 
@@ -125,9 +126,9 @@ export class IngestRows {
   }
 
   /**
-   * Prepares the statement that checks whether a new row duplicates another row in the table's
-   * `unique` columns. Returns undefined while those columns have no index, because each check would
-   * scan the whole table.
+   * Prepares the statement that checks whether a new row is a duplicate. Rows are duplicates if
+   * they are equal in the table's `unique` columns. Returns undefined until those columns have an
+   * index, because each check would scan the whole table.
    */
   #repeatFinder(table: IngestTable): StatementSync | undefined {
     const { unique } = table;
@@ -167,9 +168,11 @@ export class IngestRows {
   }
 
   /**
-   * Deletes one batch of the oldest rows that were received before the time `before`, and returns
-   * the number deleted. If there are no such rows, deletes rows with a wrong future timestamp:
-   * later than `after`, and stored before the broker started.
+   * Deletes one batch of expired rows, oldest first, and returns the number deleted. A row has
+   * expired if it was received before the time `before`.
+   *
+   * If no row has expired, deletes rows that a wrong clock dated in the future. These are rows from
+   * before the broker's start with a time later than `after`.
    */
   trim(table: number, before: number, after?: number): number {
     const old = Number(this.#trims[table].run(before).changes);

@@ -1,11 +1,13 @@
 /**
- * Scans an ingest table in short steps. The runtime cannot interrupt a statement, so each statement
- * reads an index range with a known number of entries.
+ * Scans a table of stored messages in short steps. A running statement cannot be interrupted, so
+ * each statement reads only a limited part of an index.
  *
- * A plain object, the cursor, records where the next step continues. Rows can be inserted and
- * deleted between steps, so the cursor holds index keys and never a row count. A row that exists
- * during the whole scan is returned exactly once. A scan in `_id` order never skips a row with a
- * lower id than a row that it returns.
+ * A cursor object records where the next step continues. The cursor holds index keys instead of a
+ * row count, because rows can be inserted and deleted between steps.
+ *
+ * Guarantees:
+ * - A row that exists during the whole scan is returned exactly once.
+ * - A scan in `_id` order leaves no gaps below the last id that it returned.
  */
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -24,13 +26,14 @@ export interface ScanCursor {
   /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
   /**
-   * The values of the index's first columns for the group of entries that is being read, such as
-   * one device's name. The list is incomplete while the scan is still looking for the next group.
+   * The key of the group of index entries that the scan is reading, such as one device's name. The
+   * key has one value for each leading index column. It is incomplete while the scan is looking for
+   * the next group.
    */
   strand: SqlValue[];
   /**
-   * The scan reads the index one group of entries at a time, such as one device. This is the column
-   * value of the group that was finished last, so the scan continues with the next value.
+   * The key value of the last group of index entries that the scan finished, such as a device's
+   * name. The scan continues with the next value.
    */
   finished?: SqlValue;
   /**
@@ -43,18 +46,16 @@ export interface ScanCursor {
 
 interface ScanPosition {
   /**
-   * The value that the scan has reached in the index column by which it advances, usually the time
-   * column.
+   * The scan's position in the index: the value reached in the sort column, which is usually the
+   * time.
    */
   at: SqlValue;
   /**
-   * Many index entries can have the same value, usually a time, at the scan's current position.
-   * This field records how many of those entries have been read:
+   * The scan's progress among index entries that have the same sort value, usually the same time:
    *
-   * - undefined: all of them.
-   * - empty: none of them.
-   * - a list of values: up to and including the entries whose later index columns begin with these
-   *   values.
+   * - undefined: all of those entries have been read.
+   * - empty list: none has been read.
+   * - other list: the last key that was read, as values of the following index columns.
    */
   equals: SqlValue[] | undefined;
   stride: number;
@@ -188,8 +189,8 @@ class Walk {
   }
 
   /**
-   * Reads the next range of index entries, starting at the scan position `place`, and moves that
-   * position forward. The range has at most `place.stride` entries.
+   * Reads the next batch of index entries and advances the scan position, `place`. The batch size
+   * is `place.stride`.
    */
   #readStretch(place: ScanPosition): void {
     const { along, newestOnly } = this.cursor.plan;
@@ -217,9 +218,8 @@ class Walk {
   }
 
   /**
-   * Reads the next batch of the index entries that share the value (usually a time) at the scan
-   * position `place`. Batches are needed because there can be very many, for example from a device
-   * whose clock has stopped.
+   * Reads the next batch of index entries that have the same sort value, usually the same time.
+   * There can be very many such entries, for example from a device whose clock has stopped.
    */
   #readEquals(place: ScanPosition, after: readonly SqlValue[]): void {
     const trailing = this.cursor.plan.trailing.map(quoted);
@@ -286,9 +286,8 @@ class Walk {
 }
 
 /**
- * Returns the SQL conditions that a row must meet to be in the scan's result. Conditions on the
- * `leading` index columns are left out, because the scan visits only matching values of those
- * columns.
+ * Returns the SQL conditions that a row must meet to be in the scan's result. The first index
+ * columns (`leading`) need no conditions, because the index lookup already filters by them.
  */
 function chosen(scan: Omit<IngestScan, "table" | "columns">, leading: readonly string[]): Where {
   const { time, from = -Infinity, to = Infinity, filter, present, except } = scan;

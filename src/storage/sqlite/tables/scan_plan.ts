@@ -2,9 +2,9 @@ import type { TableIndex } from "../../../config/ingest_table.ts";
 import type { IngestScan } from "../../ingest.ts";
 
 /**
- * Describes how a table scan reads an index. The scan reads one group of index entries at a time,
- * such as the entries of one device. The entries of a group have the same values in the `leading`
- * columns, and are sorted by the column named in `along`.
+ * Describes how a scan reads an index. For example, take an index on (device, time). The scan reads
+ * one device after another, each in time order. The field `leading` then names the device column,
+ * and `along` names the time column.
  */
 export interface ScanPlan {
   /** The name of the index to use, or undefined to read the table itself. */
@@ -12,8 +12,8 @@ export interface ScanPlan {
   readonly leading: readonly string[];
   readonly along: string;
   /**
-   * The remaining index columns, which order the entries that are equal in the scan's main sort
-   * column (usually the time). The last column is always `_id`.
+   * The index columns that follow the scan's sort column. They order the entries that have the same
+   * sort value, usually the same time. The last column is always `_id`.
    */
   readonly trailing: readonly string[];
   /**

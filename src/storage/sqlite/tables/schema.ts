@@ -19,11 +19,14 @@ import { createRollup } from "./rollup_rows.ts";
 const INDEXED_AT_ONCE = 10_000;
 
 /**
- * Updates the schema of the ingest tables (the SQL tables that store published messages) to match
- * the configuration, in one transaction. Creates what is missing, and drops the broker's own
- * columns and indexes that are no longer configured. Columns and indexes that users added stay. The
- * tables are not STRICT, and payload columns are never NOT NULL or UNIQUE, so that no payload can
- * be refused.
+ * Creates or alters the SQL tables that store published messages, so that they match the
+ * configuration. All changes are one transaction.
+ *
+ * The broker drops its own columns and indexes if they are no longer configured. It keeps those
+ * that users added.
+ *
+ * No payload may be refused. The tables are therefore not STRICT, and payload columns are never NOT
+ * NULL or UNIQUE.
  *
  * @throws Error if an existing table conflicts with the configuration. The caller adds the database
  *   path to the message.
@@ -137,9 +140,9 @@ class TableMaker {
   }
 
   /**
-   * Finds outdated numeric columns that a user's view or index depends on, and leaves them
-   * unchanged. An outdated column lacks the type check on its values, and is normally dropped and
-   * created again. SQLite cannot drop a column that is in use.
+   * Keeps the old definition of each numeric column that a user's view or index depends on. Older
+   * databases define numeric columns without a type check. The broker normally drops and recreates
+   * such columns, but SQLite cannot drop a column that is in use.
    */
   #keepWhatOthersUse(): void {
     for (const column of columnsOf(this.table)) {

@@ -25,8 +25,9 @@ export class IngestStamps {
   }
 
   /**
-   * Remembers each table's highest row id if `stamp` is the first timestamp since a jump of the
-   * system clock. Call this before writing a row with that timestamp.
+   * Call this before writing a row with the timestamp `stamp`. If the system clock has jumped, the
+   * call records each table's highest row id. Those ids later show which rows need their times
+   * corrected.
    */
   note(stamp: Nanoseconds): void {
     this.#before(epochOf(stamp));
@@ -49,8 +50,8 @@ export class IngestStamps {
   }
 
   /**
-   * Deletes one batch of rows that were stored before the broker started and have a wrong future
-   * timestamp, later than `after`. Returns the number deleted.
+   * Deletes one batch of rows that a wrong clock dated in the future, later than `after`. Only rows
+   * from before the broker's start are deleted. Returns the number deleted.
    */
   trimFuture(table: number, after: number): number {
     const name = quoted(this.tables[table].name);

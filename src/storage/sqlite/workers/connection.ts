@@ -9,8 +9,8 @@ import { PAGE_SIZE } from "./schema.ts";
 export const BUSY_TIMEOUT_MS = 5000;
 
 /**
- * The size to which the write-ahead log is truncated when it restarts. This much is kept because
- * overwriting existing disk blocks takes half as long to flush as writing new ones.
+ * The size to which the write-ahead log file is truncated when SQLite starts to reuse it. Keeping a
+ * large file makes commits faster: overwritten disk blocks flush twice as fast as new ones.
  */
 export const LOG_KEPT_BYTES = 64 * 1024 * 1024;
 
@@ -85,10 +85,12 @@ export function openForReading(filePath: string): DatabaseSync {
 }
 
 /**
- * Opens a database for reading without changing it, even if another process is using it. If a
- * write-ahead log exists, the connection is opened read-only, because a writable connection could
- * checkpoint the log at close. If no log exists, the connection is writable, so that SQLite removes
- * its temporary `-wal` and `-shm` files at close.
+ * Opens a database for reading without changing it, even if another process is using it.
+ *
+ * - If a write-ahead log exists, the connection is read-only. A writable one could run a checkpoint
+ *   at close.
+ * - If no log exists, the connection is writable, so that SQLite removes its `-wal` and `-shm`
+ *   files at close.
  */
 export function openToInspect(path: string): DatabaseSync {
   const filePath = behindLinks(path);
@@ -99,9 +101,9 @@ export function openToInspect(path: string): DatabaseSync {
 }
 
 /**
- * Runs a trivial read so that SQLite opens the write-ahead log. Returns the error of that read, or
- * undefined on success. The error is not thrown, because the caller's own reads will report a
- * corrupt database.
+ * Runs a trivial read, which makes SQLite open the write-ahead log. Returns the error if the read
+ * fails, or else undefined. The error need not be thrown, because later reads of a corrupt database
+ * fail too.
  */
 function firstReadFailure(database: DatabaseSync): unknown {
   try {
@@ -113,9 +115,11 @@ function firstReadFailure(database: DatabaseSync): unknown {
 }
 
 /**
- * Opens a temporary copy of a database. SQLite can read a WAL database only in a writable folder,
- * and this runtime does not offer the `immutable` option. The copy is unlinked once it is open, so
- * it disappears with the process.
+ * Opens a temporary copy of a database. This is needed for a database in a read-only folder, where
+ * SQLite cannot create its WAL files. SQLite's `immutable` option would avoid the copy, but this
+ * runtime does not offer it.
+ *
+ * The copy is unlinked once it is open, so it disappears with the process.
  */
 export function openCopy(
   filePath: string,

@@ -99,13 +99,13 @@ export class DiskSpace {
   /** The free disk space in bytes that this process could use, as last measured. */
   #free = Infinity;
   /**
-   * A file system keeps some free space for the root user. This is the number of those bytes that
-   * this process cannot use, or undefined if that is not known yet.
+   * The number of free disk bytes that are reserved for the root user and unusable for this
+   * process. Undefined until the number is known.
    */
   #denied: number | undefined;
   /**
-   * The target size of the reserve file, a placeholder that sets disk space aside. The target does
-   * not shrink with the free space, so the file grows back to its full size after use.
+   * The target size of the placeholder file that reserves disk space for emergencies. The target
+   * never decreases, so the file grows back to its full size after an emergency.
    */
   #reserveWanted = SMALLEST_RESERVE_BYTES;
   #logLimit = Infinity;
@@ -119,7 +119,8 @@ export class DiskSpace {
   #saidNoReserve = false;
 
   /**
-   * True if a checkpoint is overdue and needs the remaining space, so publishes must be refused.
+   * True if publishes must be refused because the next checkpoint needs all the remaining disk
+   * space.
    */
   starved = false;
 
@@ -134,8 +135,9 @@ export class DiskSpace {
   }
 
   /**
-   * Sets the initial size limits for a nearly full disk. If the disk has plenty of space again,
-   * deletes the placeholder file with which an earlier run set space aside.
+   * Sets the initial size limits if the disk is nearly full. An earlier run may have left a
+   * placeholder file to reserve disk space. That file is deleted if the disk now has plenty of
+   * space.
    * @param low true if the main thread found the disk nearly full
    */
   start(low: boolean): void {
@@ -204,9 +206,11 @@ export class DiskSpace {
   }
 
   /**
-   * Appends up to `most` zero bytes to the write-ahead log, to take free disk space before another
-   * program does. This is safe because SQLite ignores data after the last valid frame. SQLite also
-   * holds no lock on the log that closing the file could release.
+   * Claims free disk space for the write-ahead log, by appending up to `most` zero bytes to the log
+   * file. Other programs then cannot take that space.
+   *
+   * This is safe for two reasons. SQLite ignores data after the last valid frame. SQLite also holds
+   * no lock on the log file, so closing the file here releases no lock.
    */
   #extendLog(most: number): void {
     const path = this.filePath + "-wal";
@@ -221,9 +225,8 @@ export class DiskSpace {
   }
 
   /**
-   * Calls `close` to close the database, which deletes the write-ahead log. On a full disk, then
-   * adds the freed space to a placeholder file, so that the next start has space to open the
-   * database.
+   * Closes the database by calling `close`. SQLite then deletes the write-ahead log. On a full
+   * disk, the freed space is reserved in a placeholder file, because the next start needs it.
    */
   closing<T>(close: () => T): T {
     const wasFull = this.#low && this.#free < SMALLEST_RESERVE_BYTES;
@@ -236,8 +239,8 @@ export class DiskSpace {
   }
 
   /**
-   * Runs `checkpoint`. Each time it fails on a full disk, frees part of the reserve (disk space set
-   * aside in a placeholder file) and tries again.
+   * Runs `checkpoint`, and retries it if the disk is full. Before each retry, some space is freed
+   * by shrinking a placeholder file that is kept for this purpose.
    */
   withReserve<T>(checkpoint: () => T): T {
     for (;;) {
@@ -272,9 +275,8 @@ export class DiskSpace {
   }
 
   /**
-   * Records, after a failed write, how much of the disk space kept for the root user this process
-   * cannot use. Root in a container cannot use any of that space, and no process can use the last
-   * blocks.
+   * Learns from a failed write that the disk space reserved for the root user is not usable. This
+   * happens to root in a container, and to any process for the last few blocks.
    */
   #learnDenied(): void {
     const { available, forRoot } = measureSpace(this.filePath);

@@ -11,10 +11,11 @@ import type { StoredChannels } from "./stored_channels.ts";
 const MESSAGES_PER_REMOVAL = 1000;
 
 /**
- * Chooses the messages to delete when the database reaches its size limit. They come from the
- * broadcast log, which stores the messages waiting for persistent sessions. The oldest messages
- * that are not in flight to a client are chosen. SQLite frees space in whole pages, so more bytes
- * may have to be deleted than the new write needs.
+ * Chooses the messages to delete when the database reaches its size limit. It chooses the oldest
+ * messages that wait for persistent sessions, except those in flight to a client.
+ *
+ * SQLite frees only whole pages. More bytes may therefore have to be deleted than the new write
+ * needs.
  */
 export class LogRoom {
   #oldest: StatementSync;

@@ -22,8 +22,8 @@ const SQLITE_NOTADB = 26;
 
 const SEGMENTS_A_TRANSACTION = 64;
 /**
- * Building the message index at startup stops this many bytes below the database's size limit. The
- * other writes at startup need that space.
+ * The space to keep free below the database's size limit while the message index is built at
+ * startup. The other writes at startup need this space.
  */
 const SPARED_BYTES = 1024 * 1024;
 const PROGRESS_EVERY_MS = 2_000;
@@ -35,13 +35,14 @@ interface OpenedStore {
 }
 
 /**
- * Opens or creates the database of a storage provider. The caller must hold the provider's lock
- * file. A new file is made readable only by its owner before SQLite opens it. The schema version is
- * checked before anything is written. Creating the schema and creating the channels' rows are
- * separate transactions.
+ * Opens or creates the SQLite database. The caller must hold the database's lock file.
  *
- * @throws Error, to whose message the caller adds the path. After an error, a newly created file is
- *   removed, and an existing file that was refused is unchanged.
+ * A new file is readable only by its owner from the start. An existing file's schema version is
+ * checked before anything is written. The schema is created in one transaction, and the channels'
+ * rows in another.
+ *
+ * @throws Error, and the caller adds the path to its message. A newly created file is then removed.
+ *   An existing file that was refused stays unchanged.
  */
 export function openStore(request: OpenWriter, say: Say): OpenedStore {
   const { filePath } = request;
@@ -77,8 +78,8 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
 }
 
 /**
- * Upgrades the schema and loads the channels in one transaction. If a stored channel conflicts with
- * the configuration, the file therefore keeps its old schema version.
+ * Upgrades the schema and loads the channels. Both happen in one transaction, so the upgrade is
+ * rolled back if a stored channel conflicts with the configuration.
  */
 function upgradeAndLoad(
   database: DatabaseSync,

@@ -40,13 +40,13 @@ import { MessageRows } from "./message_rows.ts";
  */
 const VALUES_PER_SCAN = 4096;
 /**
- * The page size for listing the stored read positions of sessions, and the QoS 2 publishes that
- * wait for their PUBREL.
+ * The number of rows fetched at a time when listing the sessions' read positions or the unfinished
+ * QoS 2 publishes.
  */
 const ROWS_PER_PAGE = 1024;
 /**
- * The minimum number of messages that a filtered read fetches at once. The read may want fewer, but
- * some fetched messages will not match its topic filters.
+ * The minimum number of messages to fetch at once for a read with topic filters. Some messages will
+ * not match the filters, so even a read for one message fetches this many.
  */
 const FEWEST_WALKED = 16;
 

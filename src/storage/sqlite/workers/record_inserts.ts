@@ -23,9 +23,8 @@ const ROWS_AT_ONCE = 32;
  */
 export class RecordInserts {
   /**
-   * The prepared multi-row INSERT statements. The first index is the number of columns that are
-   * equal in all rows, and the second is the number of rows. Each statement is prepared on first
-   * use.
+   * A cache of prepared multi-row INSERT statements, indexed as `[shared columns][rows]`. A shared
+   * column has the same value in all rows, so its value is bound only once.
    */
   readonly #statements = COLUMNS.map((): StatementSync[] => []);
   #values: SQLInputValue[] = [];
@@ -59,9 +58,11 @@ export class RecordInserts {
 }
 
 /**
- * Returns how many of the first columns are equal in all rows, so that their values need to be
- * bound only once. For a batch that is not full, the result is rounded down to 0 or 8, to limit the
- * number of prepared statements.
+ * Returns the number of leading columns that have the same value in all rows. Those values need to
+ * be bound only once.
+ *
+ * Each different result needs its own prepared statement. To keep those few, a partial batch gets
+ * only the result 0 or 8 (the columns before `timestamp`).
  */
 function commonColumns(values: readonly SQLInputValue[], rows: number): number {
   let common = rows === ROWS_AT_ONCE ? AT_MOST_COMMON : USUALLY_COMMON;

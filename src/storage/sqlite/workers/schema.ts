@@ -32,15 +32,14 @@ const MESSAGE_DDL = `message_id TEXT NOT NULL,
 
 /**
  * The statements that create the tables of the oldest schema version. A new database runs these
- * first and then the upgrades to later versions.
+ * first, and then the upgrades to later versions.
  *
- * Tables with payloads are ordinary rowid tables, so new rows of all channels go to the table's
- * last page. A WITHOUT ROWID table would change one page per channel in each commit. With 32
- * channels and batches of 64 messages, rowid tables are twice as fast and write half the bytes.
- * They also keep a message of up to one page on a single page.
+ * Tables with payloads are ordinary rowid tables, because a commit then appends all new rows at one
+ * place. A WITHOUT ROWID table would change one page per channel. In a test with 32 channels and
+ * batches of 64, rowid tables were twice as fast and wrote half the bytes. They also avoid overflow
+ * pages for a message that fits on one page.
  *
- * Small rows that change often are in WITHOUT ROWID tables, where an update changes only one B-tree
- * and so one page.
+ * Small rows that change often are in WITHOUT ROWID tables, where an update changes only one page.
  */
 const TABLES = `
 CREATE TABLE meta (
@@ -146,9 +145,9 @@ export function tableNames(version: number): string[] {
 export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);
 
 /**
- * The page count of an empty database of the oldest schema version, used to validate the size limit
- * `max_bytes`. That limit must exceed these pages plus twice the space that publishes may not use.
- * The number never changes, so that a limit which was once accepted stays valid.
+ * The number of pages in an empty database of the oldest schema version. The number is used to
+ * compute the smallest allowed size limit (`max_bytes`). Never increase it, or a configuration that
+ * worked before could be rejected.
  */
 export const EMPTY_FILE_PAGES = 17;
 
@@ -178,9 +177,11 @@ export function upgradeSchema(
 }
 
 /**
- * Stores the current end of each `append` channel as the earliest offset at which a new consumer
- * group may start. This is done only for a database of the oldest schema version. A database that
- * an earlier release has already upgraded must not get these marks.
+ * Marks the current end of each `append` channel, so that new consumer groups do not receive the
+ * existing messages again.
+ *
+ * Call this only when upgrading from the oldest schema version. A database that an earlier release
+ * has already upgraded must not get these marks.
  */
 function markGroupStarts(database: DatabaseSync): void {
   const channels = database.prepare("SELECT name, kind, next, floor FROM channels")
@@ -237,9 +238,9 @@ function rfc3339(ms: number): string {
 }
 
 /**
- * Returns the SQL that selects the column `positions.beyond`, which holds the offset ranges that a
- * reader has acknowledged out of order. A database before schema version 21 lacks that column, so
- * the SQL selects NULL there.
+ * Returns the SQL that selects the column `beyond` of the table `positions`. The column holds the
+ * offsets that a reader has acknowledged out of order. Before schema version 21 the column does not
+ * exist, so the SQL selects NULL.
  */
 export function rangesColumn(database: DatabaseSync): string {
   return schemaVersion(database) >= 21 ? "beyond" : "NULL AS beyond";

@@ -30,9 +30,11 @@ const SQL = {
 };
 
 /**
- * Builds the newest segments of a channel's message index in memory while messages are written, so
- * that the messages need not be read back. A segment indexes a fixed range of offsets. This class
- * does not have a segment that began before startup or was affected by a rollback.
+ * Builds a channel's message index in memory while the messages are written, so that they need not
+ * be read back. The index consists of segments, each for a fixed range of offsets.
+ *
+ * Only the newest segments are kept here. A segment is missing if it began before startup, or if a
+ * rollback discarded it.
  */
 export class FormingSegments {
   #forming: { readonly segment: Segment; newest: Nanoseconds }[] = [];
@@ -108,9 +110,9 @@ export class SqliteSegments {
   }
 
   /**
-   * Returns one segment of a channel's message index, complete up to the offset `end`. Also returns
-   * the number of messages that had to be read to complete the segment. The caller must have a read
-   * transaction open.
+   * Returns one segment of a channel's message index. If the segment ends before the offset `end`,
+   * the missing messages are read and added. The result field `read` counts those messages. The
+   * caller must have a read transaction open.
    */
   get(channel: string, number: number, end: Offset): { segment: Segment; read: number } {
     const key = `${number} ${channel}`;
@@ -131,9 +133,9 @@ export class SqliteSegments {
   }
 
   /**
-   * Searches for the first message whose timestamp is at or after `time`, starting at the offset
-   * `from`. One call examines only one index segment (a fixed range of offsets). If no message is
-   * found, returns the offset to continue from.
+   * Searches for the first message with a timestamp at or after `time`, starting at offset `from`.
+   * One call searches a limited range of offsets. If no message is found, the result gives the
+   * offset to continue from.
    */
   firstAtOrAfter(channel: string, time: Nanoseconds, from: Offset): TimeAnswer {
     const reaching = this.#sql.reaching.get(channel, segmentOf(from), time)?.segment;
@@ -148,8 +150,7 @@ export class SqliteSegments {
   }
 
   /**
-   * Reads the messages below the offset `end` that an index segment still lacks, and adds them to
-   * the segment.
+   * Extends a segment of the message index up to the offset `end`, by reading the missing messages.
    * @return the newest timestamp among the added messages
    */
   #fill(channel: string, segment: Segment, end: Offset): Nanoseconds {

@@ -15,8 +15,8 @@ import { exact } from "./reads.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
 /**
- * Reads all stored sessions and shared subscription groups, without writing anything. A session is
- * left out if it has no stored read position for its pending messages.
+ * Reads all stored sessions and shared subscription groups, without writing anything. Every valid
+ * session has a stored read position, so a session without one is left out.
  */
 export function storedSessions(
   database: DatabaseSync,

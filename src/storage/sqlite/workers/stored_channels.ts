@@ -45,8 +45,8 @@ export class StoredChannel {
   }
 
   /**
-   * True if the channel's messages are indexed by topic and time, which is the case for `append`
-   * channels. The internal log of messages for persistent sessions has no index, because it is read
+   * True if the channel's messages are indexed by topic and time. Only `append` channels are
+   * indexed. The broker's internal log for persistent sessions is an exception, because it is read
    * only by offset.
    */
   get segmented(): boolean {
@@ -64,8 +64,8 @@ export class StoredChannels {
   #changed: StoredChannel[] = [];
   #update: StatementSync;
   /**
-   * The latest-value channels whose number of topics has changed. Their in-memory topic indexes are
-   * rebalanced between transactions.
+   * The channels that have gained or lost topics. Their in-memory topic indexes must be rebalanced
+   * after the current transaction.
    */
   #unsettled = new Set<StoredChannel>();
   readonly segments: SqliteSegments;
@@ -147,9 +147,9 @@ export class StoredChannels {
   }
 
   /**
-   * Rebalances the in-memory topic index of each latest-value channel whose number of topics has
-   * changed. Call this between transactions, so that an index cannot miss a row that a rollback
-   * restores.
+   * Rebalances the in-memory topic indexes of the channels that have gained or lost topics. Call
+   * this only between transactions. During a transaction, an index could miss a deleted row that a
+   * rollback later restores.
    */
   settleRanges(): void {
     if (this.#unsettled.size === 0) return;

@@ -18,18 +18,20 @@ export interface Ceiling {
 const NO_CEILING: Ceiling = { publish: MOST_PAGES, total: MOST_PAGES };
 
 /**
- * The database's page limits on a nearly full disk. There is one limit each for writes that may use
- * none, half or all of the disk space set aside for emergencies.
+ * The maximum page counts of the database on a nearly full disk. Some disk space is reserved for
+ * emergencies, and a write may use none, half or all of it. Each of the three cases has its own
+ * maximum.
  */
 type DiskLimits = Readonly<Record<ReserveShare, number>>;
 
 const NO_DISK_LIMITS: DiskLimits = { none: MOST_PAGES, half: MOST_PAGES, all: MOST_PAGES };
 
 /**
- * Runs the transactions of the write connection, and limits the database's size by setting
- * `max_page_count` for each write. The limit is the lower of the configured `max_bytes` and what
- * the free disk space allows. Some writes get a higher limit than publishes. SQLite does not undo
- * that at a rollback, so this class resets the limit at every commit and rollback.
+ * Runs the transactions of the write connection, and limits the database's size with
+ * `max_page_count`. The limit is the configured `max_bytes`, or less if the disk is nearly full.
+ *
+ * Some writes get a higher limit than publishes. A rollback does not restore the pragma, so this
+ * class resets it at every commit and rollback.
  */
 export class SqliteTransactions {
   readonly #begin: StatementSync;
@@ -71,8 +73,8 @@ export class SqliteTransactions {
   }
 
   /**
-   * The current `max_page_count` if that limit comes from the configured `max_bytes`. Undefined if
-   * there is no limit, or if a nearly full disk imposes a lower one.
+   * The configured size limit in pages, if that is what currently limits the database. Undefined if
+   * no limit is configured, or if a nearly full disk sets a lower limit.
    */
   get boundInForce(): number | undefined {
     return this.#boundInForce;
@@ -114,10 +116,10 @@ export class SqliteTransactions {
   }
 
   /**
-   * Sets `max_page_count` for the next write, according to the reserved space that the write may
-   * use.
-   * @param ofBound true if the write may use the part of `max_bytes` that publishes may not use
-   * @param ofDisk how much the write may use of the disk space set aside for emergencies
+   * Sets `max_page_count` for the next write. Publishes must leave some space unused, so that other
+   * writes still succeed. The parameters say how much of that space the next write may use.
+   * @param ofBound true if the write may use the space reserved within the size limit `max_bytes`
+   * @param ofDisk the share that the write may use of the space reserved on a nearly full disk
    */
   useReserve(ofBound: boolean, ofDisk: ReserveShare = ofBound ? "all" : "none"): void {
     const bound = ofBound ? this.#bound.total : this.#bound.publish;

@@ -9,8 +9,8 @@ import type { Unpacker } from "../../database/packing.ts";
 import { boundOf, EXPIRY_SQL, IN_RANGE } from "./value_reads.ts";
 
 /**
- * The maximum number of topic ranges that one lookup in the topic index returns or reads from the
- * database. The lookup runs on the writer thread, so publishes wait for it.
+ * The maximum number of topic ranges that one search of the topic index returns or loads. The
+ * search must be short, because it runs on the writer thread and delays publishes.
  */
 const RANGES_AN_ANSWER = 32;
 
@@ -37,12 +37,12 @@ interface SummarizedRange {
 }
 
 /**
- * An in-memory index for a channel that keeps the latest value of each topic. It finds values by
- * topic level, offset and age. The sorted topics are divided into ranges, and a summary of each
- * range shows whether a search can skip that range.
+ * An in-memory index for a channel that keeps the latest value of each topic. It speeds up searches
+ * by topic filter, offset and age. The sorted topics are divided into ranges. Each range has a
+ * small summary, which shows whether a search can skip the range.
  *
- * The index uses about eight bytes per value. It is not stored, because a stored index of offsets
- * would double the pages that each publish writes.
+ * The index uses about eight bytes per value. It is not stored on disk, because that would double
+ * the pages that each publish writes.
  */
 export class ValueRanges {
   #ranges: SummarizedRange[] = [];
@@ -91,9 +91,9 @@ export class ValueRanges {
   }
 
   /**
-   * Uses the in-memory index to find the parts of a topic range that may contain the values
-   * `sought`. One call does limited work, so it also returns the part of the range that is not
-   * examined yet.
+   * Narrows a range of topics to the parts that may contain the values `sought`. Only these parts
+   * need to be read from the database. One call does limited work, and returns the unexamined
+   * remainder as `rest`.
    */
   narrow([start, end]: TopicRange, sought: Sought): RangesAnswer {
     const literals = "filter" in sought ? literalsOf(sought.filter) : [];
@@ -126,9 +126,9 @@ export class ValueRanges {
   }
 
   /**
-   * Reads the values of the topic range at index `at` and builds the range's summary. A summary has
-   * a limited number of topics, so any further topics become a new range. Returns true if such a
-   * range was added.
+   * Builds the summary of the topic range at index `at`, by reading its values from the database.
+   * If the range has too many topics for one summary, the range is split. Returns true if it was
+   * split.
    */
   #summarize(at: number): boolean {
     const range = this.#ranges[at];

@@ -44,9 +44,9 @@ import { countersOf, type StoredChannel, StoredChannels } from "./stored_channel
 const LONGEST_SESSION_TURN_MS = 5;
 
 /**
- * A transaction of session writes commits early when a publish is waiting, but only after it has
- * run this long. Without this minimum, constant publishing would force one transaction per session
- * write, which would delay publishes even more.
+ * The minimum time that a transaction of session writes may run before it must commit for a waiting
+ * publish. Without a minimum, steady publishing would force a separate commit for each session
+ * write. Those commits would delay publishes even more.
  */
 const SHORTEST_SESSION_TURN_MS = 1;
 
@@ -69,15 +69,15 @@ const RESET_TIMEOUT_MS = 50;
 const TRANSACTIONS_PER_MEASURE = 16;
 
 /**
- * A batch of publishes below this size stays in SQLite's page cache until the COMMIT. For such a
- * batch, only the COMMIT can fail because of a full disk.
+ * A batch of publishes below this size fits in SQLite's page cache. Nothing is written to disk
+ * before the COMMIT, so a full disk cannot cause an earlier error.
  */
 const CACHED_BYTES = 256 * 1024;
 
 /**
- * The assumed maximum overhead of one transaction, in addition to four times the size of its
- * messages. This estimate helps to decide whether a "full" error was caused by the database's size
- * limit.
+ * A safety margin for estimating how much one transaction can grow the database. The estimate is
+ * this margin plus four times the size of the messages. It shows whether a "full" error can have
+ * come from the database's size limit.
  */
 const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
 
@@ -88,7 +88,8 @@ const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
 const ATTEMPTS_ON_FULL_DISK = 16;
 
 /**
- * Thrown to refuse a publish batch that would take the disk space that an overdue checkpoint needs.
+ * The error that refuses a batch of publishes on a nearly full disk. The remaining space is needed
+ * for the next checkpoint.
  */
 const STARVED = new Error("the disk has no room for a checkpoint");
 
@@ -246,8 +247,10 @@ export class SqliteWriter {
 
   /**
    * Retries a failed batch of publishes in halves, so that one bad row does not fail the other
-   * publishes. If the database is full, retries only the QoS 2 publishes whose PUBREL has arrived,
-   * because those may use reserved space.
+   * publishes.
+   *
+   * If the database is full, most publishes would only fail again. Only QoS 2 publishes whose
+   * PUBREL has arrived are then retried, because they may use reserved space.
    */
   #publishApart(pack: Pack, failure: Failure, touched: Set<StoredChannel>): PublishAnswer {
     const rows = new Unpacker(pack);
@@ -330,9 +333,11 @@ export class SqliteWriter {
   }
 
   /**
-   * Rolls back a failed transaction and determines the cause. SQLite reports a full disk and a
-   * reached `max_page_count` with the same error. An unclear case counts as a full disk, because
-   * old messages are deleted only for the page limit.
+   * Rolls back a failed transaction and determines the cause.
+   *
+   * SQLite gives the same error for a full disk and for the database's size limit
+   * (`max_page_count`). At the size limit, the broker deletes old messages. An unclear case
+   * therefore counts as a full disk, so that no message is deleted by mistake.
    * @param bytes the size of the batch of publishes, or Infinity for other writes, whose size is
    *   unknown
    */
@@ -352,8 +357,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Returns true if a transaction of `bytes` could have grown the database to its page limit
-   * `bound`. If not, a "full" error has another cause, such as a full folder for temporary files.
+   * Returns true if a transaction of `bytes` bytes may have hit the database's page limit, `bound`.
+   * If this returns false, a "full" error had another cause, such as no space for temporary files.
    */
   #couldReach(bound: number | undefined, bytes: number): boolean {
     if (bound === undefined) return false;
@@ -382,10 +387,12 @@ export class SqliteWriter {
   }
 
   /**
-   * Runs several writes in one transaction. If the transaction fails, each half of the writes is
-   * retried separately, until the failing write is found. Returns fewer outcomes than writes if the
-   * transaction committed early to let other work run.
-   * @param first true on the first attempt, the only one that may delete old messages to make space
+   * Runs several writes in one transaction, and returns their outcomes. The transaction may commit
+   * early to let other work run. The remaining writes then have no outcome yet.
+   *
+   * If the transaction fails, it is split in halves and retried until the failing write is found.
+   * @param first true on the first attempt. Only that attempt may delete old messages to make
+   *   space.
    */
   #together(
     writes: readonly Write[],

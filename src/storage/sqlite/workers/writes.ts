@@ -190,9 +190,9 @@ export class Writes {
   // ---------------------------------------------------------------------------------- removal
 
   /**
-   * Deletes a channel's oldest messages that exceed its retention limits of age or size. The search
-   * stops at the first message to keep, so the cost depends only on the number deleted. In the
-   * result, `more` is true if the limit per transaction was reached and more must be deleted.
+   * Deletes a channel's oldest messages until the channel is within its age and size limits. One
+   * call deletes a limited number, and sets `more` in the result if another call is needed. The
+   * cost depends only on the number of messages deleted.
    */
   #trimRecords(
     write: Extract<Write, { op: "trimRecords" }>,
