@@ -129,7 +129,12 @@ export type Write =
   }
   | { readonly op: "resubscribe"; readonly change: SubscriptionChange }
   | { readonly op: "changeWindow"; readonly change: WindowChange; readonly now: Nanoseconds }
-  | { readonly op: "loadSessions"; readonly now: Nanoseconds }
+  | {
+    readonly op: "loadSessions";
+    readonly now: Nanoseconds;
+    /** True if an earlier attempt met a full disk. PostgreSQL then does not store `now`. */
+    readonly diskFull?: true;
+  }
   | {
     readonly op: "dropPositions";
     readonly rows: readonly ChannelPosition[];

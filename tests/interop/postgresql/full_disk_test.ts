@@ -1,6 +1,8 @@
 /** A broker whose server answers writes with the error of a full disk, or with another error. */
 import assert from "node:assert/strict";
+import { cutOff } from "../../crash/publisher.ts";
 import { left, published, subscribed, taken } from "../../support/clients.ts";
+import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { member, serving } from "./support/plant.ts";
 import { serverOfFile } from "./support/server.ts";
@@ -43,4 +45,29 @@ Deno.test("D8.20 D8.21 D8.22 a full disk of the server refuses, passes QoS 0 on,
   using back = await resume();
   for (let i = 0; i < 10; i++) await taken(back, "alarm/smoke", `${i}`);
   assert.ok(!broker.lines.some((line) => line.includes("broadcasts are not kept")));
+});
+
+Deno.test("D8.22 a broker that was killed with a session connected starts on a full disk", async () => {
+  await using broker = await member({ url: server.url });
+  await serving(broker);
+  const kept = { clientId: "kept", cleanStart: false, properties: { sessionExpiry: 3_600 } };
+  using first = await WireClient.connected(broker.port, kept);
+  await subscribed(first, "news/#");
+  using sensor = await WireClient.connected(broker.port, { clientId: "sensor" });
+  await published(sensor, "news/a", "unread");
+  await broker.kill();
+
+  const alter = (how: string) => server.sql("saguin", `ALTER TABLE sessions ${how}`);
+  await alter("ADD CONSTRAINT disk CHECK (saguin_raise('53100', 'cannot write') = 0) NOT VALID");
+  await using _full = {
+    [Symbol.asyncDispose]: async () => void await alter("DROP CONSTRAINT disk"),
+  };
+  await broker.startAgain();
+  using back = await until("a CONNACK", () => {
+    assert.ok(broker.running, broker.lines.at(-1));
+    return WireClient.connected(broker.port, kept).catch((error) =>
+      assert.ok(cutOff(error), error) as undefined
+    );
+  });
+  await taken(back, "news/a", "unread");
 });

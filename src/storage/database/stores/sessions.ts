@@ -1,5 +1,6 @@
 import type { Clock } from "../../../platform/clock.ts";
 import {
+  DiskFull,
   type GroupImage,
   type Priority,
   type SessionImage,
@@ -30,10 +31,13 @@ export class DatabaseSessions implements SessionStore {
   async load(): Promise<
     { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] }
   > {
-    const loaded = await this.writes.write<LoadedSessions>("maintenance", {
-      op: "loadSessions",
-      now: this.clock.wall(),
-    });
+    const request = { op: "loadSessions", now: this.clock.wall() } as const;
+    const loaded = await this.writes.write<LoadedSessions>("maintenance", request).catch(
+      (error) => {
+        if (!(error instanceof DiskFull)) throw error;
+        return this.writes.write<LoadedSessions>("maintenance", { ...request, diskFull: true });
+      },
+    );
     const cursors = this.broadcastLog?.positions;
     cursors?.clear();
     for (const { record, cursor } of loaded.sessions) {

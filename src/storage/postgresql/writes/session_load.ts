@@ -20,8 +20,11 @@ const noSession = (client: string) =>
 /**
  * Returns the statements that load all stored sessions at startup. They first delete inconsistent
  * rows that a crash or a move from other storage left behind.
+ *
+ * Sessions that were connected count as offline since `now`. If `diskFull` is true, that time is not
+ * stored, because an UPDATE needs space. A further restart then counts from its own time.
  */
-export function planLoad(now: bigint): Plan {
+export function planLoad(now: bigint, diskFull: boolean): Plan {
   return {
     statements: [
       [`DELETE FROM sessions t WHERE NOT EXISTS ${cursor("")}`],
@@ -30,7 +33,11 @@ export function planLoad(now: bigint): Plan {
       }`],
       [`DELETE FROM session_inflight t WHERE ${noSession("t.client")}`],
       [`DELETE FROM saguin_subscriptions t WHERE ${noSession("t.client")}`],
-      ["UPDATE sessions SET away_since = $1 WHERE away_since = 0", now],
+      [
+        "UPDATE sessions SET away_since = $1 WHERE away_since = 0 AND $2 = 0",
+        now,
+        diskFull ? 1 : 0,
+      ],
       [`SELECT saguin_raise('${Raised.Refused}', format(
           'session "%s" has message %s in flight, which the broadcast log never held', client, "offset"))
         FROM session_inflight WHERE ${IN_BROADCAST_LOG}
@@ -46,11 +53,11 @@ export function planLoad(now: bigint): Plan {
       [`SELECT name, cursor, ARRAY(SELECT "offset" FROM share_returned WHERE share_group = name ORDER BY 1)
         FROM share_groups ORDER BY name`],
     ],
-    value: (results) => loaded(results.slice(-4)),
+    value: (results) => loaded(results.slice(-4), now),
   };
 }
 
-function loaded([sessions, subscriptions, inFlight, groups]: Rows[]): LoadedSessions {
+function loaded([sessions, subscriptions, inFlight, groups]: Rows[], now: bigint): LoadedSessions {
   const filters = Map.groupBy(subscriptions, ([client]) => client);
   const wires = Map.groupBy(inFlight, ([client]) => client);
   return {
@@ -60,7 +67,7 @@ function loaded([sessions, subscriptions, inFlight, groups]: Rows[]): LoadedSess
       record: {
         clientId,
         expiry,
-        awaySince: BigInt(awaySince),
+        awaySince: BigInt(awaySince) || now,
         subscriptions: (filters.get(clientId) ?? []).map(([, filter, options]) => ({
           filter,
           ...JSON.parse(options),
