@@ -23,14 +23,14 @@ import { Retry } from "./retry.ts";
 
 const TICK_MS = 1_000;
 /**
- * The time in ms after which a connection counts as stable. When a connection that was stable or
- * carried a message ends, the reconnect delay is reset to its minimum.
+ * A connection counts as stable after this many ms. If a stable connection ends, the reconnect
+ * delay starts again at its minimum. The same applies to a connection that carried a message.
  */
 const STEADY_MS = 10_000;
 /**
- * The reconnect interval in ms for a bridge that has stopped because the peer keeps sending a
- * message that is too large. Each reconnect checks whether the message has been removed from the
- * peer.
+ * The minimum reconnect delay in ms after the peer has sent a message that is too large. The peer
+ * resends that message on every connection until an operator removes it, so quick retries are
+ * useless.
  */
 const HALTED_MS = 5 * 60_000;
 /**
@@ -118,8 +118,8 @@ export class Bridge implements ConnectionEvents {
   }
 
   /**
-   * Stops the bridge. Messages that are published later are forwarded after the broker's next
-   * start, but only if they are kept in storage.
+   * Stops the bridge. Messages that reach storage after this call are forwarded at the broker's
+   * next start.
    */
   async stop(): Promise<void> {
     const { deps } = this;

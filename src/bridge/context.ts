@@ -8,9 +8,9 @@ export class BridgeContext {
   stopped = false;
   connected = false;
   /**
-   * True if the bridge may send several messages of a topic without waiting for each
-   * acknowledgement ("chained" mode). This requires the peer to be a saguin broker, which stores a
-   * message only after the previous one of its topic.
+   * True if the bridge may send several messages of one topic without waiting for each
+   * acknowledgement. This is safe only if the peer is a saguin broker. Such a peer keeps the
+   * messages in order even if it refuses one of them.
    */
   chained = false;
   /**
@@ -65,8 +65,8 @@ export class BridgeContext {
 }
 
 /**
- * The minimum interval in ms between two log lines about messages that a bridge dropped for the
- * same cause. Each line gives the total count.
+ * The minimum time in ms between two warnings about dropped messages. Each cause of drops is
+ * limited separately.
  */
 const SAID_EVERY_MS = 60_000;
 

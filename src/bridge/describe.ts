@@ -11,14 +11,14 @@ import { TopicMapping } from "../topics/template.ts";
 
 type Way = "in" | "out";
 
-/** A bridge rule that forwards a given topic, or some of the topics of a given filter. */
+/** One result of a search for the bridge rules that forward a topic or topic filter. */
 export interface Crossing {
   readonly bridge: string;
   readonly direction: Way;
   readonly filter: string;
   /**
-   * The topic at the destination, or null if the rule maps it to no valid topic and drops the
-   * message.
+   * The topic under which the message arrives at the destination. Null if the rule produces no
+   * valid topic, so that the message is dropped.
    */
   readonly topic: string | null;
 }
@@ -34,8 +34,9 @@ export class BridgeRoutes {
   }
 
   /**
-   * Returns the rules that forward a topic or filter. `subject` is read as a local topic for
-   * outbound rules, and as a topic of the peer for inbound rules.
+   * Returns the bridge rules that forward `subject`, which is a topic or a topic filter. Both
+   * outbound and inbound rules are searched. For an inbound rule, `subject` means a topic at the
+   * remote broker.
    */
   crossings(subject: string): Crossing[] {
     const isFilter = /[+#]/.test(subject);

@@ -52,8 +52,8 @@ export interface ConnectionEvents {
   published(packet: Incoming): void;
   answered(packet: PeerAcknowledgement): void;
   /**
-   * Called after all packets of one socket read were handled. Return a promise to pause reading
-   * until it resolves.
+   * Called after each socket read, when its packets have been handled. If the callback returns a
+   * promise, reading pauses until the promise resolves.
    */
   read(): Promise<void> | undefined;
   /** Called when all buffered output has been written to the socket. */
@@ -94,7 +94,10 @@ export class PeerConnection {
   readonly packets = new PacketWriter();
   readonly #abort = new AbortController();
   #socket: SocketWriter | undefined;
-  /** The likely cause to report if the connection ends between the TLS handshake and CONNACK. */
+  /**
+   * The error text to report if the peer disconnects before its CONNACK. It is set when the
+   * bridge's own TLS certificate has expired, because that is the likely cause.
+   */
   #suspicion: string | undefined;
   #open = false;
   #paused = false;

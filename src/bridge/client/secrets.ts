@@ -17,7 +17,7 @@ export interface Secrets {
 
 /**
  * Reads and validates a bridge's password and certificate files.
- * @param refuse called for each unusable file, with an error text that follows the file name
+ * @param refuse called for each unusable file, with the file name and an error text
  */
 export function readSecrets(
   bridge: BridgeConfiguration,

@@ -24,8 +24,9 @@ export interface PeerAcknowledgement {
 
 export interface Incoming extends PublishPacket {
   /**
-   * The reason why the received message is invalid, or undefined if it is valid. An invalid message
-   * does not close the connection, because the server would resend the message after a reconnect.
+   * The reason why the received message is invalid, or undefined if it is valid. The bridge drops
+   * an invalid message and stays connected. Disconnecting would not help, because the server would
+   * resend the message.
    */
   readonly fault: string | undefined;
 }

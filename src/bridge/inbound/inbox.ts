@@ -14,8 +14,8 @@ import { Retry } from "../retry.ts";
 import { Echoes, Redeliveries } from "./repeats.ts";
 
 /**
- * The number of received but unacknowledged payload bytes at which the bridge stops reading from
- * its peer. This limit is needed because Receive Maximum does not apply to QoS 0 or MQTT 3.1.1.
+ * The bridge stops reading from its peer when the unacknowledged payloads exceed this many bytes.
+ * Receive Maximum alone is not enough, because it does not apply to QoS 0 or MQTT 3.1.1.
  */
 const WAITING_BYTES = 32 * 1024 * 1024;
 const BEYOND_WINDOW = 1_024;
@@ -27,8 +27,8 @@ const BEYOND_WINDOW = 1_024;
 const STORE_RETRY = { retryMinMs: 100, retryMaxMs: 5_000 };
 
 /**
- * How many of a channel's newest records are read at startup, to detect the duplicates that the
- * peer resends.
+ * The number of recent records that the bridge reads from each channel at startup. The bridge
+ * remembers them, so that it can detect duplicates if the peer sends them again.
  */
 const RECALLED_RECORDS = 4_096;
 const RECALLED_BYTES = 8 * 1024 * 1024;
@@ -44,9 +44,12 @@ interface InboxEntry {
 }
 
 /**
- * Publishes the messages that a bridge receives from its peer, in order, and acknowledges each one
- * after it is stored. A message waits until the previous message on its topic is stored. Otherwise,
- * nearly full storage could refuse the earlier message and still accept a smaller, later one.
+ * Publishes locally the messages that a bridge receives from its peer (the remote broker). Each
+ * message is acknowledged after it is stored.
+ *
+ * To keep a topic in order, a message waits until the previous message of the topic is stored.
+ * Without this wait, nearly full storage could refuse a large message and accept a smaller, later
+ * one.
  */
 export class Inbox {
   readonly retry: Retry;
@@ -72,8 +75,8 @@ export class Inbox {
    */
   #storageAway = false;
   /**
-   * The number of QoS 0 messages that were published ahead of the messages waiting for storage, and
-   * that the broker has not yet accepted or refused.
+   * The number of unfinished QoS 0 publishes that have bypassed the queue. QoS 0 messages may
+   * bypass the queue while storage is failing.
    */
   #overtaking = 0;
   #pumping = false;
@@ -94,8 +97,8 @@ export class Inbox {
   }
 
   /**
-   * Reads the newest stored messages at startup, to recognize them if the peer sends them again.
-   * The peer does that when a crash prevented their acknowledgement.
+   * Reads the newest stored messages at startup, so that duplicates can be detected. After a crash,
+   * the peer resends messages that were stored but not yet acknowledged.
    * @throws StorageFailure
    */
   async load(): Promise<void> {
@@ -163,9 +166,9 @@ export class Inbox {
   }
 
   /**
-   * Publishes a received QoS 0 message on an ordinary topic ahead of the messages that wait for
-   * storage. Connected subscribers thus still get live messages from the peer while storage fails.
-   * Returns false if the packet must be queued instead.
+   * Tries to publish a QoS 0 message at once, while earlier messages wait for failing storage.
+   * Connected subscribers thus still get live messages. Returns false if the message must be queued
+   * instead, for example because a channel has to store it.
    */
   #overtakes(packet: Incoming): boolean {
     const { publisher, routes } = this.broker;
@@ -217,7 +220,8 @@ export class Inbox {
 
   /**
    * Converts a PUBLISH packet from the peer into a local publish. Returns undefined if the message
-   * is a duplicate, is looping, or is dropped as invalid or unmatched.
+   * is dropped. That happens if it is a duplicate, is looping between brokers, is invalid or
+   * matches no bridge rule.
    */
   #request(packet: Incoming): PublishRequest | undefined {
     const { deps, broker: { publisher, routes } } = this;

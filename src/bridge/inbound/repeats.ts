@@ -4,7 +4,8 @@ import type { Message } from "../../storage/record.ts";
 import type { Incoming } from "../client/server_packets.ts";
 
 /**
- * Detects messages that the peer resends because their acknowledgement was lost with a connection.
+ * Detects duplicate messages from the peer. The peer resends a message if the connection broke
+ * before the acknowledgement arrived.
  */
 export class Redeliveries {
   /** Hashes of the most recently received messages, by packet identifier and oldest first. */
@@ -41,8 +42,8 @@ export class Redeliveries {
 }
 
 /**
- * The time in ms for which the bridge expects that an MQTT 3.1.1 peer may send a forwarded message
- * back.
+ * How long in ms the bridge remembers a message that it sent to an MQTT 3.1.1 peer. If the peer
+ * sends the message back within this time, the bridge drops it.
  */
 const ECHO_MS = 30_000;
 const MOST_ECHOES = 16_384;
@@ -64,8 +65,8 @@ export class Echoes {
   }
 
   /**
-   * Returns true if the packet is the echo of a message that the bridge sent. Each sent message
-   * matches one echo.
+   * Returns true if `packet` is one of the bridge's own messages that the peer has sent back. Each
+   * sent message is matched only once.
    */
   swallows(packet: Incoming): boolean {
     if (this.#awaited.size === 0) return false;

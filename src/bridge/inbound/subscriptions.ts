@@ -11,10 +11,13 @@ import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 
 /**
- * Keeps the bridge's subscriptions at the peer equal to the topic filters of its inbound rules. The
- * list of subscriptions is stored, so that the filter of a removed rule can be unsubscribed. The
- * stored list also avoids a repeated SUBSCRIBE to an MQTT 3.1.1 peer, which would resend its
- * retained messages.
+ * Manages the bridge's subscriptions at the peer (the remote broker). The bridge subscribes to the
+ * topic filters of its inbound rules.
+ *
+ * The list of subscriptions is stored, for two reasons:
+ * - If a rule is removed from the configuration, the bridge can still unsubscribe from its filter.
+ * - The bridge need not subscribe again at an MQTT 3.1.1 peer, which would resend its retained
+ *   messages.
  */
 export class PeerSubscriptions {
   readonly retry: Retry;

@@ -11,9 +11,12 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
 const REMOVED_AT_ONCE = 10_000;
 
 /**
- * Buffers messages on ordinary topics in storage for a bridge rule with the `keep` setting, so that
- * they survive an outage. Each message is appended to the rule's own log before the publisher is
- * acknowledged. It is deleted after the other broker has acknowledged it.
+ * Buffers a bridge rule's outgoing messages in storage, so that they survive a network outage. A
+ * message is stored before its publisher is acknowledged. It is deleted after the remote broker has
+ * acknowledged it.
+ *
+ * The buffer is used for rules with the `keep` setting. It holds only messages that no channel
+ * stores.
  */
 export class KeptSource implements BridgeSource {
   #removing = false;
@@ -60,8 +63,8 @@ export class KeptSource implements BridgeSource {
   }
 
   /**
-   * Returns the storage write that adds a copy of `message` to the bridge rule's buffer, with the
-   * callback that starts forwarding the copy once it is stored.
+   * Returns the storage write that adds a copy of `message` to the bridge's buffer. The result also
+   * has a callback, which starts forwarding once the copy is stored.
    */
   copies(message: Message): Copies {
     const row = { kind: "append" as const, store: this.store, message, offset: 0 };

@@ -9,15 +9,15 @@ export interface Parcel {
   /** The message, with its topic already mapped to the peer's topic. */
   readonly message: Message;
   /**
-   * True if the message is dropped when its Message Expiry Interval ends before it is sent. That
-   * applies to messages on ordinary topics, but not to messages stored in a channel.
+   * True if the bridge drops the message when it expires before being sent. False for messages that
+   * are stored in a channel, which are forwarded even after their expiry.
    */
   readonly perishable: boolean;
   /** Called once, when the peer has accepted the message or it was dropped and counted. */
   done(): void;
   /**
-   * The previous message of the same topic. The field is set only if the bridge sends a topic's
-   * messages without waiting for each acknowledgement.
+   * The previous message of the same topic. Set only if the bridge may have several messages of one
+   * topic in flight to another saguin broker.
    */
   ahead?: Parcel;
   /**
@@ -40,26 +40,29 @@ export function aheadOf(parcel: Parcel): Parcel | undefined {
 /** The queued and in-flight messages of one topic. */
 interface TopicWindow {
   /**
-   * The number of this topic's messages that are ready to send, in flight, or refused and waiting
-   * for a retry. All these messages have the same QoS.
+   * The number of this topic's messages that are being sent. It includes those that are ready, in
+   * flight or waiting for a retry. All these messages have the same QoS.
    */
   out: number;
   qos: number;
   /** The message of this topic that most recently became ready to send. */
   last: Parcel | undefined;
   /**
-   * The messages that the peer refused while an earlier message of the same topic was still
-   * unacknowledged. They are resent once the earlier message is acknowledged or dropped.
+   * The refused messages of this topic that wait to be resent. Each was refused while an earlier
+   * message was still unacknowledged. They are resent once the earlier message is acknowledged or
+   * dropped.
    */
   bounced: Parcel[] | undefined;
   waiting: Fifo<Parcel> | undefined;
 }
 
 /**
- * A queue of a bridge's outgoing messages, for one rule and one channel or the ordinary topics.
- * Messages of one topic are sent in order, and different topics in parallel. A stored message that
- * the peer refuses blocks its topic until the peer accepts it. The code that fills the queue limits
- * its size.
+ * A queue of messages that a bridge must send to its peer (the remote broker). Messages of one
+ * topic are sent in order, and different topics are sent in parallel. If the peer refuses a stored
+ * message, its topic is blocked until a retry succeeds.
+ *
+ * A bridge rule has one queue for each channel, and one for all other topics. The queue has no size
+ * limit of its own, so the caller must limit it.
  */
 export class BridgeLane {
   /**
@@ -69,7 +72,7 @@ export class BridgeLane {
   readonly ready = new Fifo<Parcel>();
   readonly retry: Retry;
   /**
-   * The reason why the peer refuses a message of this queue, or undefined if no refused message is
+   * The peer's reason for refusing a message of this queue. Undefined if no refused message is
    * waiting for a retry.
    */
   reason: string | undefined;
@@ -78,8 +81,9 @@ export class BridgeLane {
   #due: Parcel[] = [];
 
   /**
-   * @param stored false if the queue's messages exist only in memory; a message that the peer
-   *   refuses is then dropped instead of retried
+   * Creates an empty queue of outgoing messages.
+   * @param stored true if the messages are also in storage. If false, a message that the peer
+   *   refuses is dropped instead of retried.
    */
   constructor(
     private readonly deps: BridgeContext,
@@ -129,9 +133,9 @@ export class BridgeLane {
   }
 
   /**
-   * Requeues a message that the peer refused while an earlier message of its topic was
-   * unacknowledged. The earlier message may be the only reason for the refusal. The message is
-   * resent once it is the oldest unfinished one of its topic.
+   * Schedules the resending of a message that the peer refused. The peer may have refused it only
+   * because an earlier message of the topic had failed. The message is therefore resent when all
+   * earlier messages of its topic are finished.
    */
   bounce(parcel: Parcel): void {
     if (aheadOf(parcel) === undefined) this.#offer(parcel);

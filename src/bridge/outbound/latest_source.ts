@@ -21,9 +21,9 @@ interface ValueChange {
 }
 
 /**
- * Forwards a `latest` channel over a bridge by sending the newest value of each changed topic to
- * the other broker. The lowest unacknowledged offset is stored, so that unsent changes are found
- * again after a restart.
+ * Forwards a `latest` channel (the newest value of each topic) to a remote broker. When a topic
+ * changes, only its newest value is sent. The lowest unacknowledged offset is stored, so that
+ * unsent changes are found again after a restart.
  */
 export class LatestSource implements BridgeSource {
   /** The changes that wait to be sent, by topic, in offset order. */
@@ -105,9 +105,9 @@ export class LatestSource implements BridgeSource {
   }
 
   /**
-   * Queues a changed value for sending to the other broker. `offset` is 0 if the change deletes a
-   * topic that had no local value. Such a deletion is still sent, because the other broker may have
-   * a value.
+   * Queues a changed value for sending to the remote broker.
+   * @param offset the storage offset of the change. It is 0 if the change deletes a topic that had
+   *   no local value. Such a deletion is still sent, because the remote broker may have a value.
    */
   changed(offset: Offset, message: Message): void {
     const { topic, timestamp, payload } = message;
@@ -145,8 +145,8 @@ export class LatestSource implements BridgeSource {
   }
 
   /**
-   * True if another value may be sent to the other broker now. It is false while the bridge is
-   * disconnected, so that unsent values keep waiting and can be replaced by newer ones.
+   * True if another value may be sent to the remote broker now. It is false while the bridge is
+   * disconnected. Unsent values then stay queued, where newer values can replace them.
    */
   get #hasRoom(): boolean {
     const { settings, connected, stopped } = this.rule.deps;

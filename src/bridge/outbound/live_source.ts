@@ -7,8 +7,8 @@ import type { BridgeLane } from "./lane.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
 /**
- * The size limit in bytes of the in-memory queue that fills when a bridge's connection is slower
- * than the publishers. Each message counts as its size plus a fixed overhead.
+ * The maximum size in bytes of a bridge rule's in-memory send queue. The queue grows when messages
+ * are published faster than the bridge can send them.
  */
 const QUEUE_BYTES = 32 * 1024 * 1024;
 const OVERHEAD_BYTES = 400;
@@ -27,8 +27,8 @@ interface QueuedBroadcast {
 export class LiveSource implements BridgeSource {
   /**
    * The publishes that the local broker has not yet accepted or refused, in order of arrival. The
-   * queue keeps that order for forwarding, because a publish that needs a storage write can be
-   * accepted after a later publish that needs none.
+   * broker may accept them out of order, because only some need a storage write. This queue makes
+   * the bridge forward them in their original order.
    */
   readonly #undecided = new Fifo<QueuedBroadcast>();
   readonly #waiting = new Set<QueuedBroadcast>();

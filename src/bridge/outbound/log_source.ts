@@ -13,14 +13,14 @@ import { ReadSize } from "./read_size.ts";
  */
 const READ_AHEAD = 256;
 /**
- * A payload shares the buffer of the read that returned it. If that buffer is larger than this, the
- * payload is copied so that the buffer can be freed.
+ * The size in bytes of the largest read buffer that a queued payload may point into. A payload in a
+ * larger buffer is copied, so that the buffer can be freed.
  */
 const SHARED_BYTES = 64 * 1024;
 
 /**
- * A stored message log that an outbound bridge rule forwards. It is either an append channel, or
- * the log that buffers messages on ordinary topics for a rule with the `keep` setting.
+ * A stored message log that a bridge rule reads and forwards. It is either an append channel or the
+ * rule's own buffer (the `keep` setting).
  */
 export interface Readable {
   readonly channel: ReadChannel;
@@ -41,19 +41,19 @@ interface TakenRecord {
 }
 
 /**
- * Forwards the records of a stored message log to the other broker, starting at the stored read
- * position. The number of records that are sent past the stored position is limited to the bridge's
- * Receive Maximum setting. A crash therefore causes at most that many duplicates.
+ * Forwards the records of a stored message log to the remote broker. After a restart, forwarding
+ * resumes at the stored read position. At most Receive Maximum records are sent beyond that
+ * position, so a crash causes at most that many duplicates.
  */
 export class LogSource implements BridgeSource {
   /**
-   * The offsets of the acknowledged records that the read position has passed in memory, but not
-   * yet in storage.
+   * The offsets of the records that the peer has acknowledged, but that are not yet included in the
+   * stored read position.
    */
   readonly #unstored = new Fifo<Offset>();
   /**
-   * The records that were queued for the other broker, in offset order, starting with the oldest
-   * unacknowledged one. Later records stay in the list even if they are acknowledged.
+   * The records that are being sent to the remote broker, in offset order. A record leaves the list
+   * when it and all earlier records are acknowledged.
    */
   readonly #open = new Fifo<TakenRecord>();
   readonly #read = new Fifo<StoredRecord>();
@@ -179,8 +179,8 @@ export class LogSource implements BridgeSource {
   }
 
   /**
-   * Schedules a write of the read position and sends more records. The function runs once for all
-   * acknowledgements that arrived in one socket read, so that they share one write.
+   * Handles new acknowledgements from the peer: schedules a write of the read position and sends
+   * more records. It runs once per socket read, so that several acknowledgements share one write.
    */
   readonly #answered = () => {
     this.#planned = false;

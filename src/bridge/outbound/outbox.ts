@@ -19,19 +19,19 @@ const QOS_2_IDS = 16;
 export const LAST_PUBLISH_ID = 65_000;
 
 /**
- * The maximum number of messages that a bridge sends from one of its outgoing queues before it
- * serves the next queue.
+ * The maximum number of messages that a bridge sends from one queue before it moves on to the next
+ * queue.
  */
 const TURN = 16;
 /**
- * The number of QoS 1 or 2 messages after which the bridge yields to the event loop, so that local
- * clients are served. The bridge yields even if it could send more.
+ * The bridge yields to the event loop after sending this many QoS 1 or 2 messages. This keeps a
+ * busy bridge from delaying local clients.
  */
 const BURST = 20;
 
 /**
- * The number of lost connections after which the oldest unacknowledged message is treated as
- * refused. The limit is needed because some brokers refuse a message by disconnecting.
+ * Some brokers refuse a message by disconnecting. A message therefore counts as refused after this
+ * many disconnects in which it was the oldest unacknowledged message.
  */
 const STRIKES = 3;
 
@@ -69,8 +69,9 @@ export class BridgeOutbox {
    */
   readonly #again = new Fifo<Flight>();
   /**
-   * The QoS 2 packet identifiers that the peer may still consider in use, although the bridge no
-   * longer tracks their messages. A PUBREL is sent for each one before it is used again.
+   * The QoS 2 packet identifiers of abandoned exchanges, for example from before a restart. The
+   * peer may still consider them in use. The bridge frees each one with a PUBREL before using it
+   * again.
    */
   readonly #doubtful = new Set(Array.from({ length: QOS_2_IDS }, (_, at) => at + 1));
   #releasing = false;
@@ -126,9 +127,11 @@ export class BridgeOutbox {
   }
 
   /**
-   * Handles the loss of the connection to the peer. If several connections have ended on the same
-   * unacknowledged message, that message is treated as refused and the result is true. This is
-   * needed because many brokers refuse a message by disconnecting, and MQTT 3.1.1 has no other way.
+   * Handles the loss of the connection to the peer. Returns true if the oldest unacknowledged
+   * message now counts as refused.
+   *
+   * Many brokers refuse a message by disconnecting, and MQTT 3.1.1 has no other way. A message
+   * therefore counts as refused when several connections have ended without its acknowledgement.
    */
   lost(reason: string): boolean {
     this.#link = undefined;

@@ -2,15 +2,15 @@ import type { Context } from "../../broker/context.ts";
 
 const SMALL_READ = 64;
 /**
- * The time in ms after a publish during which local clients count as active. The bridge reads its
- * backlog in small batches during that time.
+ * Local clients count as active for this many ms after a publish. While they are active, the bridge
+ * reads storage in small batches, so that it does not delay them.
  */
 const EXPECTED_MS = 500;
 
 /**
- * Chooses how many stored records a bridge reads at once when it has a backlog. Reads are small
- * while local clients publish. On a small gateway a backlog keeps all CPU cores busy, so a client's
- * PUBACK may have to wait for a whole read.
+ * Chooses how many records a bridge reads from storage at once. A large read can delay a local
+ * client's PUBACK, especially on a machine with few CPU cores. Reads are therefore kept small while
+ * local clients are publishing.
  */
 export class ReadSize {
   #publishes = 0;

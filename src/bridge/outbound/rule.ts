@@ -16,8 +16,8 @@ import type { BridgeLane } from "./lane.ts";
 export const BYTES_IN_HAND = 8 * 1024 * 1024;
 
 /**
- * Supplies the messages that an outbound bridge rule forwards, either from one channel or from the
- * ordinary topics that belong to no channel.
+ * Supplies the messages that an outbound bridge rule forwards. A rule has one source for each
+ * channel, and one for all topics outside channels.
  */
 export interface BridgeSource {
   readonly lane: BridgeLane;
@@ -36,13 +36,14 @@ export interface BridgeSource {
 export class OutboundRule {
   readonly sources: BridgeSource[] = [];
   /**
-   * The current storage error message, by channel name, for each channel that this rule cannot read
-   * or write.
+   * The current storage errors of this rule. The key is the channel name, and the value is the
+   * error text.
    */
   readonly failures = new Map<string, string>();
   readonly filter: string;
   /**
-   * The subscriber name under which this bridge rule's read positions are stored in the channels.
+   * The name that identifies this bridge rule as a subscriber. Channels store the rule's read
+   * position under this name.
    */
   readonly reader: string;
   readonly #mapping: TopicMapping;
@@ -63,8 +64,8 @@ export class OutboundRule {
   }
 
   /**
-   * Returns true if this rule must forward `message`: it is the bridge's first outbound rule that
-   * matches the topic, and forwarding would not cause a loop.
+   * Returns true if this rule must forward `message`. The rule must be the first one that matches
+   * the topic, and forwarding must not cause a loop.
    */
   takes(message: Message): boolean {
     if (!this.carries(message.topic)) return false;

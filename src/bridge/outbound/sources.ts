@@ -11,8 +11,8 @@ import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
 /**
- * Sets up forwarding for an outbound bridge rule, from each matching append or latest channel and
- * from the ordinary topics. Queue channels are never forwarded.
+ * Sets up forwarding for an outbound bridge rule. The rule reads every matching `append` or
+ * `latest` channel, and the topics outside channels. `queue` channels are never forwarded.
  * @param home the storage provider that holds the broker's sessions
  * @throws StorageFailure
  */

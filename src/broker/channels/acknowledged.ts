@@ -6,8 +6,8 @@ import {
 import type { Offset } from "../../storage/record.ts";
 
 /**
- * How far a subscriber has acknowledged a channel, in the form that is stored: the lowest
- * unacknowledged offset, and the ranges of higher offsets that are already acknowledged.
+ * A subscriber's read position in a channel. It consists of the lowest unacknowledged offset and
+ * the ranges of higher offsets that are already acknowledged.
  */
 export interface Standing {
   readonly offset: Offset;
@@ -54,13 +54,13 @@ function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[]
 }
 
 /**
- * Tracks the records that a reader of an append channel has acknowledged out of order, both before
- * and since the last broker restart.
+ * Tracks the records that a subscriber has acknowledged out of order. It includes acknowledgements
+ * from before the last broker restart.
  */
 export class Acknowledged {
   /**
-   * The ranges of offsets that were acknowledged before the last restart and that the subscriber
-   * has not reached again yet. The lowest range is last.
+   * The acknowledged offset ranges that were loaded from storage at startup, highest first. A range
+   * is removed when the subscriber's reading reaches it.
    */
   readonly #ahead: Stretch[];
   /** The highest acknowledged offset plus one. */
@@ -74,8 +74,8 @@ export class Acknowledged {
   }
 
   /**
-   * Skips the records that were acknowledged before the last restart: returns the first offset at
-   * or after `offset` that is not one of them. Successive calls must use ascending offsets.
+   * Returns the first offset from `offset` on that was not acknowledged before the last restart.
+   * Successive calls must use ascending offsets.
    */
   skip(offset: Offset): Offset {
     const ahead = this.#ahead;
@@ -86,8 +86,8 @@ export class Acknowledged {
   }
 
   /**
-   * Returns true if the record at `offset` was acknowledged before the last restart. Ranges of
-   * offsets that the subscriber has already passed are no longer known.
+   * Returns true if the record at `offset` was acknowledged before the last restart. This works
+   * only for offsets that the subscriber has not read past yet.
    */
   covers(offset: Offset): boolean {
     return this.#ahead.some(([from, to]) => from <= offset && offset < to);
@@ -103,9 +103,10 @@ export class Acknowledged {
   }
 
   /**
-   * Computes the read position to store for a subscriber that has read up to the offset `next`.
-   * `open` lists the unacknowledged offsets in ascending order. `limit` overrides the default
-   * maximum number of acknowledged ranges in the result.
+   * Computes the read position to store for a subscriber.
+   * @param open the unacknowledged offsets, in ascending order
+   * @param next the offset of the next record to read
+   * @param limit the maximum number of acknowledged ranges in the result; overrides the default
    */
   standing(open: Iterable<Offset>, next: Offset, limit?: number): Standing {
     // The start offsets of the ranges, which alternate between unacknowledged and acknowledged.

@@ -20,8 +20,8 @@ import type { Standing } from "./acknowledged.ts";
 import { PositionRounds } from "./position_rounds.ts";
 
 /**
- * A callback that receives each new record of a channel. The argument is undefined if the new
- * records cannot be passed directly, and the receiver must read them from storage.
+ * A callback that receives each new record of a channel. The argument is undefined if the callback
+ * must read the new records from storage itself.
  */
 export type Watcher = (record: StoredRecord | undefined) => void;
 
@@ -45,8 +45,9 @@ export class AppendChannel {
   positionsLost = 0;
   readonly tail = new Tail();
   /**
-   * The lowest offset at which a new consumer group may start. It marks where the channel ended
-   * when its storage was upgraded from an older format, and is undefined for other channels.
+   * The lowest offset at which a new consumer group may start. It is set only if the channel was
+   * upgraded from an older storage format. The value is the end of the channel at the time of that
+   * upgrade.
    */
   readonly #groupStart: Offset | undefined;
   readonly #consumers = new Map<Session, AppendConsumer>();
@@ -54,13 +55,14 @@ export class AppendChannel {
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
   #watched: SubscriptionTree<Watcher, Watcher> | undefined;
   /**
-   * The oldest offset that retention had kept when the consumers were last notified of a deletion.
+   * The oldest offset that was still stored after the last retention run. It is used to notice when
+   * retention has deleted more records.
    */
   #floor: Offset = 0;
   #end: Offset;
   /**
-   * The offset of the newest record that a session, a consumer group or a bridge may need. It shows
-   * whether the cache of recent records is still useful.
+   * The offset of the newest record that may have a subscriber. If many later records have no
+   * subscriber, the cache of recent records is useless and is cleared.
    */
   #wanted: Offset = -Infinity;
   /**
@@ -69,7 +71,10 @@ export class AppendChannel {
    */
   #last: { readonly delivery: Delivery; readonly labels: Labels } | undefined;
 
-  /** `subscribers` returns the sessions that have a filter matching a topic. */
+  /**
+   * Creates the channel.
+   * @param subscribers returns the sessions that subscribe to a topic
+   */
   constructor(
     readonly name: string,
     readonly store: AppendStore,
@@ -84,17 +89,20 @@ export class AppendChannel {
     this.#rounds = new PositionRounds(this.#consumers, context.timers, policy.retentionPeriodMs);
   }
 
-  /** The offset after the newest record that the channel has announced to its consumers. */
+  /**
+   * The end of the channel as its consumers see it: the offset of the newest committed record, plus
+   * one.
+   */
   get end(): Offset {
     return this.#end;
   }
 
   /**
-   * Called when a record has been committed to storage. Consumers that have caught up and whose
-   * filters match get the record directly from memory. Other consumers cause no work.
+   * Delivers a record that has just been committed to storage. Subscribers that have caught up get
+   * the record directly from memory. The others read it from storage later.
    *
-   * Records are always delivered in offset order. If the call for a record comes before the call
-   * for an earlier record, all consumers read both records from storage. The late call is then
+   * Calls can arrive out of offset order. If an offset is skipped, all subscribers read the new
+   * records from storage, which keeps them in order. The late call for the skipped offset is then
    * ignored.
    */
   recorded(offset: Offset, message: Message): void {
@@ -122,10 +130,11 @@ export class AppendChannel {
   }
 
   /**
-   * Registers a callback for new records, for a subscriber that is not a session, such as a bridge
-   * or a consumer group. `watcher` is called once for each of `filters` that matches a new record.
-   * @param trimmed is called with the oldest remaining offset after retention has deleted records
-   * @return a function that unregisters the callback
+   * Registers a callback for new records. Bridges and consumer groups use this method, because they
+   * have no session.
+   * @param watcher called for a new record, once for each of `filters` that matches it
+   * @param trimmed called with the oldest remaining offset after retention has deleted records
+   * @return a function that unregisters the callbacks
    */
   watch(
     filters: readonly string[],
@@ -207,9 +216,10 @@ export class AppendChannel {
   }
 
   /**
-   * Counts and remembers that retention deleted records before a subscriber had read them. The lost
-   * offsets run from `position` up to `floor`, the oldest offset still stored. `reader` is a
-   * session, or the name of a consumer group or a bridge rule.
+   * Records, for the statistics, that retention deleted records before a subscriber had read them.
+   * @param reader the session, or the name of the consumer group or bridge rule
+   * @param position the first lost offset
+   * @param floor the oldest offset that is still stored
    */
   passed(
     reader: Session | string,

@@ -27,14 +27,14 @@ interface ConsumedChannel extends ReadChannel {
 }
 
 /**
- * Delivers one append channel (a stored message log) to one session. The consumer tracks two
- * offsets: the lowest one not yet sent, and the lowest one not yet acknowledged. Only the second,
- * called the position, is stored.
+ * Delivers one append channel (a stored message log) to one session. The consumer's read position
+ * is its lowest unacknowledged offset. That position is stored, and delivery resumes there after a
+ * restart.
  *
- * A consumer that has caught up is "following": it moves with the end of the channel and is not
- * notified of records that its filters do not match. That progress is stored with the next
- * acknowledgement, when the connection ends, and periodically. If the broker crashes earlier, the
- * consumer only has to skip the same records again.
+ * A consumer that has caught up is notified only of records that match its filters. It skips all
+ * other records without any work. This progress is stored with the next acknowledgement, at a
+ * disconnect, and periodically. After a crash, the consumer may have to skip the same records
+ * again, which is harmless.
  */
 export class AppendConsumer implements DeliverySource {
   readonly neverSkips = true;
@@ -54,13 +54,13 @@ export class AppendConsumer implements DeliverySource {
   readonly #position: StoredPosition;
   #acknowledged = new Acknowledged();
   /**
-   * The offset at which the consumer is blocked because the client may not read that record. It is
-   * kept so that the warning is logged only once.
+   * The offset of the last record that blocked delivery because the client may not read it. The
+   * field prevents repeated warnings about the same record.
    */
   #heldAt: Offset = 0;
   /**
-   * The number of seek requests (moves of the read position) that are not answered yet, because the
-   * session's in-flight deliveries are still being updated in storage.
+   * The number of unfinished seek requests (requests to move the read position). No record is
+   * delivered while this number is above 0.
    */
   #seeking = 0;
 
@@ -121,8 +121,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Marks the record at `offset` as delivered at startup, so that it is not sent again. Finished
-   * and unacknowledged deliveries must be restored together in ascending order of their offsets.
+   * Marks the record at `offset` as already delivered, so that it is not sent again. Used at
+   * startup, when all deliveries, finished or not, must be restored in offset order.
    */
   restoreDone(offset: Offset): void {
     this.#acknowledged.note(offset);
@@ -159,8 +159,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Stops the consumer from advancing automatically with the end of the channel, and sets its read
-   * cursor to the next offset to send.
+   * Stops receiving new records directly from the channel. From now on, the consumer reads with its
+   * own cursor, starting at the next unsent record.
    */
   #standStill(): void {
     this.#cursor.moveTo(this.#next);
@@ -220,9 +220,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Called after retention has deleted the records below the offset `floor`. If the consumer has
-   * caught up but its stored position is below `floor`, the position is saved again. A restart
-   * would otherwise conclude that the consumer had lost records.
+   * Called after retention has deleted the records below the offset `floor`. A consumer that has
+   * caught up may still have an old position in storage. That position is updated now. Otherwise, a
+   * restart would wrongly conclude that the consumer had lost records.
    */
   trimmed(floor: Offset): void {
     if (this.#position.stored.offset < floor) this.storeFollowing();
@@ -408,9 +408,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Counts and logs the loss of records that retention deleted before they were sent to this
-   * connected consumer. `position` is the first lost offset, and `floor` is the oldest offset still
-   * stored, where delivery continues.
+   * Counts and logs records that retention deleted before they were sent to the client.
+   * @param position the first lost offset
+   * @param floor the oldest offset that is still stored, where delivery continues
    */
   #overtaken(position: Offset, floor: Offset): void {
     this.channel.passed(this.session, "consumer", position, floor);

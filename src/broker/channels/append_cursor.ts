@@ -17,19 +17,22 @@ const NONE: readonly StoredRecord[] = [];
 export interface ReadChannel {
   readonly store: AppendStore;
   readonly tail: Tail;
-  /** The offset after the newest record that the channel has announced to its subscribers. */
+  /**
+   * The end of the channel as its subscribers see it: the offset of the newest committed record,
+   * plus one.
+   */
   readonly end: Offset;
 }
 
 /**
- * A read cursor over an append channel (a stored message log). It returns the records that match a
- * set of topic filters in order, and skips other records without loading them. Sessions, bridge
- * rules and consumer groups use it. The cursor does not track acknowledgements and stores no
- * position.
+ * Reads the records of an append channel (a stored message log) in order. Only records that match
+ * the given topic filters are loaded. The cursor does not track acknowledgements and stores
+ * nothing.
  *
- * The caller gets the next record with `peek()` and then moves past that record. If `peek()`
- * returns nothing although the channel has more records, the caller awaits `fetch()` to load them.
- * At the end of the channel, the caller waits for a new record.
+ * To use the cursor:
+ * 1. Get the next record with `peek()`, and then move past it with `moveTo()`.
+ * 2. If `peek()` returns nothing and the channel has more records, await `fetch()` to load them.
+ * 3. At the end of the channel, wait for a new record.
  */
 export class AppendCursor {
   #at: Offset;
@@ -38,16 +41,16 @@ export class AppendCursor {
   #batchAt = 0;
   #batchEnd: Offset = 0;
   /**
-   * A counter that increases when the buffered records are discarded. A storage read that began
-   * before the increase ignores its result.
+   * A counter that increases whenever the buffered records are discarded. If it changes during a
+   * storage read, the result of that read is ignored.
    */
   #epoch = 0;
 
   /**
-   * @param filters returns the topic filters, or undefined to read every record; call `drop()` when
-   *   the filters change
-   * @param passed is called when retention has deleted unread records; it gets the cursor's offset
-   *   and the oldest offset that is still stored
+   * Creates a cursor at the offset `start`.
+   * @param filters returns the topic filters, or undefined to read every record. Call `drop()` when
+   *   the filters change.
+   * @param passed called when retention has deleted unread records
    */
   constructor(
     private readonly channel: ReadChannel,

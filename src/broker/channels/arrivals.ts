@@ -2,17 +2,18 @@ import type { Offset } from "../../storage/record.ts";
 import { EARLY_REPORTS, Watermark } from "../broadcast/watermark.ts";
 
 /**
- * Tracks the commit notifications of a `latest` channel, which can arrive out of order. The purpose
- * is that an old value of a topic is never sent after a newer one. Topics are remembered only while
- * an earlier notification is missing. A notification that arrives in order therefore costs one
- * comparison, and no subscriber needs a table of all topics.
+ * Prevents a `latest` channel from sending an old value of a topic after a newer one. This could
+ * happen because storage may report its commits out of order.
+ *
+ * The class remembers topics only while an earlier commit has not been reported yet. Commits that
+ * are reported in order therefore need no memory.
  */
 export class Arrivals {
   readonly #reported: Watermark;
   #end: Offset;
   /**
-   * For each topic, the highest offset whose commit notification arrived while an earlier
-   * notification was still missing.
+   * The highest committed offset of each topic. Entries are added only while storage reports its
+   * commits out of order.
    */
   readonly #newest = new Map<string, Offset>();
 
@@ -22,7 +23,7 @@ export class Arrivals {
     this.#end = next;
   }
 
-  /** The offset after the highest offset whose commit notification has arrived. */
+  /** The highest offset that storage has reported as committed, plus one. */
   get end(): Offset {
     return this.#end;
   }

@@ -17,27 +17,26 @@ import { GroupReader } from "./group_reader.ts";
 import { saveTo } from "./stored_position.ts";
 
 /**
- * The maximum number of groups without members that keep their positions. The limit is needed
- * because clients can create groups under any name.
+ * The maximum number of empty consumer groups whose read positions are kept. The limit is needed
+ * because clients can create any number of groups.
  */
 const MOST_EMPTY_GROUPS = 1_000;
 
 /**
- * The minimum time in ms for which a consumer group without members keeps its read positions after
- * a broker start. This gives the members time to reconnect, however long they have been absent.
+ * After a broker start, an empty consumer group keeps its read positions for at least this many ms.
+ * This gives its members time to reconnect, even after a long downtime.
  */
 const RETURN_MS = 3_600_000;
 
 /**
  * Manages the read positions of consumer groups. A consumer group is a shared subscription that
  * reads append channels (stored message logs). This class decides where a new group starts reading.
- * It deletes a group's positions when the group has had no member for the time set in
- * `limits.max_session_expiry`.
+ * It also deletes the positions of groups that stay empty for `limits.max_session_expiry`.
  */
 export class ConsumerGroups {
   /**
-   * For each consumer group, the objects that deliver channels to the group, one per channel. The
-   * key is the group's name, `$share/<ShareName>/<filter>`.
+   * The readers of each consumer group. A group has one reader for each channel that it consumes.
+   * The key is the group's name, `$share/<ShareName>/<filter>`.
    */
   readonly #readers = new Map<string, GroupReader[]>();
   /**
@@ -62,9 +61,10 @@ export class ConsumerGroups {
   }
 
   /**
-   * Creates a stored read position for the consumer group `name` in each append channel that its
-   * topic filter can match. If `fromNow` is true, new positions start at the end of the channel.
-   * The caller must keep the group locked until the subscribing session has joined it.
+   * Stores an initial read position for the consumer group `name` in each matching append channel.
+   * Existing positions are not changed. The caller must keep the group locked until the subscribing
+   * session has joined it.
+   * @param fromNow true to start at the end of each channel
    * @throws StorageFailure
    */
   async open(name: string, fromNow: boolean): Promise<void> {
@@ -171,10 +171,11 @@ export class ConsumerGroups {
   // ------------------------------------------------------------------------------- start and stop
 
   /**
-   * Loads the read positions of all consumer groups at startup, after the sessions are loaded and
-   * before the first publish. A stored group that has no position starts at the end of the channel.
-   * Such a group comes from an older broker version, which kept separate copies of the group's
-   * undelivered messages.
+   * Loads the read positions of all consumer groups at startup. Call it after the sessions are
+   * loaded and before the first publish.
+   *
+   * A group that was stored by an older broker version has no position. It starts at the end of the
+   * channel, because that version stored its undelivered messages separately.
    */
   async restore(
     channels: readonly AppendChannel[],

@@ -39,8 +39,8 @@ export interface JobFailure {
 }
 
 /**
- * Builds the dead letter for a job. It keeps the job's message and receipt time, adds one level to
- * the topic, and appends `saguin-dlq-*` User Properties after the publisher's.
+ * Builds the dead letter for a failed job. The dead letter is a copy of the job's message with one
+ * extra topic level. Details of the failure are appended as `saguin-dlq-*` User Properties.
  */
 export function deadLetter(job: Job, { queue, filter, reason, at }: JobFailure): Message {
   const headers: [string, string][] = [
@@ -133,9 +133,10 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Moves a job that is assigned to a worker under `lease` to the dead-letter channel. `attempt` is
-   * the number of the current delivery attempt, in case storage has not counted that attempt yet.
-   * Returns false if the job was not moved. A move that fails with an error is retried later.
+   * Moves a job that a worker was processing to the dead-letter channel. Returns false if the job
+   * was not moved. After a storage error, the move is retried later.
+   * @param attempt the number of the current delivery attempt, which storage may not have counted
+   *   yet
    */
   async moveHeld(
     lease: Lease,
@@ -155,8 +156,8 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Moves a job to the dead-letter channel when it is found to have expired just before it would be
-   * sent to a worker. Returns false if the job was not moved.
+   * Moves an expired job to the dead-letter channel instead of sending it to a worker. Returns
+   * false if the job was not moved.
    */
   async moveOffered(lease: Lease): Promise<boolean> {
     const moved = await this.moveHeld(lease, "expired", undefined);
@@ -196,8 +197,8 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Schedules another search for expired and failed jobs after a short delay, to retry a failed
-   * move to the dead-letter channel.
+   * Retries a failed move to the dead-letter channel after a short delay. The retry searches again
+   * for all expired and failed jobs.
    */
   #retrySoon(): void {
     if (this.#retrying) return;
@@ -210,9 +211,9 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Moves the jobs that have expired at the time `now`, or have no delivery attempts left, to the
-   * dead-letter channel. Jobs that a worker is processing are not moved. Resolves to the number of
-   * jobs moved. Overlapping calls share one run and its result.
+   * Moves all expired jobs, and all jobs without attempts left, to the dead-letter channel. Jobs
+   * that a worker is processing are not moved. Resolves to the number of jobs moved. Overlapping
+   * calls share one run.
    */
   sweep(now: Nanoseconds): Promise<number> {
     this.#sweep ??= this.#moveOverdue(now).finally(() => this.#sweep = undefined);

@@ -11,9 +11,9 @@ const RECORDS_A_WRITE = 250;
 const BYTES_A_WRITE = 1024 * 1024;
 
 /**
- * Erases the stored messages whose topic matches `filter` from append channels, latest channels and
- * the store of retained messages. Returns how many were erased. Queue jobs and messages that are
- * already being delivered are not erased.
+ * Erases the stored messages whose topic matches `filter`, and returns their numbers. It searches
+ * the append channels, the latest channels and the retained messages. Queue jobs and messages that
+ * are already being delivered are not erased.
  * @throws StorageFailure
  */
 export async function eraseTopics(

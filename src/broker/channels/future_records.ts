@@ -1,8 +1,7 @@
 /**
- * Handles stored records whose timestamps are in the future, because the system clock was different
- * in an earlier run of the broker. The timestamps are not rewritten, because the current clock may
- * be the wrong one. Instead, such records get special treatment in retention and in searches by
- * time.
+ * Handles stored records whose timestamps are in the future. Such records exist if the system clock
+ * was different in an earlier run of the broker. Their timestamps are never rewritten, because the
+ * current clock may be the wrong one. Instead, retention and searches by time treat them specially.
  */
 import {
   adjustForClockStep,
@@ -25,9 +24,9 @@ async function stampAt(store: AppendStore, offset: Offset): Promise<Nanoseconds>
 }
 
 /**
- * Returns the first offset, starting at `from`, whose record has a timestamp for which `within`
- * returns false. It uses an exponential search, so it assumes that the accepted records are
- * consecutive.
+ * Finds the end of a run of records whose timestamps satisfy `within`. The run starts at the offset
+ * `from`. Returns the first offset after the run. The search is exponential, so it assumes that the
+ * run has no gaps.
  */
 async function endOfStretch(
   store: AppendStore,
@@ -49,10 +48,11 @@ async function endOfStretch(
 }
 
 /**
- * Applies retention to the oldest records of a channel if their timestamps are in the future, so
- * that their real age is unknown. The records are deleted once they are certainly older than the
- * retention period `periodMs`. That is certain if the broker's uptime `runMs` exceeds the period,
- * or if the next record after them has expired.
+ * Applies retention to records at the start of a channel whose timestamps are in the future. Their
+ * real age is unknown, so they are deleted only when they are certainly too old. That is true in
+ * two cases:
+ * - The broker's uptime `runMs` exceeds the retention period `periodMs`.
+ * - The record that follows them has expired.
  */
 export async function trimFuture(
   store: AppendStore,
@@ -78,9 +78,11 @@ export async function trimFuture(
 }
 
 /**
- * Finds the first record that was stored at or after `time`, allowing for timestamps from a wrong
- * clock. For example, a record dated one hour in the future is treated as one hour old. If `time`
- * itself is in the future, timestamps are compared unchanged.
+ * Finds the first record that was stored at or after `time`.
+ *
+ * A record with a future timestamp was stored under a wrong clock, so its age is estimated. For
+ * example, a record dated one hour ahead counts as one hour old. No estimate is made if `time`
+ * itself is in the future.
  */
 export async function firstSince(
   store: AppendStore,
@@ -100,9 +102,9 @@ export async function firstSince(
 }
 
 /**
- * Deletes the stored values whose timestamps are in the future. Call this function only when the
- * broker has run for longer than the retention period, so that these values are certainly too old.
- * It reads every value in the store.
+ * Deletes the stored values whose timestamps are in the future. These values come from an earlier
+ * run of the broker. Call this function only when the uptime exceeds the retention period, because
+ * only then are they certainly too old. It reads every value in the store.
  */
 export async function removeFutureValues(store: LatestStore, clock: Clock): Promise<Removed> {
   const total = { removed: 0, freed: 0 };

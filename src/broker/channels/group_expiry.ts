@@ -14,7 +14,10 @@ export class GroupExpiry {
   /** The time in ms on the monotonic clock at which the timer fires. */
   #timerDue = Infinity;
 
-  /** `onExpiry` is called when a record that was blocking the consumer group has expired. */
+  /**
+   * Creates the expiry check for one consumer group.
+   * @param onExpiry called when an undeliverable record has expired, so that the group can move on
+   */
   constructor(
     private readonly configuration: ShareConfiguration,
     private readonly context: Pick<Context, "clock" | "timers">,
@@ -26,8 +29,8 @@ export class GroupExpiry {
   }
 
   /**
-   * Sets a timer for the expiry of a record at which the group is blocked. Without the timer,
-   * nothing would make the group check that record again.
+   * Sets a timer for the expiry of a record that no group member can receive. When the timer fires,
+   * the group can drop the record and continue.
    */
   watch(message: Message): void {
     const { clock, timers } = this.context;

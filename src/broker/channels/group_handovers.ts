@@ -21,9 +21,9 @@ export interface HandoverOwner {
   readonly group: string;
   readonly position: StoredPosition;
   /**
-   * Called before a QoS 2 record is sent to a session that is not persistent. The group's next
-   * stored read position must count the record as delivered, so that no second member gets it after
-   * a crash.
+   * Called before a QoS 2 record is sent to a non-persistent session. The group must mark the
+   * record as delivered in its next write to storage. Otherwise, a second member could get the
+   * record after a crash.
    */
   reserved(open: OpenRecord): void;
   /**
@@ -37,15 +37,15 @@ export interface HandoverOwner {
    */
   returned(open: OpenRecord): void;
   /**
-   * Called when a QoS 2 delivery from `lane`, the queue of one topic partition, has finished or its
-   * member has disconnected.
+   * Called when a member has finished a QoS 2 delivery or has disconnected. `lane` is the queue
+   * that the record came from.
    */
   leaves(lane: GroupLane): void;
 }
 
 /**
  * A QoS 2 record that a consumer group assigned to a session before the broker restarted. The
- * group's stored read position may not include the record yet.
+ * record must not be given to another member.
  */
 export interface HandedByGroup {
   readonly channel: string;
@@ -62,8 +62,8 @@ export interface HandedByGroup {
 interface Handover {
   readonly session: Session;
   /**
-   * The stored records of the session's unacknowledged deliveries, or undefined if the session is
-   * not kept in storage.
+   * The storage rows that track the session's unacknowledged deliveries. Undefined if the session
+   * is not persistent.
    */
   readonly rows: ChannelRows | undefined;
   /**
@@ -71,21 +71,21 @@ interface Handover {
    */
   open: OpenRecord | undefined;
   /**
-   * The queue of the topic partition that the record came from. To keep topics in order, the
-   * partition stays with this member while the field is set.
+   * The queue that the record came from. While the field is set, an ordered group sends that
+   * queue's records only to this member.
    */
   lane: GroupLane | undefined;
 }
 
 /**
- * Sends the records of one channel to the members of one consumer group at QoS 2. Such a record
- * must never go to a second member (MQTT-4.8.2-5), so its assignment to a member (the "handover")
- * is stored before the PUBLISH is sent. The group then treats the record as delivered, and the
- * session finishes the QoS 2 exchange whenever it is connected.
+ * Sends a consumer group's QoS 2 records to its members. A QoS 2 record must never go to a second
+ * member (MQTT-4.8.2-5). The choice of the member (the "handover") is therefore stored before the
+ * PUBLISH is sent. After that, the group treats the record as delivered.
  *
- * For a session that is kept in storage, the assignment is stored as an in-flight delivery of the
- * session. That entry is removed only after the group's read position is stored. For any other
- * session, the group's read position is stored before the PUBLISH.
+ * What is stored depends on the member's session:
+ * - Persistent session: the record is stored as an in-flight delivery of the session. That entry is
+ *   removed only after the group's read position is stored.
+ * - Any other session: the group's read position is stored, with the record marked as delivered.
  */
 export class GroupHandovers implements WindowSource, RowOrigin {
   readonly neverSkips = true;
@@ -93,13 +93,14 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   readonly group: string;
   readonly #handovers = new TurnoverMap<WindowEntry, Handover>();
   /**
-   * For each session, the number of QoS 2 records whose assignment to that session is still being
-   * written to storage.
+   * For each session, the number of QoS 2 records that wait for a storage write before they can be
+   * sent.
    */
   readonly #storing = new Map<Session, number>();
   /**
-   * The offsets of the QoS 2 records that are not sent yet, but that the group's stored read
-   * position must already count as delivered. This prevents a second delivery after a crash.
+   * The offsets of the QoS 2 records that are about to be sent to non-persistent sessions. The
+   * group stores them as delivered before it sends them. This prevents a second delivery after a
+   * crash.
    */
   readonly #reserved = new Set<Offset>();
   /**
@@ -178,8 +179,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Marks that the assignment of a QoS 2 record to a member is no longer waiting for a storage
-   * write. Returns the record, or undefined if the assignment was not waiting.
+   * Ends the wait of a QoS 2 delivery for its storage write. Returns the delivery's record, or
+   * undefined if the delivery was not waiting.
    */
   #endStoring(handover: Handover | undefined): OpenRecord | undefined {
     if (handover?.open === undefined) return undefined;
@@ -222,9 +223,9 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Called for each unfinished QoS 2 delivery when a member's connection closes. Lets other members
-   * take over the record's topic partition. The record goes back to the group only if it is unsent
-   * and the session is not kept in storage. Returns true in that case.
+   * Called for each unfinished QoS 2 delivery when a member disconnects. Returns true if the record
+   * goes back to the consumer group. That happens only if the record is unsent and the session is
+   * not persistent. In every case, other members may now get later records of the same topics.
    */
   takesBack(entry: WindowEntry): boolean {
     const handover = this.#handovers.get(entry);
@@ -280,10 +281,11 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Called when the consumer group's read position is moved to `offset`. Cancels the QoS 2
-   * deliveries that have not been sent. Deliveries in progress continue. Those at or after `offset`
-   * are unlinked from the group in storage, so that a restart does not skip their records.
+   * Called when the consumer group's read position is moved to `offset`. Unsent QoS 2 deliveries
+   * are cancelled, and those already sent continue.
    *
+   * After a restart, the group skips the records of its stored deliveries. Records from `offset` on
+   * must now be read again, so their deliveries are unlinked from the group.
    * @return the sessions whose stored in-flight deliveries have changed
    */
   seek(offset: Offset): Set<Session> {

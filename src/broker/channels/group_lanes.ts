@@ -11,21 +11,21 @@ export interface OpenRecord {
 }
 
 /**
- * A queue of a consumer group's unsent records for one partition ("slice") of the topics. The
- * records of a partition are sent in order. A group that does not preserve the order of topics has
- * a single partition.
+ * A queue of unsent records of a consumer group. The records are sent in order. A group that keeps
+ * each topic in order hashes its topics into several such queues. Any other group has a single
+ * queue.
  */
 export class GroupLane {
   /**
-   * The member that was last sent a record from this queue. Undefined when all sent records of the
-   * queue are finished.
+   * The member that has unacknowledged records from this queue. If there are several, it is the one
+   * that got the last record. Undefined if there is none.
    */
   holder: Session | undefined;
   out = 0;
   readonly #fresh = new Fifo<OpenRecord>();
   /**
-   * The records that came back from a member unacknowledged. They are sent before the records that
-   * have never been sent. When the array is sorted, the oldest record is last.
+   * The requeued records, which a member received but did not acknowledge. They are sent before all
+   * new records. The array is sorted on demand, with the oldest record last.
    */
   readonly #returned: OpenRecord[] = [];
   #sorted = true;
@@ -55,18 +55,15 @@ export class GroupLane {
 }
 
 /**
- * Keeps a consumer group's unsent records in one queue ("lane") for each partition of the topics,
- * so that a slow member blocks only its own partitions.
+ * Holds all unsent records of a consumer group. The topics are split into partitions, and each
+ * partition has its own queue ("lane"). A slow member therefore blocks only its own partitions.
  */
 export class Lanes {
   /** The total number of unsent records in the queues of all topic partitions. */
   length = 0;
   bytes = 0;
   readonly #lanes: (GroupLane | undefined)[] = [];
-  /**
-   * The per-partition queues that have unsent records and are not blocked, in the order in which
-   * they will be tried.
-   */
+  /** The queues that have records ready to send, in the order in which they will be served. */
   readonly #due = new Fifo<GroupLane>();
   readonly #blocked: GroupLane[] = [];
 
@@ -82,8 +79,8 @@ export class Lanes {
   }
 
   /**
-   * Lets delivery try again all per-partition queues whose first record no member could take,
-   * because members may have capacity now.
+   * Makes all blocked queues ready for another delivery attempt. A queue is blocked when no member
+   * could take its first record.
    */
   unblock(): void {
     for (const lane of this.#blocked) this.#due.push(lane);
@@ -91,9 +88,9 @@ export class Lanes {
   }
 
   /**
-   * Tries to send one record. Passes the first record of each unblocked per-partition queue to the
-   * callback `hand`, round-robin, until the callback accepts a record. Returns false if no record
-   * was accepted.
+   * Tries to send one record, and returns true on success. The queues are tried round-robin. The
+   * callback `hand` gets the first record of a queue, and returns true if it has handled that
+   * record.
    */
   offer(hand: (open: OpenRecord) => boolean): boolean {
     for (let lane = this.#due.peek(); lane !== undefined; lane = this.#due.peek()) {

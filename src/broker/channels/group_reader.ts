@@ -21,9 +21,9 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { logAndWait } from "../../platform/retry.ts";
 
 /**
- * The maximum number of records that a consumer group loads before its members can take them.
- * Reading ahead lets storage reads run during delivery. In a group that assigns each topic to one
- * member, it also finds records for the members that have capacity.
+ * The maximum number of records that a consumer group reads ahead into memory. Reading ahead lets
+ * storage reads overlap with delivery. It also lets fast members continue while records wait for a
+ * slow member.
  */
 const AHEAD_RECORDS = 2_048;
 const AHEAD_BYTES = 1024 * 1024;
@@ -44,8 +44,8 @@ export interface Lag {
   /** The lowest offset that is not acknowledged. */
   readonly position: Offset;
   /**
-   * The number of records that the group has not acknowledged. Records that have not been loaded
-   * yet are all counted, even if they do not match the group's topic filter.
+   * The number of records that the group has not acknowledged. The number may be too high, because
+   * unread records are counted without checking the group's topic filter.
    */
   readonly records: number;
   /** The age in seconds of the oldest unacknowledged record. */
@@ -77,9 +77,9 @@ export class GroupReader implements Feed, WindowSource {
   #lanes = new Lanes();
   #acknowledged: Acknowledged;
   /**
-   * A counter that increases whenever the group's read position is reset, as by a seek request.
-   * Each delivery carries the current value, so that acknowledgements of deliveries from before the
-   * reset can be ignored.
+   * A counter that increases whenever the group's read position is reset, for example by a seek
+   * request. Each delivery remembers the current value. An acknowledgement is ignored if its
+   * delivery has an older value.
    */
   #epoch = 0;
   /**
@@ -178,8 +178,8 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Returns the next unacknowledged record if it is in memory. If it must be fetched, returns
-   * undefined and wakes the group when the read has finished.
+   * Returns the next unacknowledged record if it is in memory. Otherwise returns undefined, and
+   * starts a storage read if more records exist. Delivery continues when that read has finished.
    */
   #peek(): StoredRecord | undefined {
     if (this.#state === "following" || this.#fetching) return undefined;
@@ -280,8 +280,10 @@ export class GroupReader implements Feed, WindowSource {
 
   /**
    * Sends a record to a member of the consumer group, or drops the record if it has expired.
-   * Returns false if the record must wait. In a group that preserves the order of each topic,
-   * topics move to another member only when their earlier records are acknowledged.
+   * Returns false if the record must wait.
+   *
+   * Some groups keep each topic in order. There, a record also waits while another member has
+   * unacknowledged records from the same partition of topics.
    */
   readonly #hand = (open: OpenRecord): boolean => {
     const { record, bytes, lane } = open;
@@ -358,9 +360,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Handles a record that no connected member can receive, because the members lack the read
-   * permission or their Maximum Packet Size is too small. Returns true if the group skips the
-   * record, and false if the group must wait at that record.
+   * Handles a record that no connected member can receive. Either the members may not read it, or
+   * it exceeds their Maximum Packet Size. Returns true if the group skips the record, and false if
+   * the group must wait.
    */
   #skipOrHold(record: StoredRecord): boolean {
     const { offset, message } = record;
@@ -483,9 +485,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Stores the in-flight deliveries of `sessions` and of all group members after the group's read
-   * position was moved. If a delivery from before the move stayed in storage, a restart would treat
-   * its record as already delivered.
+   * Updates the stored in-flight deliveries after the group's read position was moved. This is done
+   * for `sessions` and for all group members. Without the update, a restart could skip records that
+   * must be delivered again.
    */
   async #storeRows(sessions: Set<Session>): Promise<void> {
     for (const { session } of this.group.members.all) sessions.add(session);

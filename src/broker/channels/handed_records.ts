@@ -4,9 +4,9 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
 /**
- * Completes the QoS 2 deliveries that a persistent session had in flight before a restart, when no
- * subscription to the channel is responsible for them. If a delivery came from a consumer group
- * that still exists, the group takes the delivery over.
+ * Completes QoS 2 deliveries that were in flight before a restart and that no current subscription
+ * owns. If a delivery came from a consumer group that still exists, that group completes it
+ * instead.
  */
 export class HandedRecords implements WindowSource {
   readonly neverSkips = true;

@@ -20,8 +20,9 @@ import { LatestView, type ViewRequest } from "./latest_view.ts";
 const CACHED_TOPICS = 8_192;
 
 /**
- * Changes are ordered by their storage offsets, but the deletion of a topic that had no value is
- * not stored and has no offset. Such a deletion is ordered at the newest offset plus this fraction.
+ * Changes are normally ordered by their storage offsets. Deleting a topic that has no value stores
+ * nothing, so that change has no offset. It is ordered as if its offset were the newest offset plus
+ * this fraction.
  */
 const BETWEEN_OFFSETS = 0.5;
 
@@ -48,9 +49,8 @@ export class LatestChannel {
   /** The number of values and deletion markers that retention has removed. */
   retentionRemoved = 0;
   /**
-   * The callbacks of subscribers that are not sessions, such as bridges. They are called for every
-   * change. The offset is 0 if the change deletes a topic that had no value, because nothing was
-   * stored.
+   * The callbacks that are called for every change of a value. Bridges use them. The offset is 0 if
+   * nothing was stored, which happens when a topic without a value is deleted.
    */
   readonly watchers: ((offset: Offset, message: Message) => void)[] = [];
   readonly arrivals: Arrivals;
@@ -73,9 +73,9 @@ export class LatestChannel {
   // -------------------------------------------------------------------------------------- changes
 
   /**
-   * Called when a new value of a topic has been committed to storage. An empty payload means that
-   * the topic's value was deleted. Calls come once per offset, but not always in order, so a change
-   * is ignored if a newer change of its topic came first.
+   * Delivers a new value of a topic after it has been committed to storage. An empty payload means
+   * that the value was deleted. Calls can arrive out of order, so a value is ignored if a newer one
+   * was already reported.
    */
   recorded(offset: Offset, message: Message): void {
     const { log } = this.context;
@@ -142,9 +142,9 @@ export class LatestChannel {
   }
 
   /**
-   * Starts delivering the channel to `session` for the topic filters in `requests`, in addition to
-   * any earlier filters. The session must already have these subscriptions, and their SUBACK must
-   * be written. An offline session is served when it reconnects.
+   * Starts delivering the channel to `session` for the topic filters in `requests`. Earlier filters
+   * stay active. Call it after the subscriptions were added to the session and the SUBACK was
+   * written.
    */
   join(session: Session, requests: readonly ViewRequest[]): LatestView {
     let view = this.#views.get(session);
@@ -165,18 +165,16 @@ export class LatestChannel {
   }
 
   /**
-   * Records at startup that `session` has unfinished QoS 2 deliveries of the values at `offsets`.
-   * These values are then left out when the session is sent the current values, to avoid
-   * duplicates.
+   * Remembers which values were in flight to `session` at QoS 2 when the broker restarted. These
+   * values are skipped when delivery resumes, so that the client gets no duplicates.
    */
   sentBeforeStart(session: Session, offsets: readonly Offset[]): void {
     this.#sentBeforeStart.set(session, new Set(offsets));
   }
 
   /**
-   * Removes from `view` the topic filters that `session` has unsubscribed from, once there are many
-   * such filters. The cleanup can wait, because stale filters cause no deliveries and only use
-   * memory.
+   * Removes the topic filters that `session` has unsubscribed from. The cleanup runs only when many
+   * such filters have accumulated in `view`. Until then they use memory but cause no deliveries.
    */
   #forgetUnsubscribed(view: LatestView, session: Session): void {
     if (view.filters.size < 2 * session.subscriptions.size) return;
@@ -234,7 +232,10 @@ export class LatestChannel {
   }
 }
 
-/** Returns the time before which a record is older than `periodMs`, or 0n if there is no period. */
+/**
+ * Returns the time that lies `periodMs` before `now`. Older records have expired. Returns 0n if no
+ * period is set.
+ */
 function cutoff(now: Nanoseconds, periodMs: number | undefined): Nanoseconds {
   if (periodMs === undefined) return 0n;
   const before = now - fromMilliseconds(periodMs);

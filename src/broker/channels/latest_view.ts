@@ -33,8 +33,8 @@ import { ValueSender } from "./value_sender.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 
 /**
- * The fraction of the setting `limits.session_queue_bytes` that a session may use to queue the
- * changes of one channel in memory. Changes that do not fit are read from storage later.
+ * The memory limit for one session's queued changes of one channel, as a fraction of
+ * `limits.session_queue_bytes`. Changes that do not fit are read from storage later.
  */
 const WAITING_SHARE = 1 / 4;
 
@@ -67,22 +67,21 @@ export interface ViewRequest {
 }
 
 /**
- * Delivers a `latest` channel (the newest value of each topic) to one session: first the current
- * values, and then the changes.
+ * Delivers a `latest` channel (the newest value of each topic) to one session. The session first
+ * gets the current values, and then the changes.
  *
- * Values that still have to be sent come from four sources, in this order:
- * 1. The running scan of the channel's storage.
- * 2. The next scan.
- * 3. The changes queued in memory, one for each topic.
+ * Values are sent in this order:
+ * 1. The values from the running scan of the channel's storage.
+ * 2. The values from the next scan.
+ * 3. The changes that are queued in memory, one for each topic.
  * 4. The changes that did not fit in memory, which are read from storage again.
  *
- * Changes wait while a scan runs. A scanned value is newer than everything sent before the scan
- * began, and is not newer than a queued change. A topic therefore never goes back to an older
- * value, and this class need not remember every topic. It remembers only the topics with
- * unacknowledged deliveries, and the values that a scan found before their commit notification
- * arrived.
+ * Changes wait while a scan runs. A scanned value is never older than one that was sent earlier. It
+ * is skipped if a newer change is queued. A topic therefore never goes back to an older value, and
+ * the class need not remember every topic.
  *
- * While the session is offline, only the lowest offset that it still has to receive is updated.
+ * While the session is offline, nothing is queued. The class only remembers the offset from which
+ * delivery must continue.
  */
 export class LatestView implements DeliverySource {
   readonly neverSkips = true;
@@ -97,8 +96,9 @@ export class LatestView implements DeliverySource {
   #spilled: Offset = NOTHING;
   #mark: Offset = NOTHING;
   /**
-   * The lowest offset of a value that could not be sent because it exceeded the client's Maximum
-   * Packet Size. The offset is reset only when a new SUBSCRIBE asks for all current values.
+   * The lowest offset of a value that was too large for the client's Maximum Packet Size. Delivery
+   * is retried from this offset on each reconnect. Only a SUBSCRIBE that asks for all current
+   * values resets the field.
    */
   #held: Offset = NOTHING;
   /**
@@ -126,9 +126,8 @@ export class LatestView implements DeliverySource {
   readonly #ahead = new ValuesAhead();
   readonly #onWire = new TopicsOnWire();
   /**
-   * The topics on which the client got a live value that could not be stored. When values are read
-   * from storage again after a reload of the ACL file, these topics are skipped because their
-   * stored values are older. Created on first use.
+   * The topics whose newest value was sent to the client but could not be stored. Storage holds an
+   * older value for these topics, and that value must not be sent afterwards. Created on first use.
    */
   #unstored: UnstoredTopics | undefined;
   /** True while delivery is paused until a failed storage read is retried. */
@@ -215,8 +214,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Returns a storage scan of the current values that has not begun yet, and creates one if needed.
-   * New topic filters are added to that scan, so many SUBSCRIBE packets share one scan.
+   * Returns a storage scan that has not started yet, and creates one if needed. The caller adds its
+   * topic filters to the scan. In this way, several SUBSCRIBE packets share one scan.
    */
   #scanToJoin(): LatestScan {
     if (this.#nextScan !== undefined) return this.#nextScan;
@@ -238,9 +237,8 @@ export class LatestView implements DeliverySource {
   // -------------------------------------------------------------------------------------- changes
 
   /**
-   * Sends a newly stored value of a subscribed topic to the session, or queues the value. `order`
-   * is the sequence number of the change, normally its offset. The deletion of a topic that had no
-   * value has no offset, so it gets a fractional number.
+   * Sends a changed value to the session, or queues it.
+   * @param order the sequence number of the change, which is normally its storage offset
    */
   changed(record: StoredRecord, order: number): void {
     const { topic } = record.message;
@@ -406,9 +404,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Sends one value to the session. The value is skipped if no subscription matches it any more, if
-   * it is older than the retention period, or if the client may not read it. Returns "blocked" if
-   * the session has no capacity now.
+   * Sends one value to the session. Returns "blocked" if the session has no capacity now. The value
+   * is skipped if it matches no subscription, has expired, or may not be read by the client.
    */
   #hand(
     record: StoredRecord,
@@ -453,8 +450,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Called when the client's permissions have changed. Schedules a new storage read of the values
-   * that were skipped because the client was not allowed to read them.
+   * Called when the client's permissions have changed. Values that were skipped for lack of
+   * permission are read from storage again.
    */
   permissionsChanged(): void {
     this.#spilled = Math.min(this.#spilled, this.#refused);
@@ -511,10 +508,11 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides whether an unacknowledged delivery is kept for resending when the session is resumed.
-   * The PUBLISH is not resent if the topic has a newer value, or if the value has expired or may no
-   * longer be read. At QoS 2, a PUBREL is sent instead. Without the PUBREL, the client could treat
-   * the next message with the same packet identifier as a duplicate.
+   * Decides whether an unacknowledged delivery is kept when the session is resumed. The PUBLISH is
+   * not resent if its value is outdated, has expired or may no longer be read.
+   *
+   * At QoS 2, a PUBREL is then sent instead, to free the packet identifier. Otherwise, the client
+   * could treat the next message with that identifier as a duplicate.
    */
   resend(entry: WindowEntry): boolean {
     if (entry.state !== "sent") return true;
@@ -531,9 +529,9 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides whether to keep an unacknowledged delivery for resending after the session has
-   * unsubscribed from the channel. If the session has subscribed again since, the old value is not
-   * resent.
+   * Decides whether an unacknowledged delivery is kept after the session has unsubscribed from the
+   * channel. If the session has subscribed again, the old value is not resent, because it may be
+   * outdated.
    */
   #resendLeft(entry: WindowEntry): boolean {
     return this.channel.view(this.session) === undefined || endedByRelease(entry);

@@ -14,20 +14,19 @@ interface ChannelReader extends WindowSource {
 }
 
 /**
- * The list of unacknowledged deliveries from one append channel (a stored message log) to one
- * session, in offset order. When the session's read position is moved by a seek request, earlier
- * deliveries stay in flight but leave this list.
+ * The unacknowledged deliveries from one append channel (a stored message log) to one session, in
+ * offset order. A seek request empties the list, although its deliveries stay in flight.
  *
- * For a persistent session, each QoS 2 delivery is recorded in storage before it is sent, together
- * with every older unacknowledged delivery. After a restart, a message is therefore known to be
- * delivered if it is not recorded but a later one is. Nothing is recorded for a session that gets
- * no QoS 2 messages.
+ * For a persistent session, each QoS 2 delivery is recorded in storage before it is sent. All older
+ * unacknowledged deliveries are recorded with it. After a restart, any older message without such a
+ * record is thus known to be acknowledged. Nothing is recorded for a session that gets no QoS 2
+ * messages.
  */
 export class OpenDeliveries implements RowOrigin {
   #oldest: WindowEntry | undefined;
   #newest: WindowEntry | undefined;
   /**
-   * The stored records of the session's unacknowledged deliveries. Undefined until the first
+   * The storage rows that track the session's unacknowledged deliveries. Undefined until the first
    * delivery has to be stored.
    */
   #rows: ChannelRows | undefined;
@@ -56,8 +55,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * True once the in-flight state of any delivery of this consumer has been recorded in storage,
-   * which QoS 2 requires.
+   * True once this consumer has recorded an in-flight delivery in storage. Only QoS 2 makes that
+   * necessary.
    */
   get usesRows(): boolean {
     return this.#rows !== undefined;
@@ -149,9 +148,11 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Decides what happens to an unacknowledged delivery when the session is resumed: it is kept for
-   * resending, or dropped. The result "reread" drops this delivery and all later ones, and the
-   * consumer must read the channel again from this delivery's offset.
+   * Decides what happens to an unacknowledged delivery when the session is resumed:
+   * - "keep": the delivery is kept for resending.
+   * - "drop": the delivery is discarded.
+   * - "reread": this and all later deliveries are discarded, and their records must be read from
+   *   the channel again.
    */
   resend(entry: WindowEntry): "keep" | "drop" | "reread" {
     if (!this.#has(entry)) {
@@ -172,10 +173,9 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Resends, in order, the unacknowledged deliveries that were held back because the client lacked
-   * the read permission. Stops at the first delivery that the client still may not read, and
-   * returns that delivery.
-   * With `wide_filters: narrow`, such a delivery is skipped instead.
+   * Resends, in order, the deliveries that were held back for lack of the read permission. If the
+   * client still may not read one, the method stops and returns that delivery. With the ACL setting
+   * `wide_filters: narrow`, that delivery is skipped instead.
    */
   sendWithheld(): WindowEntry | undefined {
     if (!this.#withholding) return undefined;
@@ -198,8 +198,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Called when the client's connection closes. Clears the flag that blocks resending for lack of
-   * the read permission, because permissions are checked again on the next connection.
+   * Called when the client's connection closes. Resending is no longer blocked, because the read
+   * permission is checked again on the next connection.
    */
   detached(): void {
     this.#withholding = false;

@@ -9,17 +9,18 @@ const LONGEST_STEP_MS = 10_000;
 
 interface Follower {
   /**
-   * Schedules a write of the subscriber's read position if the subscriber has caught up with the
-   * channel but its stored position is older.
+   * Schedules a write of the subscriber's read position, if the stored one is outdated. Does
+   * nothing unless the subscriber has caught up with the channel.
    */
   storeFollowing(): void;
 }
 
 /**
- * Periodically saves the read positions of the subscribers that have caught up with a channel,
- * while new records arrive. Such subscribers skip records that do not match their filters without
- * saving their positions, so retention can delete past a stored position. After a power cut, the
- * broker would then assume that records were lost, and end a session that had missed nothing.
+ * Periodically saves the read positions of subscribers that have caught up with a channel.
+ *
+ * These subscribers skip records of other topics without saving their positions. A stored position
+ * can thus become so old that retention deletes the record at that position. After a crash, the
+ * broker would wrongly conclude that the subscriber had lost records, and would end its session.
  */
 export class PositionRounds {
   readonly #stepMs: number;

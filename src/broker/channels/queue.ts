@@ -66,15 +66,15 @@ export class QueueChannel implements WorkerEvents {
   #ticking = false;
   #tickAt = 0;
   /**
-   * After a storage failure, the time in ms on the monotonic clock before which the store is not
-   * asked for jobs again.
+   * The time at which the queue may read jobs again after a storage failure, in ms on the monotonic
+   * clock.
    */
   #restUntil = 0;
   #stopped = false;
 
   /**
-   * @param filter one of the topic filters that select the queue's messages, used to build the
-   *   topics of dead letters
+   * Creates the queue.
+   * @param filter one of the queue's topic filters, used to build the topics of dead letters
    * @param deadLetters the channel that receives the failed and expired jobs
    */
   constructor(
@@ -125,8 +125,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Adds a session to the queue's workers. The session gets jobs from the next run of the dispatch
-   * timer, or, if it is offline, after it connects.
+   * Adds a session to the queue's workers. The session gets its first job after a short delay,
+   * provided that it is connected.
    */
   join(session: Session): void {
     let worker = this.#workers.get(session);
@@ -213,9 +213,9 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Stores the outcome of a job that a worker was processing: done, failed, or `untouched` (given
-   * back unprocessed, which does not count as an attempt). Does nothing if the job has already been
-   * taken from the worker. Resolves when the outcome is stored.
+   * Stores the outcome of a job, and resolves when the write has finished. The outcome is `ack`
+   * (done), `return` (failed) or `untouched` (given back without using up an attempt). Does nothing
+   * if the job has already been taken from the worker.
    */
   settle(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
     if (this.#held.get(held.deliveryId) !== held) return Promise.resolve();
@@ -273,9 +273,9 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Returns a cutoff time: a job may be sent now only if its retry delay ended before that time.
-   * The cutoff lies slightly in the past, so that a failed job does not go straight back to the
-   * worker that just returned it.
+   * Returns a cutoff time for retries. A failed job may be sent again only if its retry delay ended
+   * before the cutoff. The cutoff lies slightly in the past, so that a worker does not get back the
+   * job that it just returned.
    */
   #readyBefore(): number {
     return this.#workers.someDue ? this.context.clock.monotonic() - TICK_MS : this.#tickAt;

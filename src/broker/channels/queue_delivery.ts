@@ -5,8 +5,8 @@ import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Session } from "../session/session.ts";
 
 /**
- * The number of random bytes in the id that identifies one delivery of a job. As text, the id has
- * twice as many characters, which is the maximum length allowed.
+ * The number of random bytes in the id of a job delivery. The id is sent as text, with two
+ * characters per byte. A longer id is not allowed.
  */
 export const DELIVERY_ID_BYTES = 16;
 

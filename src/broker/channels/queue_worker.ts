@@ -51,7 +51,10 @@ export interface Worker {
    */
   subscribed: boolean;
   held: LeasedJob | undefined;
-  /** The size in bytes of the job that the worker had no capacity for, or 0 if there is none. */
+  /**
+   * The size in bytes of the last job that did not fit into the worker's connection. It is 0 if the
+   * worker is not waiting for capacity.
+   */
   needed: number;
   /** The name under which the worker is shown to operators. */
   readonly holder: string;
@@ -63,8 +66,8 @@ export interface Worker {
   /** True if the worker can currently be offered jobs. */
   readonly live: boolean;
   /**
-   * True if the worker's connection has capacity for a job. If an earlier job did not fit, there
-   * must be enough capacity for that job's size.
+   * True if the worker's connection has capacity for a job. After a job did not fit, this stays
+   * false until a job of that size fits.
    */
   readonly hasRoom: boolean;
   fits(bytes: number): boolean;
@@ -73,9 +76,7 @@ export interface Worker {
    * this worker.
    */
   send(offer: Offer, deliveryId: string, bytes: number): boolean;
-  /**
-   * Asks a worker that cannot take a job now to notify its queue when it may have capacity again.
-   */
+  /** Asks the worker to notify the queue when it may have capacity for a job again. */
   waitForRoom(): void;
 }
 
@@ -243,18 +244,18 @@ export class Workers {
   }
 
   /**
-   * Called when no job is available. The workers that were to be served at once become idle, and
-   * wait behind the other idle workers.
+   * Marks all workers that expect a job immediately as idle. Called when the queue has no job for
+   * them. They then wait behind the other idle workers.
    */
   allIdle(): void {
     for (const worker of this.#due) this.put(worker, "idle");
   }
 
   /**
-   * Returns the worker that gets the next job. Workers that have just become free come first. Idle
-   * workers are considered only if `ticking` is true, which means that the dispatch timer has
-   * fired. Workers that are offline or have no capacity are set aside. The state of the returned
-   * worker is not changed.
+   * Returns the worker that gets the next job, without changing its state. Workers that have just
+   * finished a job come first. Workers that are offline or have no capacity are set aside.
+   * @param ticking true if idle workers may be chosen too, which is the case after the dispatch
+   *   timer has fired
    */
   next(ticking: boolean): Worker | undefined {
     for (const worker of this.#due) {

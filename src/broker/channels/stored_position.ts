@@ -57,7 +57,7 @@ export class StoredPosition implements Flushable {
   readonly #writes = new Serial();
   #stored: Standing;
   #unwritten = 0;
-  /** True if the next flush must write even if the position has not moved. */
+  /** True if the next flush must write to storage even if the read position has not changed. */
   #forced = false;
   #writing = false;
   #closed = false;
@@ -79,10 +79,7 @@ export class StoredPosition implements Flushable {
     return this.#unwritten > 0;
   }
 
-  /**
-   * The number of times that the read position was marked as changed since the last write to
-   * storage began.
-   */
+  /** The number of changes to the read position since the last write to storage began. */
   get unwritten(): number {
     return this.#unwritten;
   }

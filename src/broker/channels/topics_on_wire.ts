@@ -15,9 +15,9 @@ interface Topic {
 }
 
 /**
- * Tracks the topics of a `latest` channel that have unacknowledged deliveries to one session, and
- * the newest change of each such topic. The limit on the session's in-flight messages also limits
- * the number of topics.
+ * Tracks which topics of a `latest` channel have unacknowledged deliveries to one session. For each
+ * such topic, it also remembers the newest change. Memory use is bounded by the session's limit on
+ * in-flight messages.
  */
 export class TopicsOnWire {
   readonly #topics = new TurnoverMap<string, Topic>();
@@ -50,8 +50,8 @@ export class TopicsOnWire {
   }
 
   /**
-   * Returns true if `topic` has an unacknowledged delivery, and the value with the sequence number
-   * `order`, or a newer value, has been sent.
+   * Returns true if the value with the sequence number `order`, or a newer one, was already sent.
+   * Always returns false if `topic` has no unacknowledged delivery.
    */
   carries(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);
@@ -59,8 +59,8 @@ export class TopicsOnWire {
   }
 
   /**
-   * Returns true if `topic` has an unacknowledged delivery, and has a change that is newer than the
-   * sequence number `order`.
+   * Returns true if `topic` has changed since the value with the sequence number `order`. Always
+   * returns false if `topic` has no unacknowledged delivery.
    */
   supersedes(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);

@@ -19,8 +19,8 @@ const BATCH = 256;
 const BATCH_BYTES = 256 * 1024;
 
 /**
- * The maximum number of offset ranges in the stored list of dead letters that an operator has
- * retried or purged. The limit is needed because the whole list is rewritten at each change.
+ * The maximum number of offset ranges in the stored list of handled (retried or purged) dead
+ * letters. The list must stay small, because it is rewritten at each change.
  */
 const MOST_RANGES = 4_096;
 
@@ -32,10 +32,11 @@ interface DeadLetterSource {
 }
 
 /**
- * Tracks the dead letters of a queue that no operator has retried or purged yet. Dead letters are
- * stored in a log that cannot have gaps, so handled ones cannot be deleted at once. Their offsets
- * are kept in a separate stored list instead. A handled dead letter is deleted when it is the
- * oldest record of the log and no subscriber still needs it.
+ * Tracks which dead letters of a queue an operator has not yet handled (retried or purged).
+ *
+ * Dead letters are stored in a log, and only the oldest record of a log can be deleted. The offsets
+ * of handled dead letters are therefore kept in a separate stored list. A handled dead letter is
+ * deleted once it is the oldest record and no subscriber needs it.
  */
 export class UnresolvedDeadLetters {
   /**
@@ -61,8 +62,8 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Loads the stored list of the dead letters that an operator has retried or purged. A list with
-   * offsets that do not fit the dead-letter channel is deleted and ignored.
+   * Loads the stored list of the dead letters that an operator has retried or purged. If the list
+   * contains invalid offsets, it is deleted and ignored.
    * @throws StorageFailure
    */
   async load(): Promise<void> {
@@ -121,10 +122,9 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Puts the dead letter at the offset `only` back in the queue as a new job. If `only` is
-   * undefined, all dead letters that have not been retried or purged are put back. One transaction
-   * stores the job and marks its dead letter as handled, so a crash neither loses nor duplicates
-   * the job.
+   * Puts dead letters back in the queue as new jobs. One transaction stores a job and marks its
+   * dead letter as handled. A crash therefore neither loses nor duplicates the job.
+   * @param only the offset of one dead letter, or undefined for all unhandled dead letters
    * @throws StorageFailure
    */
   retry(only: Offset | undefined, done: (count: number) => void): Promise<void> {
@@ -163,8 +163,8 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Discards the dead letter at the offset `only` by marking it as handled, or all dead letters if
-   * `only` is undefined. Returns the number of dead letters that were marked.
+   * Discards dead letters by marking them as handled, and returns their number.
+   * @param only the offset of one dead letter, or undefined for all dead letters
    * @throws StorageFailure
    */
   purge(only: Offset | undefined): Promise<number> {

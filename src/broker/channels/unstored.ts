@@ -5,12 +5,10 @@ import type { Session } from "../session/session.ts";
 import { shedAtOnce } from "../session/shed.ts";
 
 /**
- * Forwards a QoS 0 message to one session although the channel could not store it, for example on a
- * full disk. The delivery has no offset and does not change the session's read position. It is
- * never queued: if it cannot be sent now, it is dropped and counted.
- *
- * @param inOrder false if an older stored record could be sent after this message, which is then
- *   dropped
+ * Sends a session a QoS 0 message that the channel could not store, for example on a full disk. The
+ * message is never queued. If it cannot be sent now, it is dropped and counted. The session's read
+ * position does not change.
+ * @param inOrder false if the message would overtake an older record; the message is then dropped
  * @returns true if the message was sent
  */
 export function sendUnstored(

@@ -6,8 +6,8 @@ function entryBytes(topic: string): number {
 }
 
 /**
- * The topics of a `latest` channel on which a connection has received a value that a full disk kept
- * from being stored. The stored values of these topics are older than the client's values.
+ * The set of topics for which a client has a newer value than storage has. This happens when the
+ * disk is full: the new value is still sent to the client, but is not stored.
  */
 export class UnstoredTopics {
   readonly #topics = new Set<string>();

@@ -11,14 +11,11 @@ import type { WindowEntry, WindowSource } from "../session/window.ts";
  */
 export class ValueSender {
   /**
-   * The stored records of the session's unacknowledged deliveries. Undefined until the first
+   * The storage rows that track the session's unacknowledged deliveries. Undefined until the first
    * delivery has to be stored.
    */
   #rows: ChannelRows | undefined;
-  /**
-   * The newest delivery that could not be sent at once, because its own state or that of an earlier
-   * delivery had to be stored first.
-   */
+  /** The newest delivery that had to wait for a storage write before it could be sent. */
   #delayed: WindowEntry | undefined;
 
   constructor(

@@ -1,8 +1,9 @@
 import type { Offset } from "../../storage/record.ts";
 
 /**
- * The maximum number of values that are remembered as sent before their commit notification
- * arrived. The notification follows within a few event-loop turns, so few entries are ever needed.
+ * The maximum number of sent values that are remembered to prevent duplicates. A value is
+ * remembered only until storage reports its commit. That takes a few event-loop turns, so few
+ * entries are needed.
  */
 const AHEAD_VALUES = 1_024;
 
@@ -22,8 +23,9 @@ export class ValuesAhead {
   }
 
   /**
-   * Handles the commit notification for the change of `topic` with the sequence number `order`.
-   * Returns true if the session has already been sent that change or a newer one.
+   * Called when storage reports that a change of `topic` is committed. Returns true if the session
+   * has already been sent that change or a newer one.
+   * @param order the sequence number of the change, which is normally its storage offset
    */
   reported(topic: string, order: number): boolean {
     const ahead = this.#offsets.size === 0 ? undefined : this.#offsets.get(topic);

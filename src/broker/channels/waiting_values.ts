@@ -9,9 +9,8 @@ const WAITING_BYTES = 80;
 interface WaitingValue {
   readonly record: StoredRecord;
   /**
-   * The sequence number that orders the changes of a topic. It is normally the storage offset. The
-   * deletion of a topic that had no value is not stored, so it gets a fractional number just above
-   * the newest offset.
+   * The sequence number that orders the changes of a topic. It is normally the storage offset. A
+   * change that was not stored gets a fractional number just above the newest offset.
    */
   readonly order: number;
   readonly bytes: number;
@@ -46,9 +45,9 @@ export class WaitingValues {
   }
 
   /**
-   * Queues a value, replacing any older queued value of the same topic. Returns false if the new
-   * value exceeds the queue's size limit. In that case the older value is removed too. An otherwise
-   * empty queue accepts a value of any size.
+   * Queues a value, and removes any older queued value of the same topic. Returns false if the new
+   * value does not fit within the size limit. The older value is removed even then. An empty queue
+   * accepts a value of any size.
    */
   put(record: StoredRecord, order: number): boolean {
     const { topic } = record.message;

@@ -21,6 +21,7 @@ export class ControlTopics {
   readonly #deps: ControlDependencies;
 
   /**
+   * Creates the handler for control requests.
    * @param hangUp closes a client's connection, and returns false if it was not connected
    * @param verbs returns the operations that a session may currently perform on a channel
    * @param mayHangUp returns true if a session may close the connections of other clients
@@ -47,9 +48,9 @@ export class ControlTopics {
 
   /**
    * Handles one request that a client published to a control topic. The reply is written to the
-   * connection `link` before the promise resolves, so the client gets the reply before the PUBACK.
-   * @return undefined on success, or the error for the acknowledgement; at QoS 0 the caller ignores
-   *   the error
+   * connection `link` before the promise resolves. The client therefore gets the reply before the
+   * PUBACK.
+   * @return undefined on success, or the error to report in the PUBACK
    */
   async handle(
     session: Session,

@@ -9,10 +9,7 @@ import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/consumer_groups.ts";
 
-/**
- * A request that a client sent to the broker by publishing to a `$saguin/` control topic, with the
- * session and the connection that it came from.
- */
+/** A request that a client sent to the broker by publishing to a `$saguin/` control topic. */
 export interface ControlRequest {
   readonly session: Session;
   /**
@@ -26,8 +23,8 @@ export interface ControlRequest {
 export type ControlVerb = "write" | "read" | "seek" | "delete" | "consume";
 
 /**
- * The operations that each type of channel supports, in the order in which they are listed when a
- * client asks for a channel's description.
+ * The operations that each type of channel supports. Clients see them in this order in a channel's
+ * description.
  */
 export const VERBS: Readonly<Record<Channel["kind"], readonly ControlVerb[]>> = {
   append: ["write", "read", "seek"],

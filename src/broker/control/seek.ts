@@ -44,10 +44,11 @@ interface SeekRefusal {
 }
 
 /**
- * Handles a request to move the read position of the client's session, or of a consumer group, in
- * the append channel `name`. The outcome is sent as a reply message. For an MQTT 5 client, an error
- * is also reported in the acknowledgement. An MQTT 3.1.1 client gets only the reply, because
- * refusing its publish would close its connection.
+ * Handles a seek request, which moves a read position in the append channel `name`. The position
+ * belongs to the client's session or to a consumer group. The outcome is sent as a reply message.
+ *
+ * An MQTT 5 client also gets any error in the acknowledgement. An MQTT 3.1.1 client does not,
+ * because the broker can refuse its publish only by disconnecting.
  */
 export async function seek(
   deps: ControlDependencies,
@@ -78,8 +79,8 @@ export async function seek(
 }
 
 /**
- * Validates and carries out a request to move a read position. Calls `say` with the new offset
- * after the position is stored and before any record is sent from there.
+ * Validates and carries out a request to move a read position. `say` sends the new offset to the
+ * client. It is called after the position is stored, and before delivery continues.
  */
 async function move(
   deps: ControlDependencies,

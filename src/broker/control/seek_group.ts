@@ -10,10 +10,10 @@ import type { ControlDependencies, ControlRequest } from "./request.ts";
 const GROUP_PROPERTY = "saguin-group";
 
 /**
- * Returns the consumer groups whose read position a seek request should move, or undefined if the
- * session's own position should move. If the request names groups, the result is those of them that
- * the client may join. If it names none and the session reads the channel only through groups, the
- * result is the session's groups.
+ * Returns the consumer groups that a seek request (a request to move a read position) applies to:
+ * - If the request names a group: the groups of that name that the client may join.
+ * - If the session reads the channel only through groups: those groups.
+ * - Otherwise: undefined, which means that the session's own position moves.
  */
 export function soughtGroups(
   { groups, routes }: ControlDependencies,

@@ -1,7 +1,7 @@
 /**
- * Handles changes to the topic filters of channels since the broker's last run. At startup,
- * retained messages whose topics now belong to a channel are moved or dropped. A warning is logged
- * if a `latest` channel has values that no longer match its filter.
+ * Adapts stored messages at startup after the channels' topic filters were changed in the
+ * configuration. If a retained message's topic now belongs to a channel, the message is moved or
+ * dropped. If a `latest` channel has values that no longer match its filter, a warning is logged.
  */
 import {
   isAtBound,
@@ -15,10 +15,7 @@ import { isExpired, publishedHeaders } from "../session/delivery.ts";
 import type { Routes } from "../routes.ts";
 import type { Destination, LatestDestination } from "../destination.ts";
 
-/**
- * The number of topics that are read at once when the stored topics are checked against the
- * channels' filters at startup.
- */
+/** The number of stored topics that are read in one batch during the check at startup. */
 const PAGE = 4_096;
 
 /** The number of retained messages that are moved into a channel in one transaction. */
@@ -31,12 +28,13 @@ interface ClaimCounts {
 }
 
 /**
- * Removes, at startup, the retained messages whose topics now belong to a channel. New publishes on
- * these topics go to the channel, so the retained messages could never be replaced. They are moved
- * into a `latest` channel, and dropped for other channel types. This runs before sessions are
- * restored, so that sessions receive the moved values.
- * @throws StorageFailure if a channel has no space. Values that were already moved stay, and the
- *   next start continues.
+ * Cleans up retained messages whose topics now belong to a channel. New publishes go to the
+ * channel, so nothing would ever replace these messages. If the channel is of type `latest`, they
+ * are moved into it. Otherwise they are dropped.
+ *
+ * This runs at startup before sessions are restored, so that sessions receive the moved values.
+ * @throws StorageFailure if a channel has no space. The next start continues with the remaining
+ *   values.
  */
 export async function settleClaims(
   context: Context,
@@ -159,8 +157,8 @@ async function store(channel: LatestDestination, messages: readonly Message[]): 
 }
 
 /**
- * Replaces the error for storage that has reached its `max_bytes` limit with an error that tells
- * the operator what to change. Returns other errors unchanged.
+ * Adds advice for the operator to an error that was caused by the storage limit `max_bytes`.
+ * Returns other errors unchanged.
  */
 async function explained(
   error: unknown,

@@ -4,8 +4,8 @@ import type { Message } from "../../storage/record.ts";
 import type { Refusal } from "../refusals/reason.ts";
 
 /**
- * The extra copies of a published message for one other component, such as AMQP queues, ingest
- * tables or a bridge. The publish is refused if the copies cannot be stored.
+ * The copies of a published message that one component needs, such as the copies for AMQP queues.
+ * The publish is refused if the copies cannot be stored.
  */
 export interface Copies {
   readonly provider: Provider;
@@ -16,8 +16,8 @@ export interface Copies {
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
   /**
-   * True if stored copies stay in storage even when the publish is refused afterwards. When a QoS 2
-   * publish is retried by a repeated PUBREL, such copies are not written again.
+   * True if the copies cannot be removed once they are stored, even if the publish then fails. A
+   * retry of a QoS 2 publish must therefore not write them again.
    */
   readonly permanent?: true;
   /**
@@ -26,24 +26,24 @@ export interface Copies {
    */
   accepted(): void;
   /**
-   * Called when the publish that these copies belong to is refused.
-   * @param written true if the copies were stored anyway, because they use a different storage
-   *   provider than the write that failed
+   * Called when the publish is refused.
+   * @param written true if the copies were stored anyway. That can happen when the failed write
+   *   went to another storage provider.
    */
   refused(written: boolean): void;
 }
 
 /**
- * The storage write that completes an incoming QoS 2 publish after its PUBREL. Any rows of the
- * message in other storage providers are written first. If the broker crashes between the writes,
- * the publish still waits for its PUBREL, and the client sends the PUBREL again.
+ * The storage write that completes an incoming QoS 2 publish after its PUBREL. It runs last, after
+ * any writes of the message to other storage providers. After a crash between the writes, the
+ * publish is still incomplete, and the client repeats its PUBREL.
  */
 export interface Release {
   readonly provider: Provider;
   readonly row: ReleaseRow;
   /**
-   * The storage providers that already stored their copies of the message in an earlier, failed
-   * attempt to complete this QoS 2 publish. A retry does not write those copies again.
+   * The storage providers that already have their copies of the message. They stored the copies
+   * during an earlier attempt that failed elsewhere. A retry does not write those copies again.
    */
   readonly copiedTo: Provider[];
   /**
@@ -70,8 +70,8 @@ export interface Rights {
 }
 
 /**
- * A component that gets its own copies of published messages: AMQP routing, the ingest of messages
- * into SQL tables, or an outbound bridge.
+ * A component that gets its own copies of published messages. Examples are AMQP routing, outbound
+ * bridges and the export to SQL tables.
  */
 export interface Copying {
   /**
@@ -85,8 +85,9 @@ export interface Copying {
    */
   takes?(topic: string, origin: Protocol): boolean;
   /**
-   * Returns this component's copies of a published message that has passed all checks, or undefined
-   * if the component wants no copy. Messages for a work queue are never passed to this method.
+   * Returns this component's copies of a published message, or undefined if it wants no copy. The
+   * message has already passed all checks. Messages for a work queue are never passed to this
+   * method.
    */
   copies(message: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined;
 }

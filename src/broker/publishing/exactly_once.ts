@@ -16,8 +16,8 @@ import { SessionSlot } from "../session/slot.ts";
 import type { Destination } from "../destination.ts";
 
 /**
- * Where an incoming QoS 2 publish is stored while it waits for its PUBREL, and the channel that it
- * will go to. Both are chosen when the PUBLISH arrives.
+ * The place where an incoming QoS 2 message is stored until its PUBREL arrives. It also names the
+ * channel that gets the message afterwards.
  */
 export interface HoldPlace {
   readonly store: HoldStore & { readonly channel: string };
@@ -54,28 +54,29 @@ class Qos2Exchange {
    */
   message: Message | undefined;
   /**
-   * The storage providers that already stored their copies of the message in a failed attempt to
-   * handle its PUBREL. A retry does not write those copies again.
+   * The storage providers that already have their copies of the message, from a failed attempt to
+   * handle the PUBREL. A retry does not write those copies again.
    */
   readonly copiedTo: Provider[] = [];
 
   /**
-   * @param bytes the size that counts against the session's limit for unfinished QoS 2 publishes,
-   *   or 0 if the publish was loaded from storage at startup
+   * Creates the state of one QoS 2 publish.
+   * @param bytes the size that counts against the session's limit, or 0 if the publish was loaded
+   *   from storage at startup
    */
   constructor(readonly packetId: number, readonly place: HoldPlace, readonly bytes: number) {}
 }
 
 /**
- * The size limit of the in-memory cache of QoS 2 messages that wait for their PUBREL, for all
- * clients together. Messages that do not fit are read from storage when the PUBREL arrives.
+ * The size in bytes of the cache for QoS 2 messages that wait for their PUBREL. All clients share
+ * the cache. A message that does not fit is read from storage when its PUBREL arrives.
  */
 const MOST_REMEMBERED_BYTES = 8 * 1024 * 1024;
 
 /**
- * The total size of unfinished QoS 2 publishes up to which a session may exceed the count limit
- * `max_inflight_per_client`. The tolerance exists because MQTT 3.1.1 has no way to tell a client
- * that limit.
+ * A session may have more unfinished QoS 2 publishes than `max_inflight_per_client`, as long as
+ * their total size is below this many bytes. The broker is tolerant because MQTT 3.1.1 clients
+ * cannot learn that limit.
  */
 const MOST_HELD_BYTES = 64 * 1024 * 1024;
 
@@ -91,18 +92,18 @@ class InboundExchanges {
   readonly held = new Map<number, Qos2Exchange>();
   bytes = 0;
   /**
-   * The pending storage deletions of QoS 2 publishes whose PUBREL did not arrive in time, by packet
-   * identifier.
+   * The storage deletions in progress for expired QoS 2 publishes, by packet identifier. A publish
+   * expires if its PUBREL does not arrive in time.
    */
   readonly leaving = new Map<number, Promise<void>>();
   /**
-   * The packet identifiers of QoS 2 requests to the broker's control topics that were executed and
-   * still wait for their PUBREL.
+   * The packet identifiers of QoS 2 control requests (publishes to `$saguin/` topics) that wait for
+   * their PUBREL. These requests were already executed, so a duplicate is not executed again.
    */
   readonly applied = new Set<number>();
   /**
-   * A promise that resolves when the write for the session's most recent PUBREL has been submitted
-   * to storage. The next PUBREL waits for it, so that messages stay in order.
+   * Resolves when the session's most recent PUBREL has submitted its storage write. The next PUBREL
+   * waits for this promise, so that messages stay in order.
    */
   releases: Promise<void> | undefined;
   unreadUntil = -Infinity;
@@ -122,8 +123,8 @@ export function heldPublishes(session: Session): number {
 }
 
 /**
- * Forgets the packet identifier of a QoS 2 request to a control topic that the broker refused,
- * because no PUBREL will follow.
+ * Forgets the packet identifier of a refused QoS 2 control request (a publish to a `$saguin/`
+ * topic). The client sends no PUBREL after a refusal, so the identifier is free again.
  */
 export function forgetApplied(session: Session, packetId: number): void {
   inbound.of(session)?.applied.delete(packetId);
@@ -170,8 +171,8 @@ export class ExactlyOnce {
      */
     private readonly logPlace: HoldPlace,
     /**
-     * A function that runs the storage writes which delete an expired QoS 2 publish, and retries
-     * them until they succeed.
+     * Runs the given storage writes, and retries them until they succeed. It is used to delete
+     * expired QoS 2 publishes.
      */
     private readonly leave: (clientId: string, writes: (() => Promise<void>)[]) => void,
   ) {}
@@ -192,9 +193,9 @@ export class ExactlyOnce {
   }
 
   /**
-   * Postpones the expiry of the session's QoS 2 publishes that wait for a PUBREL, because the
-   * broker will not read from the client for `ms` milliseconds. The PUBREL packets may already be
-   * waiting in the socket.
+   * Postpones the expiry of the session's unfinished QoS 2 publishes. Called when the broker pauses
+   * reading from the client for `ms` milliseconds. During the pause, the client's PUBREL packets
+   * may wait unread in the socket.
    */
   unreadFor(session: Session, ms: number): void {
     const exchanges = inbound.of(session);
@@ -408,9 +409,9 @@ export class ExactlyOnce {
   }
 
   /**
-   * Returns the storage writes that delete and count the unfinished QoS 2 publishes of a session
-   * that has ended. Each write first waits for any pending storage operation on its publish. The
-   * next session with the same client id waits for these writes.
+   * Returns the storage writes that delete the unfinished QoS 2 publishes of an ended session. Each
+   * write first waits until other storage operations on its publish have finished. A new session
+   * with the same client id waits for these writes.
    */
   sessionEnded(session: Session): (() => Promise<void>)[] {
     const held = [...inbound.of(session)?.held.values() ?? []];

@@ -19,8 +19,8 @@ import type { ValueWrites } from "./value_writes.ts";
 export interface PublishRequest {
   readonly topic: string;
   /**
-   * The payload. It may point into a socket read buffer that is reused, so copy it if it is needed
-   * after the event-loop turn in which the publish is acknowledged.
+   * The payload. It may point into a socket buffer that is reused soon after the publish is
+   * acknowledged. Copy the payload to keep it beyond that event-loop turn.
    */
   readonly payload: Uint8Array;
   readonly qos: QoS;
@@ -45,16 +45,15 @@ export interface PublishCallback {
    */
   readonly promised?: true;
   /**
-   * True if an earlier attempt to publish this message reached the connected subscribers although
-   * storing it failed. To avoid duplicates, the retry is delivered only if storing succeeds.
+   * True if this publish is a retry, and the connected subscribers already got the message in the
+   * failed attempt. If storing fails again, the message is not sent to them again.
    */
   readonly retrying?: boolean;
   /** The user name that is recorded if the publish is refused. */
   readonly user?: string;
   /**
-   * Called once for each publish, when it is stored or refused. `token` is the number that the
-   * caller passed with the publish. The call may be synchronous, before the method that started the
-   * publish returns.
+   * Called once for each publish, when it is stored or refused. The call may happen synchronously.
+   * @param token the number that the caller passed with the publish to identify it
    */
   answered(token: number, refusal: Refusal | undefined): void;
 }

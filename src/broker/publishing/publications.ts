@@ -36,9 +36,9 @@ function channelRow(channel: Destination, message: Message): ChannelRow {
 }
 
 /**
- * Returns the storage row for a copy of a channel's message that waits for shared subscription
- * groups. The copy goes into the broadcast log (the stored messages for offline sessions), and only
- * groups read it.
+ * Returns the storage row that keeps a copy of a channel's message for shared subscription groups.
+ * The copy is written to `broadcastLog`, which stores the messages for offline subscribers. Only
+ * groups read the copy.
  */
 function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
   return {
@@ -50,9 +50,9 @@ function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
 }
 
 /**
- * Tells a channel that a published message has been stored at `offset`, so that the channel
- * delivers it. Offset 0 means that nothing was stored, because the message deletes the value of a
- * topic that had none.
+ * Tells a channel that a message has been stored at `offset`, so that the channel delivers it.
+ * Offset 0 means that nothing was stored. That happens when the message deletes a topic that had no
+ * value.
  */
 function reportRecord(channel: Destination, offset: Offset, message: Message): void {
   if (offset > 0) channel.recorded(offset, message);
@@ -60,9 +60,9 @@ function reportRecord(channel: Destination, offset: Offset, message: Message): v
 }
 
 /**
- * Returns true if a message that could not be stored is still forwarded to the channel's connected
- * subscribers. That happens for a QoS 0 message on a full disk, unless the channel is a queue or
- * the message was already forwarded.
+ * Returns true if connected subscribers still get a message that could not be stored. That happens
+ * only for a QoS 0 message on a full disk. It never happens for a queue channel, or for a retry of
+ * a message that was already forwarded.
  */
 function passesUnstored(
   channel: Destination,
@@ -137,13 +137,17 @@ interface ProviderRows {
 }
 
 /**
- * Stores a publish that may need several storage rows. These are the channel record or retained
- * message, the copies for other components, and a row in the broadcast log (the stored messages for
- * offline sessions). Rows for the same storage provider share a transaction.
+ * Stores a publish that may need several storage rows:
+ * - the channel record or the retained message
+ * - the copies for AMQP queues, SQL tables and bridges
+ * - the row that keeps the message for persistent sessions and shared groups
  *
- * If storage has reached its `max_bytes` limit, the broadcast log row is left out, and the sessions
- * and groups that needed it lose the message. Any other failure of that row, including a full disk,
- * refuses the publish.
+ * Rows for the same storage provider share a transaction. If a row cannot be stored, the publish is
+ * refused.
+ *
+ * There is one exception. When storage has reached its `max_bytes` limit, the last row of the list
+ * is left out. The sessions and groups then lose the message. The exception does not apply to a
+ * full disk.
  */
 abstract class LoggedPublication {
   #pending = 0;
@@ -383,8 +387,8 @@ export class BroadcastPublication extends LoggedPublication {
   readonly #liveGroups: readonly ShareGroup[];
   readonly #unmatched: boolean;
   /**
-   * The reserved turn of this message in the order of delivery, so that it does not overtake an
-   * earlier publish. Undefined if the message does not have to wait.
+   * This message's place in the delivery order. It keeps the message from overtaking an earlier
+   * publish. Undefined if the message does not have to wait.
    */
   #place: OrderSlot | undefined;
   /** True if the message is sent to subscribers without waiting for its storage write to finish. */
@@ -482,9 +486,11 @@ export class BroadcastPublication extends LoggedPublication {
 }
 
 /**
- * Stores and delivers a publish to a channel when one storage row may not be enough. That is the
- * case if the message also goes to shared groups, is copied to other components, or completes a QoS
- * 2 exchange. Shared groups with persistent members get a stored copy of the message.
+ * Stores and delivers a publish to a channel, together with any additional storage rows. Additional
+ * rows may be needed in three cases:
+ * - The message goes to a shared group with persistent members.
+ * - The message is copied to another component, such as an AMQP queue.
+ * - The message completes a QoS 2 exchange.
  */
 export class GroupedPublication extends LoggedPublication {
   protected readonly destination: Destination;

@@ -52,16 +52,16 @@ export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
  */
 export class Publisher implements Pipeline {
   /**
-   * The storage provider that was overloaded when the last publish was submitted, if any. The code
-   * that reads the publisher's socket checks and clears this field, and pauses reading
-   * (backpressure).
+   * A storage provider that was found overloaded during a publish, or undefined. The connection
+   * handler checks this field and pauses reading from the publisher (backpressure). The handler
+   * also clears the field.
    */
   saturated: Provider | undefined;
   readonly values = new ValueWrites();
   /**
-   * A running count of the subscribers that publishes on ordinary topics have matched. The code
-   * that reads a publisher's socket uses the count as a measure of work, to decide when to yield to
-   * other clients. That code also resets the count.
+   * The number of subscribers that recent publishes have matched. It measures the work that a
+   * publisher causes. The connection handler uses it to decide when to yield to other clients, and
+   * resets it. Publishes to channels are not counted.
    */
   reached = 0;
   /**
@@ -221,7 +221,7 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Stores and delivers a QoS 0 or 1 publish, or a publish of any QoS that the broker makes itself.
+   * Stores and delivers a publish. QoS 2 publishes from MQTT clients are handled elsewhere.
    * @param rules the publisher's ACL rules, or undefined to skip the ACL check
    * @param copies the copies for AMQP queues, if the publish came from AMQP
    */
@@ -303,9 +303,9 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Returns the shared subscription groups to which a new message on `topic` must be passed
-   * directly. Only `latest` channels pass messages to groups in this way. Groups read an append
-   * channel from storage, and never get the jobs of a queue.
+   * Returns the shared subscription groups that must be given a new message on `topic`. The result
+   * is empty unless `channel` is of type `latest`. Groups read an `append` channel from storage
+   * themselves, and never read a `queue` channel.
    */
   #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;

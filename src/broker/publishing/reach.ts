@@ -1,11 +1,11 @@
 /**
- * The estimated cost of sending a message to one connected subscriber. The unit is the cost of only
- * queuing the message for one session.
+ * The estimated relative cost of sending a message to one connected subscriber. For comparison,
+ * only queuing the message for a session costs 1.
  */
 export const SENT_AT_ONCE = 4;
 
 /**
- * The number of subscribers below which the work of delivering a channel's message is estimated as
- * 0. For so few subscribers, counting the matches is not worth the time.
+ * If a channel has fewer subscribers than this, the cost of delivering a message is taken as zero.
+ * A better estimate is not worth the time for so few subscribers.
  */
 export const FEW_READERS = 64;

@@ -1,15 +1,16 @@
 /**
  * Detects messages that loop between bridged brokers, or that arrive twice by different routes.
  *
- * On a bridge connection, a message carries two User Properties: its id in `saguin-id`, and
- * `saguin-via: <seal>;<qos>;<broker>,<broker>`. The list of brokers that the message has passed
- * through is called its trail. A stored message keeps the trail in an "arrival mark",
- * `<bridge>@<trail>`. The bridge name is empty if the bridge is configured at the other broker.
+ * On a bridge connection, a message carries its id in the User Property `saguin-id`. It also
+ * carries `saguin-via: <seal>;<qos>;<trail>[;<own>;<after>]`, with these parts:
+ * - `seal` is a hash of the topic and payload. If an application copies the property into a reply,
+ *   the hash does not match. The reply then counts as a new message.
+ * - `qos` is the QoS of the original publish.
+ * - `trail` lists the brokers that the message has passed through, separated by commas.
+ * - `own` and `after` are optional sequence numbers that keep each topic in order.
  *
- * The seal is a hash of the topic and payload. If an application copies the User Properties into a
- * reply, the seal no longer matches and the reply counts as a new message. Between two saguin
- * brokers, `saguin-via` may end with two sequence numbers, `;<own>;<after>`, which keep each topic
- * in order.
+ * A stored message keeps its trail in an "arrival mark", `<bridge>@<trail>`. The bridge name is
+ * empty if the bridge is configured at the other broker.
  */
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
@@ -30,8 +31,9 @@ export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 const NAME_HEADER = "broker";
 const VIA_HEADER = "saguin-via";
 /**
- * The length of a broker's name in the list of brokers that a bridged message has passed through.
- * The list keeps the last 32 names, so a loop through more brokers is not detected.
+ * The number of characters in the name that identifies a broker for loop detection. A bridged
+ * message carries the names of the last 32 brokers that it passed through. A longer loop is not
+ * detected.
  */
 const NAME_LENGTH = 10;
 const LONGEST_TRAIL = 32 * (NAME_LENGTH + 1) - 1;
@@ -40,8 +42,8 @@ const VIA = new RegExp(
 );
 
 /**
- * The number of recent bridged messages that are remembered in one set, to detect duplicates. Two
- * such sets are kept, the current and the previous one. An entry takes about 100 bytes.
+ * The size of each of the two sets that remember recent bridged messages, to detect duplicates.
+ * When the newer set is full, it replaces the older one. An entry takes about 100 bytes.
  */
 const REMEMBERED = 32_768;
 /**
@@ -81,8 +83,8 @@ export class Relays {
   #recent = new Set<string>();
   #older = new Set<string>();
   /**
-   * The messages from other brokers that are being stored right now. Each entry has the callbacks
-   * that wait for the result, including those of duplicates that arrived meanwhile.
+   * The messages from other brokers that are being stored right now. Each entry lists the callbacks
+   * that wait for the result. A duplicate that arrives meanwhile adds its callback to the list.
    */
   readonly #storing = new TurnoverMap<string, Answer[]>();
   readonly #successions = new WeakMap<object, Succession>();
@@ -100,25 +102,26 @@ export class Relays {
   }
 
   /**
-   * The User Properties that are sent in the CONNACK when the client is the bridge of another
-   * saguin broker. They identify this broker as a saguin broker and give its name.
+   * The User Properties that this broker sends in the CONNACK to a saguin bridge. They say that
+   * this is a saguin broker, and give its name.
    */
   get greeting(): Headers {
     return [BRIDGE_GREETING, [NAME_HEADER, this.#name]];
   }
 
   /**
-   * Returns true if the User Properties in a peer's CONNACK contain this broker's own name. Such a
-   * peer would acknowledge every forwarded message and then drop it as a loop.
+   * Returns true if a bridge has connected to its own broker by mistake. `greeting` holds the User
+   * Properties of the CONNACK, which include the broker's name. On such a connection, every
+   * forwarded message would be dropped as a loop.
    */
   isOwn(greeting: Headers): boolean {
     return greeting.some(([key, name]) => key === NAME_HEADER && name === this.#name);
   }
 
   /**
-   * Returns a copy of `delivery` for sending to another broker. The copy carries the message id and
-   * the list of brokers that the message has passed through, instead of the usual `saguin-*` User
-   * Properties.
+   * Returns a copy of `delivery` for sending to another broker. Its User Properties carry the
+   * message id and the list of brokers that the message has passed through. They replace the usual
+   * `saguin-*` properties.
    */
   labelled(delivery: Delivery, turn?: SequenceNumbers): Delivery {
     const { message } = delivery;
@@ -139,18 +142,19 @@ export class Relays {
   }
 
   /**
-   * Returns true if an outbound bridge may forward the message. To prevent loops, a message is not
-   * forwarded if one of this broker's own bridges received it, or if it has passed through this
-   * broker before.
+   * Returns true if an outbound bridge may forward the message. To prevent loops, the result is
+   * false in two cases:
+   * - One of this broker's own bridges received the message.
+   * - The message has passed through this broker before.
    */
   mayLeave({ bridge: mark }: Message): boolean {
     return mark === "" || (mark.startsWith("@") && !this.returned(mark));
   }
 
   /**
-   * Accepts a message from another broker and calls `store` for it, unless the message is a
-   * duplicate or is looping. Messages with sequence numbers are stored in that order for each
-   * connection `link`. `answer` receives the result in every case.
+   * Handles a message from another broker. Calls `store` unless the message is a duplicate or is
+   * looping. Always calls `answer` with the result. If the messages of one connection (`link`) have
+   * sequence numbers, they are stored in that order.
    */
   take(
     link: object,
@@ -190,8 +194,8 @@ export class Relays {
   }
 
   /**
-   * Remembers a message that came from another broker and was stored before this broker started, so
-   * that a duplicate of the message is still detected.
+   * Remembers a bridged message that was stored before the last restart. If the other broker sends
+   * the message again, it is detected as a duplicate.
    */
   recall(message: Message): void {
     const { bridge: mark, messageId } = message;
@@ -205,8 +209,8 @@ export class Relays {
 }
 
 /**
- * Builds the key by which duplicates of a message are recognized. The code uses `join()` because a
- * string built with `+` would keep the larger string that contains `id` in memory.
+ * Builds the key that identifies duplicates of a message. The code uses `join()` to force a copy of
+ * `id`. With `+`, the key could keep a much larger source string alive in memory.
  */
 function keyOf(content: TopicAndPayload, id: string): string {
   return [digest(content), id].join(" ");

@@ -17,8 +17,9 @@ export interface SequenceNumbers {
 type RefusalCallback = (refusal: Refusal | undefined) => void;
 
 /**
- * The number of recently stored messages whose sequence numbers are remembered. A message whose
- * predecessor is no longer remembered is refused, and the bridge sends the message again.
+ * The number of recent sequence numbers that are remembered as stored. Each bridged message names
+ * the message that must be stored before it. If that number is no longer remembered, the message is
+ * refused and the bridge resends it.
  */
 const KNOWN = 1_024;
 
@@ -28,16 +29,16 @@ const OUT_OF_TURN: Refusal = {
 };
 
 /**
- * Keeps the messages of each topic in order when a bridge sends them on one connection without
- * waiting for each acknowledgement. A message is stored only after its predecessor. If the
- * predecessor is refused, for example because storage is full, the message is refused too.
+ * Keeps the messages that arrive over one bridge connection in order for each topic. The bridge
+ * sends them without waiting for acknowledgements, and each one names its predecessor. A message is
+ * stored only after its predecessor. If the predecessor is refused, the message is refused too.
  */
 export class Succession {
   readonly #stored = new Float64Array(KNOWN);
   /**
-   * The messages that are not yet stored or refused, by sequence number, each with the callbacks of
-   * the later messages that wait for it. The connection's limit on unacknowledged publishes also
-   * limits the size of this map.
+   * The messages that are still being processed, by sequence number. Each value lists the callbacks
+   * of the later messages that wait for this one. The connection's in-flight limit bounds the size
+   * of the map.
    */
   readonly #open = new TurnoverMap<number, (() => void)[]>();
 

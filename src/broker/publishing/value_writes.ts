@@ -2,8 +2,10 @@ import type { StorageFailure } from "../../storage/contract.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /**
- * What to do with a topic's new value after its first write failed because storage was full: write
- * it again, skip it because a newer value has replaced it, or report a failure.
+ * What to do with a topic's value after its write failed on full storage:
+ * - "again": retry the write.
+ * - "replaced": skip the write, because a newer value has been stored.
+ * - a failure: report it to the publisher.
  */
 export type ValueWriteResult = "again" | "replaced" | StorageFailure;
 
@@ -21,17 +23,18 @@ export interface ValueWrite {
   readonly line: TopicWrites;
   readonly turn: number;
   /**
-   * True if earlier writes of the topic found storage full and are waiting for this write. In that
-   * case this write stores only the value, without the copy for offline subscribers.
+   * True if earlier writes of the topic failed on full storage and now wait for this write. To save
+   * space, this write then leaves out the message's copy for offline subscribers.
    */
   readonly awaited: boolean;
 }
 
 /**
- * Keeps the writes of a topic's value (retained or latest) in order while storage is full. A write
- * that fails is retried without its copy for offline subscribers. That retry could overwrite a
- * newer value that is already submitted. The retry therefore waits for the newer writes, and is
- * skipped if one of them succeeds.
+ * Prevents a retried write from overwriting a newer value of the same topic. This applies to
+ * retained messages and `latest` channels.
+ *
+ * When storage is full, a write is retried without the message's copy for offline subscribers. The
+ * retry first waits for newer writes of the topic. It is skipped if one of them succeeds.
  */
 export class ValueWrites {
   readonly #lines = new TurnoverMap<string, TopicWrites>();
@@ -55,9 +58,9 @@ export class ValueWrites {
   }
 
   /**
-   * Reports that storage had no space for a topic's value together with its copy for offline
-   * subscribers. The callback `decided` is told what to do next. If the answer is `again`, the
-   * caller must retry the write and then call `settled()`.
+   * Reports that a write of a topic's value failed because storage was full. The callback `decided`
+   * is told what to do next. If it gets `again`, the caller must retry the write and then call
+   * `settled()`.
    */
   noRoom({ line, turn }: ValueWrite, decided: (verdict: ValueWriteResult) => void): void {
     line.waiting.push({ turn, decided });

@@ -13,18 +13,21 @@ import { Serial } from "../../platform/serial.ts";
 import { type Borrower, Loan, type Taker } from "../bursts.ts";
 
 /**
- * An empty client id, which no real session has. Storage writes require a client id, and use this
- * one when they change only shared groups.
+ * A placeholder client id for storage writes that change only shared groups. The storage interface
+ * requires a client id, and no real session has an empty one.
  */
 const NO_SESSION = "";
 
-/** The part of a shared subscription group that its queue of stored messages needs. */
+/**
+ * The interface through which a backlog (a queue of stored messages) calls the shared subscription
+ * group that owns it.
+ */
 export interface BacklogOwner extends Taker {
   readonly name: string;
   readonly kept: boolean;
   /**
-   * Returns the client id of any group member whose session is kept in storage. The id is needed
-   * because the group's state is written as part of an update of a session.
+   * Returns the client id of any group member with a persistent session. Storage can write a
+   * group's state only as part of a session update, so the write needs such an id.
    */
   carrier(): string | undefined;
   /** Called when the backlog may have a message ready to deliver. */
@@ -38,17 +41,18 @@ export interface DueDelivery {
   readonly owed: Owed;
   readonly message: Message;
   /**
-   * True if the message was put back in the queue after an unfinished delivery, and that requeue is
-   * recorded in storage.
+   * True if storage lists the message as requeued, which means that an earlier delivery was not
+   * acknowledged.
    */
   readonly returned: boolean;
 }
 
 /**
  * The queue of stored messages that wait for a member of a shared subscription group. Requeued
- * messages come first, followed by the messages that have never been sent. The class also tracks
- * the messages whose assignment to a member is not stored yet, because the group's stored read
- * position must not pass them.
+ * messages are delivered first.
+ *
+ * The class also computes the group's read position. That position must not pass a message until
+ * storage has recorded which member got it.
  */
 export class Backlog implements Flushable, Borrower {
   readonly #owed = new OwedList();
@@ -59,8 +63,8 @@ export class Backlog implements Flushable, Borrower {
    */
   readonly #rows = new Set<Offset>();
   /**
-   * The messages, by offset, that were assigned to a member with a persistent session and whose
-   * assignment is not yet committed to storage.
+   * The messages that were given to members with persistent sessions, by offset. An entry is
+   * removed when storage has recorded the assignment.
    */
   readonly #handed = new Map<Offset, LogWindow>();
   /**
@@ -124,8 +128,8 @@ export class Backlog implements Flushable, Borrower {
 
   /**
    * Appends a stored message to the group's queue. If the queue exceeds its size limit, the oldest
-   * messages are dropped. The exception is a burst: while a member keeps reading, the queue may
-   * borrow extra memory.
+   * messages are dropped. During a burst, the queue may exceed the limit as long as a member keeps
+   * reading.
    */
   owe(owed: Owed, since = this.context.clock.monotonic()): void {
     this.#owed.push(owed);
@@ -171,9 +175,9 @@ export class Backlog implements Flushable, Borrower {
   // ----------------------------------------------------------------------------------------- taking
 
   /**
-   * Returns the next message to deliver, after dropping any messages that have expired or were
-   * evicted from full storage. Returns undefined if the queue is empty or the message must first be
-   * loaded. The group is notified when loading has finished.
+   * Returns the next message to deliver. Messages that have expired or are no longer in storage are
+   * dropped first. Returns undefined if the queue is empty or the message is still being loaded.
+   * The group is notified when loading has finished.
    */
   due(): DueDelivery | undefined {
     for (;;) {
@@ -236,9 +240,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message from the queue after it was assigned to a member with a persistent
-   * session. `window` tracks that member's in-flight messages. It stores the assignment and removes
-   * any stored requeue entry of the message.
+   * Removes the next message from the queue, because it was assigned to a member with a persistent
+   * session.
+   * @param window the member's in-flight messages; this object writes the assignment to storage
    */
   handedTo(window: LogWindow, due: DueDelivery): void {
     this.#shift();
@@ -248,9 +252,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message from the queue after it was sent without storing the assignment, which
-   * happens at QoS 0 and for members without a persistent session. `keeps` is true at QoS 1: the
-   * message is then remembered so that it can be requeued.
+   * Removes the next message from the queue, because it is sent at QoS 0 or to a non-persistent
+   * session. In both cases, storage does not record which member got the message.
+   * @param keeps true to remember the message, so that it can be requeued (QoS 1)
    */
   lentTo(due: DueDelivery, keeps: boolean): void {
     this.#shift();
@@ -267,10 +271,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Called when the group's read position `cursor` has been stored together with a member's
-   * session. Schedules another write if the position can now advance further. That happens when
-   * several members are stored at the same time, because each write must stay below the other
-   * members' messages.
+   * Called when the group's read position `cursor` has been stored. Schedules another write if the
+   * position can now advance further. That can happen when the sessions of several members were
+   * stored at the same time.
    */
   cursorStored(cursor: Offset): void {
     this.cursor = Math.max(this.cursor, cursor);
@@ -279,7 +282,7 @@ export class Backlog implements Flushable, Borrower {
 
   /**
    * Marks the stored message at `offset` as no longer needed by the group. Called when the message
-   * was acknowledged, or was dropped because its member's session ended.
+   * has been acknowledged or dropped.
    */
   finished(offset: Offset): void {
     if (this.#lent.delete(offset) || this.#handed.delete(offset)) this.#touch();
@@ -313,10 +316,10 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Returns the highest read position that can safely be stored for the group, together with the
-   * in-flight messages of one member (`window`). The position must not pass an unfinished message
-   * unless storage lists that message as in flight or as requeued. Otherwise a restart would lose
-   * the message.
+   * Returns the highest read position that can safely be stored for the group. A restart continues
+   * from that position. An unfinished message below it would be lost, unless storage lists the
+   * message as in flight or requeued.
+   * @param window the in-flight messages of a member that are stored in the same write, if any
    */
   cursorWith(window: LogWindow | undefined): Offset {
     let cursor = this.#owed.firstOffset ?? this.broadcastLog.end;
@@ -333,9 +336,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Stores the group's progress for the messages that were sent to members without a persistent
-   * session. Each message that may have to be redelivered is first stored as requeued. The group's
-   * stored read position is then moved past those messages.
+   * Writes the group's read position to storage. Non-persistent members may still have
+   * unacknowledged messages below the new position. These messages are first stored as requeued, so
+   * that a restart delivers them again.
    */
   flush(priority: Priority): Promise<void> {
     return this.#writes.run(async () => {

@@ -35,15 +35,15 @@ const QUANTUM = 256;
 const ORDERED = ":ordered";
 
 /**
- * A place from which a shared subscription group gets its messages: the stored messages for offline
- * sessions, an in-memory queue, or an append channel (a stored message log).
+ * A source of messages for a shared subscription group. It can be a stored queue, an in-memory
+ * queue or an append channel (a stored message log).
  */
 export interface Feed {
   /** True if a message is waiting for a member with free capacity. */
   readonly waiting: boolean;
   /**
-   * Prepares this message source for a round of deliveries, after the group's members or their
-   * capacity may have changed. Returns false if the source has nothing to deliver.
+   * Prepares this message source for a round of deliveries. Returns false if the source has nothing
+   * to deliver.
    */
   prepare(): boolean;
   /** Delivers or drops the next waiting message. Returns false if no message can be handled now. */
@@ -54,15 +54,15 @@ export interface Feed {
  * A shared subscription group, `$share/<ShareName>/<filter>`. Each message is delivered to one of
  * the group's members.
  *
- * Records of append channels (stored message logs) are read from the channel. Other QoS 1 and 2
- * messages are stored for the group as long as it has a member with a persistent session. All
- * remaining messages wait in memory, and only while a member is connected.
+ * Where a message waits depends on its kind:
+ * - A record of an append channel (a stored message log) stays in the channel.
+ * - Any other QoS 1 or 2 message is stored, if a member has a persistent session.
+ * - All remaining messages wait in memory, and only while a member is connected.
  */
 export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   /**
-   * True if the group has a read position in the session storage, so that messages are stored for
-   * it while its members are offline. The code that creates or deletes the stored position also
-   * updates this field.
+   * True if the group exists in storage. Messages are then stored for the group while its members
+   * are offline. The code that creates or deletes the stored group must update this field.
    */
   kept = false;
   readonly members: Members;
@@ -73,7 +73,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   #channels = 0;
   #pumpAsked = false;
   /**
-   * The timestamp of the stored message that was most recently next in line for the group. It is
+   * The timestamp of the last message that the group tried to deliver from its stored queue. It is
    * used to report how many seconds the group is behind.
    */
   #dueStamp: Nanoseconds = 0n;
@@ -82,16 +82,15 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   readonly #live: LiveBacklog;
   readonly #logFeed: Feed;
   /**
-   * The offset at which the log of stored messages for offline sessions ended when the broker
-   * started. The group's messages below this offset are delivered before all others, because they
-   * may be copies of older channel records.
+   * Messages in the group's stored queue below this offset date from before the last restart. They
+   * are delivered before all other messages, because they may be copies of older channel records.
    */
   logFirstBelow: Offset = 0;
   /** The number of deliveries that have been assigned to members so far. */
   #handed = 0;
   /**
-   * True if the warning that the group's message queue is full has been logged, and the queue has
-   * not been empty since. This prevents repeated warnings.
+   * True after the "queue is full" warning has been logged. The flag prevents repeated warnings,
+   * and is cleared when the queue becomes empty.
    */
   #overflowing = false;
 
@@ -290,9 +289,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Delivers one batch of messages round-robin from the message sources in `due`. Afterwards, `due`
-   * contains only the sources that have more to deliver. For fairness, the source that was served
-   * first is served last in the next batch.
+   * Delivers one batch of messages, taking them round-robin from the sources in `due`. Sources with
+   * nothing more to deliver are removed from `due`. For fairness, the first source becomes the last
+   * one for the next batch.
    */
   #takeTurns(due: Feed[]): void {
     const [first] = due;
@@ -482,9 +481,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------- the end of a member
 
   /**
-   * Handles the unacknowledged deliveries of a member whose session has ended, when these
-   * deliveries were tracked only in memory. Each one is requeued for other members, or is dropped
-   * and counted. The call may come long after the member left the group.
+   * Handles the unacknowledged deliveries of a member whose non-persistent session has ended. Each
+   * message is either requeued for other members or dropped. The call may come long after the
+   * member left the group.
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
     const returned: LiveEntry[] = [];

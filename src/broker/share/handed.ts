@@ -3,8 +3,8 @@ import type { HandingGroup } from "../broadcast/handing.ts";
 import type { LogWindow } from "../broadcast/log_window.ts";
 
 /**
- * An unfinished shared-subscription delivery of a session that is ending. If the message goes back
- * to its group, the requeue is stored together with the deletion of the session.
+ * A message from a shared subscription that was still in flight when its session ended. If the
+ * message is requeued, one storage write records the requeue and deletes the session.
  */
 export interface Returning {
   readonly group: HandingGroup;

@@ -16,8 +16,8 @@ export interface LiveEntry {
 }
 
 /**
- * The in-memory queue for the messages of a shared subscription group that are not stored for the
- * group. The messages wait in the queue until a connected member has capacity.
+ * An in-memory queue of messages for a shared subscription group. It holds the messages that need
+ * no storage, such as those at QoS 0. They wait until a connected member has capacity.
  */
 export class LiveBacklog implements Borrower {
   readonly #waiting = new Fifo<LiveEntry>();

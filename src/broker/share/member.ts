@@ -20,8 +20,7 @@ const NO_IDENTIFIERS: readonly number[] = [];
 
 /**
  * One session's membership in a shared subscription group. The object holds the subscription
- * options, and receives the acknowledgements of deliveries that are tracked only in memory.
- * Deliveries that must survive a restart are tracked with the session's stored state instead.
+ * options. It also handles the acknowledgements of deliveries that need not survive a restart.
  */
 export class Member implements DeliverySource {
   subscription: StoredSubscription;

@@ -3,8 +3,8 @@ import type { Session } from "../session/session.ts";
 import type { Member } from "./member.ts";
 
 /**
- * The number of partitions ("slices") into which topics are hashed for a shared group that keeps
- * each topic in order. Each partition is served by one member at a time.
+ * The number of topic partitions in an ordered shared group. Such a group hashes each topic to a
+ * partition. One member serves a whole partition, so each topic stays in order.
  */
 const SLICES = 256;
 
@@ -12,10 +12,11 @@ const HIGHEST_RANK = 2 ** 31 - 1;
 
 /**
  * Holds the members of a shared subscription group, and chooses which member gets a message.
- * Normally the members are served round-robin in the order of their client ids. A group that keeps
- * each topic in order hashes the topics into partitions instead, and assigns each partition to a
- * connected member by rendezvous hashing. When a member joins or leaves, only that member's
- * partitions move.
+ * Normally the members are served round-robin.
+ *
+ * An ordered group must send all messages of a topic to the same member. It hashes the topics into
+ * partitions, and assigns these to connected members by rendezvous hashing. When a member joins or
+ * leaves, only that member's partitions move.
  */
 export class Members {
   readonly #bySession = new Map<Session, Member>();

@@ -97,9 +97,9 @@ export class Shares {
   // ------------------------------------------------------------------------- founding and ending
 
   /**
-   * Returns the initial state to store for each shared group in `names` that is not in storage yet.
-   * Such a group starts with the next published message. The caller stores the result together with
-   * the subscribing session.
+   * Finds the shared groups in `names` that are not in storage yet, and returns an initial state
+   * for each. A new group receives only messages that are published from now on. The caller must
+   * store the result together with the subscribing session.
    */
   missing(names: readonly string[]): GroupImage[] {
     return names.filter((name) => !this.#groups.get(name)?.kept)
@@ -193,9 +193,8 @@ export class Shares {
   }
 
   /**
-   * Returns the shared group called `name`, for an unacknowledged delivery that was loaded from
-   * storage at startup. If the group no longer exists, returns a temporary group object that gets
-   * no new messages.
+   * Returns the shared group `name`, so that a delivery restored at startup can be completed. If
+   * the group no longer exists, returns a temporary group that gets no new messages.
    */
   heir(name: string): ShareGroup | undefined {
     if (sharedInner(name) === undefined) return undefined;
