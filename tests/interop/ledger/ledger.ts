@@ -41,6 +41,8 @@ export interface Message {
   sends: number;
   /** It was sent again after a refusal that its publisher may have missed, so it may come late. */
   mayBeOvertaken: boolean;
+  /** It was published while the provider could be at its `max_bytes`. */
+  readonly atMaxBytes: boolean;
   /** It was under way while a bound of the configuration allowed the broker to drop it. */
   underBound: boolean;
   readonly history: string[];
@@ -55,6 +57,8 @@ export interface Terms {
   owes?(message: Message): boolean;
   /** The messages of a stream arrive for the first time in the order of their publishing. */
   readonly ordered: boolean;
+  /** The order is not promised for messages that were published at `max_bytes`. */
+  readonly unorderedAtMaxBytes?: boolean;
   /** A QoS 2 message arrives once. */
   once: boolean;
   /** The metric that counts the broadcasts which are dropped for this destination under a bound. */
@@ -97,7 +101,7 @@ export class Destination {
       fail("received a QoS 2 message twice");
     }
     if (newest === undefined || newest.id < message.id) this.#newest.set(stream, message);
-    else if (newest !== message && terms.ordered && !message.mayBeOvertaken) {
+    else if (newest !== message && this.#keepsOrderOf(message)) {
       if (isState ? message.sends === 1 : !repeated) fail(`received a message after #${newest.id}`);
     }
     const mayBeUnstored = stream.qos === 0 && !hasOffset && ledger.mayMeetFullDisk(message);
@@ -146,8 +150,12 @@ export class Destination {
 
   /** Whether a later message of the stream has arrived, so that this one cannot come in order. */
   hasPassed(message: Message): boolean {
-    return this.terms.ordered && !message.mayBeOvertaken &&
-      (this.#newest.get(message.stream)?.id ?? 0) > message.id;
+    return this.#keepsOrderOf(message) && (this.#newest.get(message.stream)?.id ?? 0) > message.id;
+  }
+
+  #keepsOrderOf({ mayBeOvertaken, atMaxBytes }: Message): boolean {
+    const { ordered, unorderedAtMaxBytes } = this.terms;
+    return ordered && !mayBeOvertaken && !(atMaxBytes && unorderedAtMaxBytes);
   }
 }
 
@@ -168,6 +176,8 @@ export class Ledger {
   progress = 0;
   /** The store may be refusing writes. */
   refusing = false;
+  /** The provider has a `max_bytes` that it may reach. */
+  atMaxBytes = false;
   /** How many messages had been published when everything owed had last arrived. */
   settled = 0;
   /** For each full disk, the ids of the messages that the broker may have handled during it. */
@@ -201,6 +211,7 @@ export class Ledger {
       finished: false,
       sends: 0,
       mayBeOvertaken: false,
+      atMaxBytes: this.atMaxBytes,
       underBound: false,
       history: [],
     };

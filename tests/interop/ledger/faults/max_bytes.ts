@@ -10,12 +10,13 @@ export const maxBytes: Fault = {
     // A store that has been filled before may be above the bound from the start.
     const bound = `${run.random.between(2, 4)}MiB`;
     const key = "broker.storage.providers.store.max_bytes";
-    run.ledger.refusing = true;
+    run.ledger.refusing = run.ledger.atMaxBytes = true;
     await underBound(run, [key, bound], ["storage_full", "keep_full"], async () => {
       await run.traffic(40, 3_000);
       await fillWithBallast(run);
       await run.traffic(60, 3_000);
       await run.traffic(40);
+      run.ledger.atMaxBytes = false;
     });
   },
 };

@@ -39,7 +39,13 @@ export const ingest: Feature = {
   },
   start(run) {
     const takes = within(run.areasOf("broadcast", "append", "latest"));
-    const table = run.ledger.destination({ name: "the table", takes, ordered: true, once: true });
+    const table = run.ledger.destination({
+      name: "the table",
+      takes,
+      ordered: true,
+      unorderedAtMaxBytes: true,
+      once: true,
+    });
     let lastId = 0;
     const read = async () => {
       const rows = await run.store.rows(
