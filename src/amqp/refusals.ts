@@ -13,8 +13,9 @@ interface Client {
 
 export class Refusals {
   /**
-   * The refusals that are already in the operators' list of recent refusals. This prevents a second
-   * entry when a refused publish also closes its channel.
+   * The errors that were already added to the list of refused requests that operators can view. A
+   * refused publish is reported again when it closes its AMQP channel, and this set prevents a
+   * duplicate entry.
    */
   readonly #kept = new WeakSet<AmqpRefusal>();
 
@@ -40,8 +41,8 @@ export class Refusals {
   }
 
   /**
-   * Marks a refusal as already listed for operators, so that it is not listed again when it closes
-   * the channel.
+   * Marks an error as already added to the list of refused requests that operators can view. This
+   * prevents a duplicate entry when the error then closes the AMQP channel.
    */
   skipNext(refusal: AmqpRefusal): void {
     this.#kept.add(refusal);

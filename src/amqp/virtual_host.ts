@@ -111,8 +111,8 @@ export class VirtualHost implements QueueHost {
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, AmqpQueue>();
   /**
-   * The job queues from the broker's configuration (`queue` channels), by name. If an AMQP queue
-   * has the same name, clients reach the job queue instead.
+   * The job queues, by name. They are work queues that are defined in the broker's configuration
+   * and shared with MQTT clients. If an AMQP queue has the same name, consumers get the job queue.
    */
   readonly jobQueues = new Map<string, ConsumerSource>();
   /**
@@ -125,7 +125,7 @@ export class VirtualHost implements QueueHost {
    * bind, purge or delete them.
    */
   readonly #replies = new Map<string, AmqpQueue>();
-  /** The incoming bindings of each queue and exchange. */
+  /** For each queue and exchange, the bindings that route messages to it. */
   readonly #bound = new Map<BindingDestination, Set<Binding>>();
   /** The exclusive queues of each connection. */
   readonly #owned = new Map<object, Set<AmqpQueue>>();
@@ -262,7 +262,11 @@ export class VirtualHost implements QueueHost {
     this.#bound.set(destination, (this.#bound.get(destination) ?? new Set<Binding>()).add(binding));
   }
 
-  /** Removes bindings, and deletes each auto-delete exchange that has no outgoing binding left. */
+  /**
+   * Removes the bindings in `first`. An auto-delete exchange that loses its last outgoing binding
+   * is deleted too, together with the bindings that route to it.
+   * @param stored collects the storage writes, which the caller must run
+   */
   removeBindings(first: Iterable<Binding>, stored: StoredPart[]): void {
     // The set grows during the loop, because a chain of exchanges may be too long for recursion.
     const bindings = new Set(first);
@@ -353,13 +357,11 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Returns a promise that resolves when earlier acknowledgements and rejections are in storage, or
-   * undefined if none is pending. It waits for:
-   *
-   * - the first `mark` deletions and updates of AMQP messages
-   * - the dead letters that clients have caused
-   * - the acknowledgements of jobs in the broker's job queues
-   *
+   * Waits until the acks, nacks and rejects that clients sent earlier have taken effect in storage.
+   * This includes the dead-lettering that they caused, and the acks for job queues. Returns
+   * undefined instead of a promise if nothing is pending.
+   * @param mark how many of the queued message deletions and updates to wait for, as counted by
+   *   `removals.added`
    * @throws StorageFailure
    */
   settledUpTo(mark: number): Promise<unknown> | undefined {

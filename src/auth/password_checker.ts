@@ -10,8 +10,8 @@ export const CHECKS_AT_ONCE = 2;
 
 /**
  * The maximum number of password checks that may wait in the queue. This is twice the largest
- * expected burst of logins. With 1,000 iterations for each hash, a full queue takes less than a
- * second.
+ * expected burst of logins. At the default of 1,000 PBKDF2 iterations, checking all of them takes
+ * less than a second.
  */
 export const WAITING_CHECKS = 4_096;
 
@@ -51,8 +51,8 @@ export class PasswordChecker {
   readonly #most: { readonly checks: number; readonly bytes: number };
 
   /**
-   * The parameters set the checker's limits and its password test. Only tests pass them; the broker
-   * uses the defaults.
+   * Only tests pass arguments, to change the size limits of the queue or to replace the function
+   * that verifies a password.
    */
   constructor(
     most: { readonly checks?: number; readonly bytes?: number } = {},

@@ -24,8 +24,8 @@ export interface Residence {
 }
 
 /**
- * Whether a batch with this many messages and bytes is small enough to be read or moved at once. A
- * batch of one message always fits.
+ * Whether a batch with this many messages and bytes is small enough to be read from storage or
+ * dead-lettered in one step. A batch of one message always fits, whatever its size.
  */
 export function fitsBatch(messages: number, bytes: number): boolean {
   return messages === 1 || messages <= BATCH_MESSAGES && bytes <= BATCH_BYTES;
@@ -61,8 +61,8 @@ export class Contents {
   }
 
   /**
-   * Whether a message should be evicted from memory. This is true if the message is also in storage
-   * and the message cache is full.
+   * Whether a message's content should be evicted from memory. This is true if the message is also
+   * in storage, and either this queue or all queues together exceed their cache size.
    */
   isSpare({ durable }: QueueEntry): boolean {
     return durable &&
@@ -70,8 +70,8 @@ export class Contents {
   }
 
   /**
-   * Loads the messages that are not in memory. Returns the entries whose row is missing from the
-   * store.
+   * Reads from storage the content of each queue entry whose message is not in memory. Returns the
+   * entries whose message was not found in storage.
    * @throws StorageFailure
    */
   async load(entries: readonly QueueEntry[]): Promise<QueueEntry[]> {

@@ -4,8 +4,8 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { QueueEntry } from "./entry.ts";
 
 /**
- * The maximum number of messages that are expired without yielding to the event loop. Further
- * expired messages are handled a millisecond later.
+ * The maximum number of messages that a queue expires in one turn of the event loop. If more
+ * messages are due, a timer expires them a millisecond later.
  */
 const PER_TURN = 4_096;
 

@@ -20,8 +20,8 @@ import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 class JobItem implements QueueItem {
   readonly durable = true;
   /**
-   * The lease that reserves this job for the consumer until it is acknowledged, returned or times
-   * out.
+   * The lease that reserves this job for its consumer. The lease ends when the consumer
+   * acknowledges or rejects the job, or when it times out.
    */
   held: LeasedJob | undefined;
 
@@ -33,9 +33,9 @@ class JobItem implements QueueItem {
 }
 
 /**
- * A slot that holds one job for an AMQP consumer. The job queue treats each slot as a separate
- * worker, because a worker holds only one job at a time. A consumer that holds several jobs
- * therefore has several slots.
+ * Represents an AMQP consumer as a worker of a job queue. A worker can hold only one job at a time,
+ * but an AMQP consumer can have several unacknowledged jobs. The consumer therefore gets one
+ * `WorkerSlot` for each job.
  */
 class WorkerSlot implements Worker {
   readonly acknowledges = false;
@@ -93,10 +93,7 @@ class WorkerSlot implements Worker {
   waitForRoom(): void {}
 }
 
-/**
- * Creates a temporary worker that leases one job for a basic.get. The job queue offers it no
- * further jobs.
- */
+/** Creates a temporary job queue worker, which takes a single job for an AMQP basic.get. */
 function visitor(holder: string): Worker {
   return {
     acknowledges: false,
@@ -114,23 +111,24 @@ function visitor(holder: string): Worker {
 }
 
 /**
- * The workers that represent one AMQP consumer in a job queue. Each worker (a slot) holds at most
- * one job.
+ * The worker slots of one AMQP consumer of a job queue. A slot holds at most one job, so a consumer
+ * with several unacknowledged jobs has several slots.
  */
 interface Slots {
   /**
-   * The consumer's worker slots that hold no job. At most one is kept, because one is enough to
-   * receive the next job.
+   * The consumer's idle worker slots. A slot holds one job at a time. The set has at most one slot,
+   * because that is enough to receive the next job.
    */
   readonly free: Set<WorkerSlot>;
   readonly busy: Set<WorkerSlot>;
 }
 
 /**
- * Presents one of the broker's job queues (a `queue` channel) to AMQP clients as a durable queue
- * with the same name. A delivery leases a job, and an ack completes it. A nack or reject counts as
- * a failed attempt, so the job queue's retry delay and dead-lettering apply. MQTT workers and AMQP
- * consumers compete for the same jobs, and only one of them holds a job at a time.
+ * Lets AMQP clients consume from a job queue, which is a work queue defined in the broker's
+ * configuration. Clients see it as a durable queue with the same name.
+ *
+ * Each job is leased to one AMQP consumer or MQTT worker at a time. An ack completes the job. A
+ * nack or reject can count as a failed attempt, after which the job is retried or dead-lettered.
  */
 export class JobQueue implements ConsumerSource {
   readonly heldExclusively = false;
@@ -205,8 +203,8 @@ export class JobQueue implements ConsumerSource {
   }
 
   /**
-   * Marks one of a consumer's worker slots as busy after it received a job, or as free after the
-   * job ended. @internal
+   * Updates a consumer's lists of busy and free slots after `slot` received or released a job. Each
+   * slot holds one of the consumer's unacknowledged jobs. @internal
    */
   slotChanged(slot: WorkerSlot): void {
     const slots = this.#slots.get(slot.taker);
@@ -258,9 +256,10 @@ export class JobQueue implements ConsumerSource {
   }
 
   /**
-   * Puts jobs back into the queue.
-   * @param failed true after a nack or reject, which can count as a failed attempt. It is false
-   *   after a disconnect, because the consumer may never have started the job.
+   * Puts delivered jobs back into the queue.
+   * @param failed true if the consumer sent a nack or reject, and false if it disconnected. A nack
+   *   or reject counts as a failed attempt if the setting `requeueCountsAttempt` is on. A
+   *   disconnect does not count, because the consumer may never have started the job.
    */
   requeue(items: readonly QueueItem[], failed = false): void {
     const counts = failed && this.host.settings.requeueCountsAttempt;

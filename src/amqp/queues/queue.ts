@@ -86,8 +86,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   /** The number of messages that the queue's length limit has dropped. */
   dropped = 0;
   /**
-   * The number of messages that this queue did not receive since the broker started. The queue was
-   * full, or a binding was suspended for lack of permission.
+   * The number of messages since the broker started that were meant for this queue but were not
+   * added to it. This happens if the queue is full, or if the ACL no longer allows its binding.
    */
   missed = 0;
   unackedCount = 0;
@@ -154,7 +154,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.#ring.heldExclusively;
   }
 
-  /** Restarts the `x-expires` timer. The timer runs only while the queue has no consumer. */
+  /**
+   * Records that the queue was used, by restarting the `x-expires` timer that deletes an unused
+   * queue. The timer runs only while the queue has no consumer.
+   */
   used(): void {
     const { expiresMs } = this.policy;
     this.#unusedTimer?.cancel();
@@ -173,7 +176,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
    * Returns the name of the queue limit that a new message would exceed, or undefined if the
    * message fits.
    * @param bytes the size of the message body
-   * @param slack multiplies the broker-wide limits, to give dead letters extra space
+   * @param slack the factor by which the queue may exceed the size limits in the broker's
+   *   configuration. A factor above 1 gives dead-lettered messages extra space.
    */
   boundReached(bytes: number, persistent: boolean, slack = 1): Bound | undefined {
     const bound = this.#bound(bytes, persistent, slack);
@@ -344,9 +348,9 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Takes a ready message from any position in the queue and marks it as delivered. Returns a new
-   * entry for the message. The old entry stays in the list, marked as removed, and must not be
-   * reused.
+   * Takes a ready message from any position in the queue, so that an operator can move or delete
+   * it. Returns a new entry that is marked as delivered. The caller must use that entry from now
+   * on, instead of `entry`.
    */
   takeOut(entry: QueueEntry): QueueEntry {
     const out = new QueueEntry(this, entry.seq, entry.bytes, entry.durable, entry.priority);
@@ -450,8 +454,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Removes a delivery from the count of unacknowledged messages after an ack, a reject or a
-   * requeue. Returns false if the message was not awaiting acknowledgement, or if the queue has
+   * Decrements the count of unacknowledged messages when a consumer acknowledges, rejects or
+   * requeues `item`. Returns false if `item` was not awaiting acknowledgement, or if the queue has
    * been deleted.
    */
   #cameBack(item: QueueItem): item is QueueEntry {
@@ -505,8 +509,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Removes a dead-lettered message from this queue's memory. The message has already been deleted
-   * from this queue in storage.
+   * Frees a message's memory in this queue after the message was dead-lettered. The caller has
+   * already deleted it from this queue's storage.
    */
   buried(entry: QueueEntry): void {
     tally(this.dying, entry, -1);

@@ -2,14 +2,15 @@ import { Fifo } from "../../platform/fifo.ts";
 import type { QueueEntry } from "./entry.ts";
 
 /**
- * A message that is removed from the middle of a queue leaves a dead entry in the list. The list is
- * compacted only when it has at least this many dead entries.
+ * The minimum number of unused entries before a queue's list of ready messages is rebuilt without
+ * them. An unused entry is left behind when a message is removed from the middle of the queue.
  */
 const COMPACT_AT = 1024;
 
 /**
- * The largest batch of requeued messages that is inserted one message at a time. A larger batch is
- * appended, and then the whole list is sorted. Sorting for every small batch would be too slow.
+ * Selects how requeued messages are put back in order. Up to this many are inserted one by one,
+ * which is faster than sorting. More than this many are appended, and the whole list is then
+ * sorted.
  */
 const FEW = 8;
 
@@ -69,8 +70,9 @@ export class ReadyEntries {
   }
 
   /**
-   * Removes a message from any position in the queue. Its entry stays in the list and is skipped,
-   * so the same entry object must never be requeued.
+   * Removes a message from any position in the queue. For speed, `entry` stays in the internal list
+   * and is skipped when the list is read. The caller must therefore never add this `entry` object
+   * again.
    */
   strike(entry: QueueEntry): void {
     this.#counted(entry, -1);
@@ -101,8 +103,8 @@ export class ReadyEntries {
 class PriorityLevel {
   readonly #fresh = new Fifo<QueueEntry>();
   /**
-   * The requeued messages, sorted by sequence number. Delivered entries are not removed at once,
-   * but are skipped at the start of the array.
+   * The requeued messages, sorted by sequence number. The elements before index `#head` have
+   * already been taken out for delivery, and are ignored.
    */
   #returned: QueueEntry[] = [];
   #head = 0;

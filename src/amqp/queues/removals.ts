@@ -19,16 +19,16 @@ export class Removals implements Flushable {
   readonly #seqs: number[] = [];
   readonly #fates: Fate[] = [];
   /**
-   * The total number of message deletions and updates that were ever queued for storage. They are
-   * written in order, so callers use this count as a position to wait for.
+   * The number of message deletions and updates that have been queued for storage since the broker
+   * started. A caller can pass the current value to `gone()` to wait until all of them are written.
    */
   added = 0;
   #written = 0;
   #writing: Promise<void> | undefined;
 
   /**
-   * @param freed is called after each committed batch of deletions, because storage space may have
-   *   been freed
+   * @param freed called each time a batch of message deletions has been committed, to signal that
+   *   storage may have free space again
    */
   constructor(
     private readonly store: AmqpStore,
@@ -51,8 +51,9 @@ export class Removals implements Flushable {
   }
 
   /**
-   * Waits until the first `mark` queued deletions and updates are in storage. Returns undefined
-   * instead of a promise if there is nothing to wait for.
+   * Waits until the message deletions and updates that were queued up to a given moment are in
+   * storage. Returns undefined instead of a promise if they already are.
+   * @param mark the value that the counter `added` had at that moment
    * @throws StorageFailure
    */
   gone(mark: number): Promise<void> | undefined {

@@ -24,13 +24,14 @@ export interface ConsumerSource {
   /** A copy of the list of the queue's AMQP consumers. */
   readonly takers: readonly QueueConsumer[];
   /**
-   * The error for a client that asks to be this queue's exclusive consumer. It is undefined if the
-   * queue allows exclusive consumers.
+   * The error to return if a client asks to be this queue's exclusive consumer. It is set for
+   * queues that must stay shared between consumers, and is undefined for all others.
    */
   readonly shared: AmqpRefusal | undefined;
   /**
-   * A promise that resolves when the pending job acknowledgements are stored, or undefined if there
-   * are none. Only job queues set it. Ordinary AMQP queues track their acknowledgements elsewhere.
+   * A promise that resolves when the acknowledgements that this job queue has received are in
+   * storage. It is undefined if none is waiting to be stored, and is always undefined for an
+   * ordinary AMQP queue.
    */
   readonly settling?: Promise<void> | undefined;
   /** True once the queue is deleted. A deleted queue accepts and delivers no messages. */
@@ -45,9 +46,14 @@ export interface ConsumerSource {
    */
   take(): QueueItem | undefined | Promise<QueueItem | undefined>;
   acknowledged(item: QueueItem): void;
-  /** Handles a nack or reject without requeue. */
+  /**
+   * Called when a consumer rejects a message with a nack or reject, and does not ask to requeue it.
+   */
   discarded(item: QueueItem): void;
-  /** Puts messages back at their original positions. `failed` is true after a nack or reject. */
+  /**
+   * Puts delivered messages back at their original positions in the queue. `failed` is true if the
+   * consumer sent a nack or reject, as opposed to disconnecting, for example.
+   */
   requeue(items: readonly QueueItem[], failed?: boolean): void;
 }
 
@@ -58,7 +64,10 @@ export interface QueueItem {
    */
   readonly restored?: boolean;
   readonly source: ConsumerSource;
-  /** The message. It is set at delivery, and may be evicted from memory afterwards. */
+  /**
+   * The message content. It is always loaded at the moment of delivery. Afterwards it can be
+   * undefined, because the queue may evict it from memory.
+   */
   readonly message: AmqpMessage | undefined;
   readonly redelivered: boolean;
   /** The number of times that the message was requeued, if its queue counts deliveries. */

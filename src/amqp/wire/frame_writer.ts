@@ -8,8 +8,8 @@ import { encodeTable, type FieldTable } from "./table.ts";
 import { writeText } from "./text.ts";
 
 /**
- * A message body of this size or more is written to the socket from its own memory. A smaller body
- * is copied into the output buffer.
+ * A message body of at least this many bytes is passed to the socket without being copied. A
+ * smaller body is copied into the output buffer.
  */
 const SHARED_BODY_BYTES = 32 * 1024;
 
@@ -270,7 +270,7 @@ export class FrameWriter {
 
 /**
  * Returns how many bytes to reserve in the output buffer for a message's content header and body. A
- * large body is not counted, because it is not copied into this space.
+ * body of `SHARED_BODY_BYTES` or more is not counted, because it is written separately.
  */
 function contentRoom(message: AmqpMessage): number {
   const size = bodyBytes(message);

@@ -57,23 +57,23 @@ export interface FrameSink {
 export class WrongProtocol extends Error {}
 
 /**
- * Splits the incoming bytes of one connection into AMQP frames. Complete frames are passed on
- * without copying.
+ * Splits the incoming bytes of one connection into AMQP frames.
  *
  * The stream begins with an 8-byte protocol header. Each frame then has a type (1 byte), a channel
  * (2), a payload size (4), the payload and the end byte 0xCE.
  *
- * An incomplete frame is collected in a separate buffer of 64 bytes. The buffer grows only after
- * the frame's size has been validated. It grows to at most that size, and to at most twice the
- * bytes received.
+ * A frame that arrives whole is passed on without copying. A frame that arrives in pieces is
+ * collected in a buffer that starts at 64 bytes. To limit memory use, this buffer grows only after
+ * the frame's declared size has been validated. It grows to at most that size, and to at most twice
+ * the bytes received.
  */
 export class FrameDecoder {
   /** The maximum size of a frame's payload in bytes. */
   maximumPayload = UNTUNED_PAYLOAD_BYTES;
   #greeting = 0;
   /**
-   * The supported protocol headers that still match the first bytes from the client. The list
-   * shrinks as the header arrives.
+   * The accepted protocol headers (AMQP 0-9-1 and 0-9) that match the bytes received from the
+   * client so far. A header is removed from the list at the first byte that differs.
    */
   #headers = [PROTOCOL_HEADER, OLDER_HEADER];
   #paused = false;

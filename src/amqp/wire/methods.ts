@@ -341,8 +341,8 @@ export interface Argument {
   readonly domain: Domain;
   readonly reserved: boolean;
   /**
-   * For a boolean argument, its bit position in the byte that consecutive booleans share. Position
-   * 0 starts a new byte.
+   * The bit (0 to 7) that holds this argument, if it is a boolean. AMQP packs up to eight
+   * consecutive boolean arguments into one byte.
    */
   readonly bit: number;
 }

@@ -9,8 +9,8 @@ import { walkTable } from "./table.ts";
 import { decodeText } from "./text.ts";
 
 /**
- * A marker that is used instead of a size for properties that are short strings. A short string has
- * no fixed size, and begins with a one-byte length.
+ * Stands for "short string" in the table of property sizes. A short string has no fixed size,
+ * because it begins with a one-byte length.
  */
 const SHORT_STRING = 0;
 const TABLE = -1;
@@ -40,8 +40,8 @@ export type PropertyName = typeof PROPERTIES[number][0];
 export const PROPERTY_NAMES: readonly PropertyName[] = PROPERTIES.map(([name]) => name);
 
 /**
- * The encoded value of each property. A short string excludes its length prefix, while `headers`
- * includes it.
+ * The properties of an AMQP message, each as its encoded bytes. The bytes of a short string do not
+ * include its length prefix. The bytes of the `headers` table do include its length prefix.
  */
 export type BasicProperties = { [Name in PropertyName]?: Uint8Array };
 

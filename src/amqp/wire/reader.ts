@@ -6,8 +6,8 @@ export const NO_BYTES = new Uint8Array(0);
 
 /**
  * Reads AMQP 0-9-1 data types (section 4.2.5 of the standard) from a range of bytes. Reading past
- * the end of the range throws a protocol error. Its reply code is 501 in method arguments, and 502
- * in tables and properties.
+ * the end of the range throws a `WireFault`. The reply code is 501 (FRAME_ERROR) for method
+ * arguments, and 502 (SYNTAX_ERROR) for field tables and message properties.
  */
 export class FieldReader {
   bytes: Uint8Array = NO_BYTES;

@@ -3,7 +3,10 @@ import { Buffer } from "node:buffer";
 /** A strict decoder: it throws on invalid UTF-8 and keeps a byte order mark. */
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Buffer methods that work on any Uint8Array and are much faster than a TextDecoder. */
+/**
+ * Node's internal Buffer methods for decoding bytes to a string. They work on any Uint8Array and
+ * are much faster than a TextDecoder.
+ */
 const { latin1Slice, utf8Slice } = Buffer.prototype as unknown as {
   latin1Slice(this: Uint8Array, start: number, end: number): string;
   utf8Slice(this: Uint8Array, start: number, end: number): string;

@@ -19,8 +19,8 @@ export class AccessControl {
   readonly #onReplaced: (() => void)[] = [];
 
   /**
-   * `acl` is undefined if no `acl_file` is configured. Without an ACL file, every client that has
-   * logged in may do everything.
+   * @param acl the compiled ACL file, or undefined if no `acl_file` is configured. In that case,
+   *   every client that has logged in may do everything.
    */
   constructor(
     aclContext: AclContext,

@@ -147,10 +147,11 @@ export class Acl {
 }
 
 /**
- * Whether a client id matches an ACL pattern, in which `%u` stands for the user name.
+ * Whether a client id matches an ACL pattern. In the pattern, `*` is a wildcard and `%u` stands for
+ * the user name.
  *
- * A user name with `*` would become a wildcard in the pattern. For such a user, patterns with `%u`
- * match nothing.
+ * Returns false if the pattern has `%u` and the user name contains `*`, because that `*` would act
+ * as a wildcard.
  */
 function clientIdMatches(pattern: string, user: string, clientId: string): boolean {
   if (!pattern.includes("%u")) return new Pattern(pattern).matches(clientId);

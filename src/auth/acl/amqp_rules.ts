@@ -17,8 +17,9 @@ import { Implicit } from "./implicit_rights.ts";
 import { Pattern } from "./pattern.ts";
 
 /**
- * The ACL rule that allows everything on all queues and exchanges. It applies by default if the ACL
- * file has no `amqp:` rule. The broker then warns, and suggests adding this text to the file.
+ * The text of an ACL rule that allows everything on all queues and exchanges. If the ACL file has
+ * no `amqp:` rule, users get these permissions by default. The broker then logs a warning that
+ * suggests adding this rule explicitly.
  */
 const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
 
@@ -48,14 +49,15 @@ export class AmqpRules {
   readonly #rolesWithTopics: ReadonlySet<Role>;
   readonly #hasAmqpRule: boolean;
   /**
-   * The first topic levels that the ACL's allow rules name, such as `replies` for `replies/#`. The
-   * set is computed at its first use.
+   * The first levels of the topic filters in the ACL's allow rules, such as `replies` for
+   * `replies/#`. They are used to guess whether a name is an MQTT topic. The set is computed at its
+   * first use.
    */
   #branches: ReadonlySet<string> | undefined;
   /**
-   * The patterns of queue and exchange names that appear in `amqp:` rules. These names are
-   * reserved: users without an `amqp:` rule may not declare them. Such a user could otherwise read
-   * messages that are meant for others.
+   * The queue and exchange name patterns from all `amqp:` rules in the ACL file. A user who has no
+   * `amqp:` rule may not declare a matching name. This stops that user from reading messages that
+   * are meant for others.
    */
   readonly #claimed: readonly Pattern[];
 
@@ -90,8 +92,8 @@ export class AmqpRules {
   }
 
   /**
-   * The roles that have no rules to limit their AMQP access, and so get default permissions. They
-   * are listed only if the ACL file does limit other AMQP users.
+   * The roles to warn about, because the ACL file probably lacks rules for them. Their users get
+   * default AMQP permissions, while other AMQP users in the same file are restricted by rules.
    */
   get implicitBesideRules(): string[] {
     if (!this.document.implicitAmqpRights) return [];
@@ -103,9 +105,9 @@ export class AmqpRules {
   }
 
   /**
-   * Returns the level of a user's implicit AMQP permissions. These are the defaults that apply
-   * where the ACL file has no rule. The result is the same even if the setting
-   * `implicit_amqp_rights` turns the defaults off.
+   * Returns how much AMQP access a user gets by default, which depends on the kinds of rules that
+   * the ACL file lacks. It does not check whether the setting `implicit_amqp_rights` turns this
+   * default access off.
    */
   implicitLevel({ roles }: UserEntry): Implicit {
     if (roles.some((role) => this.#byRole.get(role)?.length)) return Implicit.Nothing;
@@ -116,20 +118,19 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the default AMQP permissions of an ACL entry are above `limit`. Default permissions
-   * apply where the ACL file has no rule. The result is false for users who may not log in to AMQP.
+   * Whether the users of an ACL entry would get a higher level of default AMQP permissions than
+   * `limit`. Default permissions are those that a user gets where the ACL file has no rule. Returns
+   * false if the entry does not allow AMQP logins.
    */
   exceeds(entry: UserEntry, limit: Implicit): boolean {
     return this.implicitLevel(entry) > limit && entry.roles.some(connects);
   }
 
   /**
-   * Whether the user may bind queues to every topic of `amq.topic` by default. All of these
-   * conditions must hold:
-   *
-   * - The ACL file has no `amqp:` rule.
-   * - The user has no topic rule.
-   * - `limit`, the user's maximum for default permissions, allows it.
+   * Whether a user may bind queues to `amq.topic` for any topic, without an ACL rule that allows
+   * it. This is true if the ACL file has no `amqp:` rule and the user has no topic rule.
+   * @param limit the highest level of default permissions that the user may get. Any level below
+   *   `EveryTopic` makes the result false.
    */
   bindsEveryTopic(entry: UserEntry | undefined, limit: Implicit = Implicit.EveryTopic): boolean {
     return this.#silent && entry !== undefined && limit === Implicit.EveryTopic &&
@@ -137,12 +138,12 @@ export class AmqpRules {
   }
 
   /**
-   * Whether some allow rule of the ACL starts with the same level as `topic`. For example, a rule
+   * Whether an allow rule in the ACL file has the same first topic level as `topic`. The broker
+   * uses this to guess that a name is an MQTT topic and not an AMQP queue name. For example, a rule
    * for `replies/%u` gives true for `replies/d1`.
    *
-   * - A topic with only one level gives false.
-   * - Rules that start with a wildcard are ignored.
-   * - If a rule starts with a placeholder (`%u` or `%c`), the second levels are compared.
+   * If a rule's first level contains `%u` (user name) or `%c` (client id), the second levels are
+   * compared instead. A name without `/` always gives false.
    */
   namesBranchOf(topic: string): boolean {
     const levels = topic.split("/");
@@ -155,8 +156,8 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the queue or exchange `name` matches an `amqp:` rule of any user. Rules for the
-   * catch-all pattern `*` do not count.
+   * Whether the queue or exchange `name` is reserved, because it matches an `amqp:` rule of some
+   * user in the ACL file. The pattern `*` alone reserves no names.
    */
   claims(name: string): boolean {
     return this.#claimed.some((names) => names.matches(name));
@@ -186,8 +187,8 @@ export class AmqpRules {
 
 /**
  * Returns the roles that have full AMQP access because the ACL file has no `amqp:` rule. The broker
- * warns about them at startup and in `--check-config`. For each role, the result includes the rules
- * to add for the same access.
+ * warns about them at startup and in `--check-config`. Each role comes with the text of the ACL
+ * rules that would grant this access explicitly.
  */
 export function rolesWithEveryAmqpName(
   { amqp, channels }: Configuration,
@@ -212,17 +213,17 @@ export const IMPLICIT_RIGHTS_HINT =
   "write the rules that these users need, and set implicit_amqp_rights: refuse in the ACL file";
 
 /**
- * Whether an ACL rule allows access to topics, either by a topic filter or by the name of the
- * broker channel that stores them.
+ * Whether an ACL rule allows access to topics. This is true for a `topic:` allow rule, and for a
+ * `channel:` rule, which names a configured group of topics.
  */
 export function isTopicGrant(rule: Rule): rule is ChannelRule | TopicRule {
   return rule.kind === "channel" || rule.kind === "topic" && !rule.deny;
 }
 
 /**
- * Returns the first level of a topic filter, such as `replies` for `replies/#`. A first level with
- * a placeholder (`%u` or `%c`) differs for each client. The second level is then used, so
- * `%u/replies` gives `%/replies`.
+ * Returns the first level of an ACL topic filter, such as `replies` for `replies/#`. If that level
+ * contains `%u` (user name) or `%c` (client id), it is not a fixed name. The result is then `%/`
+ * and the second level, such as `%/replies` for `%u/replies`.
  */
 function branchOf(filter: string): string {
   const [first, second] = filter.split("/");

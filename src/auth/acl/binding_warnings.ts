@@ -11,14 +11,15 @@ import { Pattern } from "./pattern.ts";
 type GrantingRule = ChannelRule | TopicRule;
 
 /**
- * Returns warnings about roles that probably cannot bind queues to `amq.topic`. Binding needs the
- * `read` permission on the topics. Each warning lists the rules to add.
+ * Returns warnings about roles that probably need to bind queues to `amq.topic`, but lack the
+ * required `read` permission on the topics. Each warning lists the ACL rules to add.
  *
- * The broker cannot know which bindings clients will create, so it reports only likely cases:
+ * The broker cannot know which bindings clients will create, so it guesses from each user's rules:
  *
- * - The file has no `amqp:` rule. A user may read nothing, or may write topics but not read them.
- * - The file has `amqp:` rules. A user may read AMQP queues but no topic. The user also writes
- *   topics or has a rule for `amq.topic`.
+ * - If the ACL file has no `amqp:` rule, it warns when the user can read no topic, or can write a
+ *   topic but not read it.
+ * - Otherwise it warns when the user can read AMQP queues or exchanges but no topic, and either can
+ *   write topics or has a rule for `amq.topic`.
  */
 export function bindingWarnings(
   { amqp, channels }: Configuration,

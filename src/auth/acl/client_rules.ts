@@ -26,28 +26,34 @@ export interface ClientRules {
    */
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
   /**
-   * Whether the client may publish with the AMQP routing key of `topic`. This extra check is for
-   * topics with dots, because `a.b/c` and `a/b/c` both become the key `a.b.c`.
-   * @param whole selects the levels, such as `a.b`, that a single `+` in an allow rule may match
+   * Whether the client may publish to `topic` when it is converted to an AMQP routing key. This
+   * check is needed because different topics can share a key: `a.b/c` and `a/b/c` both become
+   * `a.b.c`.
+   * @param whole tells for each topic level whether one `+` in an ACL rule may match all of it,
+   *   even if it contains dots
    */
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean;
   /**
-   * Whether a deny rule forbids writing to the AMQP routing key of `topic`. In this comparison, `/`
-   * and `.` count as the same separator.
+   * Whether an ACL deny rule forbids publishing to `topic` when it is converted to an AMQP routing
+   * key. For example, a rule that denies `a/b` also denies `a.b`, because both have the key `a.b`.
    */
   deniesKey(topic: string): boolean;
   deniesReading(topic: string): boolean;
   /**
-   * Whether a deny rule forbids reading the AMQP routing key of `topic`. In this comparison, `/`
-   * and `.` count as the same separator.
+   * Whether an ACL deny rule forbids reading `topic` when it is converted to an AMQP routing key.
+   * For example, a rule that denies `a/b` also denies `a.b`, because both have the key `a.b`.
    */
   deniesReadingKey(topic: string): boolean;
   /**
-   * Whether the client may subscribe to `filter`. Normally the client must be allowed to read every
-   * topic that the filter matches. The ACL setting `wide_filters: narrow` removes this requirement.
+   * Whether the client may subscribe to `filter`. The client must be allowed to read every topic
+   * that the filter matches, unless the ACL file sets `wide_filters: narrow`.
    *
-   * The `$saguin/` topics for job queues need the `consume` permission, and those for seek replies
-   * need `seek`.
+   * Two special filters need another permission instead:
+   *
+   * - `$saguin/queue/NAME`, which receives the jobs of a job queue, needs `consume`.
+   * - `$saguin/consumer/NAME/seek/reply` needs `seek`, the permission to move one's read position
+   *   in stored messages.
+   *
    * @param filter a valid topic filter, without any `$share` prefix
    */
   maySubscribe(filter: string): boolean;
@@ -59,8 +65,8 @@ export interface ClientRules {
   /** True if the ACL file has an entry that matches the user, or if there is no ACL file. */
   readonly listed: boolean;
   /**
-   * Whether the client may read messages on `topic`. This applies to deliveries for a subscription,
-   * and to requests for a stored value.
+   * Whether the client may read messages on `topic`, either through a subscription or by requesting
+   * the topic's latest stored message.
    */
   mayRead(topic: string, channel: string | undefined): boolean;
   /** Whether the client may receive and acknowledge jobs from the named job queue. */
@@ -78,8 +84,9 @@ export interface ClientRules {
   readonly mayConnectAmqp: boolean;
   readonly rates: PublishRates;
   /**
-   * The ACL rules that are ignored for this client, because its user name or client id cannot
-   * safely replace `%u` or `%c`. They are logged once.
+   * The ACL rules that are ignored for this client. A rule is ignored if it has a placeholder for
+   * the user name (`%u`) or client id (`%c`) that cannot be filled in safely. An example is a name
+   * that contains `#`. These rules are logged once.
    */
   readonly withheld: readonly WithheldRule[];
 }

@@ -9,8 +9,9 @@ export type Verb = "write" | "read" | "seek" | "delete" | "consume";
 export type ChannelType = "append" | "latest" | "queue";
 
 /**
- * The actions that an ACL rule can allow for each type of channel (a configured set of stored
- * topics), in display order.
+ * The actions that an ACL rule can allow on a channel, by channel type. A channel is a configured
+ * set of topics that the broker stores as a log (`append`), as the last message of each topic
+ * (`latest`) or as jobs (`queue`). The actions are in display order.
  */
 export const CHANNEL_VERBS: Readonly<Record<ChannelType, readonly Verb[]>> = {
   append: ["write", "read", "seek"],
@@ -25,8 +26,8 @@ export const FEATURES = ["persistent", "will", "share", "retained", "qos2"] as c
 export type Feature = typeof FEATURES[number];
 
 /**
- * The permissions that a `broker:` rule in the ACL file can give: to disconnect sessions, and to
- * connect by AMQP. Each key is a rule's target, and its value is the action.
+ * The permissions that a `broker:` rule in the ACL file can give. `broker: sessions` can allow
+ * `disconnect`, to disconnect other clients. `broker: amqp` can allow `connect`, to log in by AMQP.
  */
 export const BROKER_VERBS = { sessions: "disconnect", amqp: "connect" } as const;
 export type BrokerSubject = keyof typeof BROKER_VERBS;
@@ -42,14 +43,14 @@ export interface ChannelRule {
   readonly place: Place;
   readonly channel: string;
   /**
-   * The rule's topic filter as written in the ACL file. It is undefined if the rule applies to all
-   * topics of its channel.
+   * The rule's topic filter as written in the ACL file. It is undefined if the rule only names a
+   * channel (a configured group of topics), and so applies to all topics in it.
    */
   readonly written: string | undefined;
   /**
-   * The rule's topic filters, after alternatives in braces such as `{a,b}` are expanded. The
-   * placeholders `%u` and `%c` are not yet replaced. The list is empty if the rule applies to all
-   * topics of its channel.
+   * The rule's topic filters, after alternatives in braces such as `{a,b}` are expanded. They still
+   * contain the placeholders `%u` (user name) and `%c` (client id). The list is empty if the rule
+   * applies to a whole channel (a configured group of topics).
    */
   readonly filters: readonly string[];
   readonly verbs: readonly Verb[];
@@ -58,8 +59,8 @@ export interface ChannelRule {
 export interface TopicRule {
   readonly kind: "topic";
   /**
-   * True for a deny rule. A deny rule overrides every allow rule for the same actions, including
-   * rules that name a channel instead of a topic.
+   * True if the rule denies its actions instead of allowing them. A deny rule overrides every allow
+   * rule, of any kind, for the same action and topic.
    */
   readonly deny: boolean;
   readonly place: Place;
@@ -118,8 +119,8 @@ export interface UserEntry {
 }
 
 /**
- * The part of an ACL file that gives roles to users. There is a default one, and a listener can
- * have its own.
+ * The part of an ACL file that assigns roles to users. The file has one such part at the top level.
+ * An MQTT listener can have its own, which replaces the top-level one.
  */
 export interface Assignments {
   /** The `users:` entries in file order. */

@@ -23,8 +23,8 @@ export interface GrantRow {
   readonly role: string;
   readonly kind: "channel" | "topic" | "broker" | "amqp";
   /**
-   * The text that shows what the ACL rule applies to. It is a topic filter, a channel name with an
-   * optional filter in parentheses, or one of the words `sessions`, `features` and `amqp`.
+   * What the ACL rule applies to, as text for display. Examples are a topic filter, a pattern of
+   * AMQP queue names, or `sessions` for the permission to disconnect clients.
    */
   readonly subject: string;
   readonly verbs: readonly string[];
@@ -32,8 +32,9 @@ export interface GrantRow {
 }
 
 /**
- * An ACL rule that is ignored for this client, because its user name or client id cannot safely
- * replace `%u` or `%c`. The rule is shown as written in the file.
+ * A row in the permission report for an ACL rule that is ignored for this client. A rule is ignored
+ * if its placeholder for the user name (`%u`) or client id (`%c`) cannot be filled in safely. The
+ * row shows the rule as written in the file.
  */
 export interface WithheldRow extends GrantRow {
   readonly because: WithheldValue;

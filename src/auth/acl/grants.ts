@@ -87,8 +87,8 @@ export class RoleGrants {
 }
 
 /**
- * A topic filter of an ACL rule, with one client's user name and client id filled in for `%u` and
- * `%c`. It also refers to the rule that it comes from.
+ * One topic filter of an ACL rule, made specific to one client by filling in `%u` (user name) and
+ * `%c` (client id). It is kept together with that rule.
  */
 interface OwnGrant {
   readonly rule: NarrowedRule;
@@ -160,26 +160,26 @@ export class Grants {
   }
 
   /**
-   * Whether a deny rule forbids reading the AMQP routing key of `topic`. In this comparison, `/`
-   * and `.` count as the same separator.
+   * Whether an ACL deny rule forbids reading `topic` when it is converted to an AMQP routing key.
+   * For example, a rule that denies `a/b` also denies `a.b`, because both have the key `a.b`.
    */
   deniesReadingKey(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("read")?.includesKey(topic, EVERY_LEVEL));
   }
 
   /**
-   * Whether a deny rule forbids writing to the AMQP routing key of `topic`. In this comparison, `/`
-   * and `.` count as the same separator.
+   * Whether an ACL deny rule forbids publishing to `topic` when it is converted to an AMQP routing
+   * key. For example, a rule that denies `a/b` also denies `a.b`, because both have the key `a.b`.
    */
   deniesKey(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("write")?.includesKey(topic, EVERY_LEVEL));
   }
 
   /**
-   * Whether a rule allows the action `verb` on the AMQP routing key of `topic`. In this comparison,
-   * `/` and `.` count as the same separator.
-   * @param channel the configured group of stored topics whose rules are checked, or undefined to
-   *   check the rules for ordinary topics
+   * Whether an ACL rule allows the action `verb` on `topic` when it is converted to an AMQP routing
+   * key. For example, a rule for `a/b` also matches `a.b`, because both have the key `a.b`.
+   * @param channel selects the rules to check: those for this configured group of topics, or the
+   *   `topic:` rules if it is undefined
    */
   includesKey(
     verb: Verb,
@@ -199,7 +199,10 @@ export class Grants {
     );
   }
 
-  /** Whether the client may perform the action `verb` on at least one topic of `channel`. */
+  /**
+   * Whether the client may perform the action `verb` on at least one topic of `channel`, which
+   * names a configured group of topics.
+   */
   #some(verb: Verb, channel: string): boolean {
     return this.roles.some((role) => role.reach(verb, channel) !== undefined) ||
       this.#own.some(({ rule }) => isAbout(rule, verb, channel));
@@ -216,8 +219,8 @@ export class Grants {
   }
 
   /**
-   * Returns the actions, such as `read` and `write`, that the client may perform on the topics of
-   * `channel`. They are in display order.
+   * Returns the actions, such as `read` and `write`, that the client may perform on a channel (a
+   * configured group of topics). They are in display order.
    */
   verbs(channel: ChannelConfiguration): readonly Verb[] {
     return CHANNEL_VERBS[channel.type].filter((verb) =>

@@ -52,8 +52,9 @@ export class ImplicitLimits {
   readonly #patterns = new PatternIndex<Pattern>();
 
   /**
-   * Returns the highest level of default AMQP permissions that `user` may get after a reload. A
-   * user who was in no earlier ACL file is not limited.
+   * Returns the highest level of default AMQP permissions that `user` may get after the ACL file is
+   * reloaded. This limit stops a reload from raising them. For a user whom no earlier ACL file
+   * matched, it returns the top level.
    */
   of(user: string): Implicit {
     const exact = this.#byName.get(user);
@@ -87,8 +88,9 @@ export class ImplicitLimits {
   }
 
   /**
-   * Returns the user names and patterns whose default AMQP permissions are still limited by an
-   * earlier ACL file. These users would get more permissions if the broker restarted with `acl`.
+   * Returns the user names and patterns that will gain AMQP permissions at the next restart. The
+   * ACL file `acl` gives them more default permissions than an earlier file did, and a reload never
+   * applies such an increase.
    */
   limitedIn(acl: CompiledAcl): string[] {
     if (!acl.document.implicitAmqpRights) return [];

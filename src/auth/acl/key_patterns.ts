@@ -1,12 +1,13 @@
 /**
- * Matches the topic filters of an ACL file against AMQP routing keys. In a routing key, both `/`
- * and `.` of a topic become separators. For example, `home/locks.front` and `home/locks/front` have
- * the same key.
+ * Matches the topic filters of an ACL file against AMQP routing keys. A topic becomes a routing key
+ * by replacing each `/` with `.`, so different topics can have the same key. For example,
+ * `home/locks.front` and `home/locks/front` both become `home.locks.front`.
  */
 
 /**
- * Decides whether a single `+` in an ACL filter may match a topic level with dots, such as `a.b`.
- * This matters because AMQP treats `a.b` as two words. `level` is the index of the level.
+ * Tells whether one `+` in an ACL filter may match the whole topic level at index `level`, even if
+ * that level contains dots. In an AMQP routing key, a level such as `a.b` is two words, and `+`
+ * normally matches only one.
  */
 export type WholeLevels = (level: number) => boolean;
 
@@ -18,15 +19,16 @@ export function splitAtDots(topicOrFilter: string): string {
 }
 
 /**
- * Whether an ACL topic filter matches the AMQP routing key of `topic`. Both `/` and `.` separate
- * words, and a `+` matches one word.
- * @param whole selects the levels, such as `a.b`, that a single `+` may also match
+ * Whether an ACL topic filter matches `topic` when both are split into words at every `/` and `.`,
+ * as for an AMQP routing key. A `+` normally matches one word.
+ * @param whole tells for each topic level whether one `+` may also match all its words, such as
+ *   both words of `a.b`
  */
 export function matchesKey(filter: string, topic: string, whole: WholeLevels): boolean {
   const words: string[] = [];
   /**
-   * The start and end of each topic level that a single `+` may match. Both are indexes into the
-   * list of words, and the end is exclusive.
+   * For each topic level that one `+` may match as a whole, maps the index of its first word to the
+   * index after its last word.
    */
   const ends = new Map<number, number>();
   topic.split("/").forEach((level, index) => {

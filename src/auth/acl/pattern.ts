@@ -67,8 +67,8 @@ export interface Tie {
 }
 
 /**
- * A map with string keys that finds all entries whose key is a prefix of a given text. It can also
- * be set up to match suffixes instead.
+ * A map with string keys. Given a text, it finds the values of all keys that are a prefix of that
+ * text, or of all keys that are a suffix of it.
  */
 class Affixes<T> {
   readonly #values = new Map<string, T>();
@@ -101,10 +101,11 @@ export class PatternIndex<T> {
   }
 
   /**
-   * Yields the values of the patterns that might match a name. Only the fixed text at both ends of
-   * each pattern is compared.
-   * @param first must start with the text before the pattern's first `*`
-   * @param last must end with the text after the pattern's last `*`
+   * Yields the values that were stored for the wildcard patterns that might match a name. Only the
+   * start and the end of each pattern are compared, so the caller must still test the full pattern.
+   * To look up a name, pass it as both arguments.
+   * @param first the text to compare with the part of a pattern before its first `*`
+   * @param last the text to compare with the part of a pattern after its last `*`
    */
   *within(first: string, last: string): Generator<T> {
     for (const ends of this.#beginnings.of(first, "beginning")) {
@@ -114,8 +115,9 @@ export class PatternIndex<T> {
 }
 
 /**
- * Limits the search for ambiguous patterns: each pattern is compared with at most this many others.
- * A file with more similar patterns gets enough error messages anyway.
+ * The maximum number of patterns that one pattern is compared with in each lookup for ambiguous
+ * patterns in an ACL file. The limit keeps validation fast. A file that reaches it is rejected
+ * anyway, with fewer of its errors listed.
  */
 const MOST_RIVALS = 64;
 

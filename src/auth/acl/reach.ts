@@ -3,8 +3,8 @@ import { SubscriptionTree } from "../../topics/tree.ts";
 import { matchesKey, splitAtDots, type WholeLevels } from "./key_patterns.ts";
 
 /**
- * The results of topic checks are cached only if a set has at least this many filters. With fewer
- * filters, matching is as fast as a cache lookup.
+ * The minimum number of topic filters for which a set of ACL filters caches its match results by
+ * topic. With fewer filters, matching is as fast as a cache lookup.
  */
 const FILTERS_WORTH_REMEMBERING = 4;
 export const REMEMBERED_TOPICS = 1_024;
@@ -16,15 +16,16 @@ export const REMEMBERED_TOPICS = 1_024;
 const SCANNED_FILTERS = 32;
 
 /**
- * A set of topics, given as topic filters. It holds the topics on which ACL rules allow or deny one
- * action, such as `read`.
+ * The set of topics on which ACL rules allow or deny one action, such as `read`. It is stored as a
+ * list of topic filters.
  *
- * Ordinary MQTT topics and each channel (a configured group of stored topics) have separate sets.
+ * Rules that name a channel (a configured group of topics) are collected in a separate set for each
+ * channel.
  */
 export class Reach {
   /**
-   * True if the set includes all topics of its channel (a configured group of stored topics). This
-   * happens when an ACL rule names the channel and gives no filter.
+   * True if an ACL rule names a channel (a configured group of topics) and gives no topic filter.
+   * This set of topics then includes every topic of that channel.
    */
   whole = false;
   readonly #filters: string[] = [];

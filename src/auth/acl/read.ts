@@ -37,8 +37,9 @@ const LIMIT_KEYS = {
 } as const satisfies Record<string, Key>;
 
 /**
- * For an unknown role name, the error suggests a similar name from at most this many roles. The
- * limit keeps validation fast when every user in a large file has the same typo.
+ * The maximum number of role names that are searched for a "did you mean" hint when the ACL file
+ * uses an unknown role. The limit keeps validation fast when every user in a large file has the
+ * same typo.
  */
 const COMPARED_ROLES = 200;
 

@@ -322,8 +322,9 @@ export class RuleReader {
   }
 
   /**
-   * Reads the YAML list under the key `name`, and returns its valid words. Each word that is not
-   * allowed is reported as an error, and the caller can supply a custom message for it.
+   * Reads a list of keywords from an ACL rule, such as the actions in `allow: [read, write]`.
+   * `name` is the key of the list. Returns the keywords that are in `valid`, and reports an error
+   * for each other one. `special` can supply the text of that error.
    */
   #words(
     fields: ReadonlyMap<string, MapEntry>,

@@ -61,8 +61,10 @@ export function substitute(filter: string, { user, clientId }: Subject): string 
 }
 
 /**
- * Widens an ACL filter so that it matches for every user name (`%u`) and client id (`%c`). For
- * example, `home/%u/temp` becomes `home/#`. The result uses `#` because a name can contain `/`.
+ * Returns a filter that matches everything that an ACL filter could match for any user name (`%u`)
+ * or client id (`%c`). The first level with a placeholder, and all later levels, become `#`. For
+ * example, `home/%u/temp` becomes `home/#`. A `+` would not be enough, because a name can contain
+ * `/`.
  */
 export function forEveryName(filter: string): string {
   return filter.replace(/[^/]*%[uc].*/s, "#");
