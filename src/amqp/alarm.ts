@@ -24,8 +24,8 @@ export interface AlarmListener {
 }
 
 /**
- * Tracks whether AMQP's storage provider refuses publishes. A failed publish raises the alarm, and
- * a successful test write clears it.
+ * The alarm that blocks AMQP publishers while storage is full or failing. A publish that cannot be
+ * stored raises the alarm, and a successful test write clears it.
  */
 export class Alarm {
   readonly #listeners = new Set<AlarmListener>();

@@ -64,8 +64,9 @@ export class Amqp {
   }
 
   /**
-   * Starts the AMQP service. It restores the stored queues, exchanges and messages, and connects
-   * AMQP to MQTT topics and to the broker's job queues (`queue` channels).
+   * Starts the AMQP service, and restores its queues, exchanges and messages from storage. The
+   * service also gives AMQP clients access to MQTT topics and to the job queues in the broker's
+   * configuration.
    * @throws StorageFailure
    */
   static async open(

@@ -98,11 +98,11 @@ export const AMQP_COUNTERS = {
 };
 
 /**
- * The reason why the ACL stopped a message from following a matching binding.
+ * The reason why the ACL kept a message from a queue or exchange, although a binding matched.
  *
- * - `not_authorized`: the user may not publish with this routing key.
- * - `dotted_level`: the MQTT topic contains a dot. The binding matched only because AMQP treats
- *   that dot as a separator.
+ * - `not_authorized`: the user has no permission to publish with this routing key.
+ * - `dotted_level`: the binding matched only because AMQP reads a dot in an MQTT topic as a
+ *   separator. For example, the topic `a.b/c` matches a binding meant for `a/b/c`.
  */
 export type WithheldCause = LabelOf<typeof AMQP_COUNTERS.withheld>;
 

@@ -127,11 +127,11 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the configuration suggests that `topic` is an MQTT topic and not an AMQP queue name. It
-   * does so in two cases:
+   * Guesses whether a name that could also be an AMQP queue name is meant as an MQTT topic. Returns
+   * true in either of these cases:
    *
-   * - The broker is configured to store the topic's messages.
-   * - An ACL allow rule names the topic's first level.
+   * - The broker is configured to store messages on `topic`.
+   * - An ACL allow rule names the first level of `topic`.
    */
   namesBranchOf(topic: string): boolean {
     return this.routes.holder(topic) !== undefined ||
@@ -146,8 +146,8 @@ export class AmqpPermissions {
   }
 
   /**
-   * Checks the permission to use a dead-letter or alternate exchange. `key` is the fixed
-   * dead-letter routing key, if there is one.
+   * Checks that `user` may use `exchange` as a dead-letter exchange or an alternate exchange, and
+   * returns a refusal if not. `key` is the queue's `x-dead-letter-routing-key`, if it has one.
    */
   toPassOn(user: string | null, exchange: string, key?: string): AmqpRefusal | undefined {
     return exchange === DEFAULT_EXCHANGE && key !== undefined
@@ -156,8 +156,9 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the owner of a queue or exchange may write to its dead-letter or alternate exchange.
-   * This is checked for each message, because another user can declare the target exchange later.
+   * Whether the user `declaredBy` may forward messages to `exchange`. That user owns a queue that
+   * dead-letters to `exchange`, or an exchange that has it as its alternate. The check runs for
+   * each message, because another user can declare `exchange` later.
    */
   passesOn(declaredBy: string | null, exchange: string, key?: string): boolean {
     return this.toPassOn(declaredBy, exchange, key) === undefined;
@@ -196,10 +197,11 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether an AMQP queue may receive answers that are addressed to an MQTT Response Topic of the
-   * same name. One of these conditions must hold:
+   * Whether an AMQP queue may take the answers meant for an MQTT Response Topic that has the same
+   * name as the queue. The check stops a user from stealing answers by declaring such a queue.
+   * Returns true in any of these cases:
    *
-   * - The queue's owner may read the topic.
+   * - The queue's owner has permission to read the topic.
    * - An `amqp:` rule in the ACL file names the queue.
    * - The broker generated the queue's name.
    */
@@ -245,7 +247,10 @@ export class AmqpPermissions {
       this.to(user, "read", "queue", name);
   }
 
-  /** Checks the permission to change the bindings that lead to a queue or an exchange. */
+  /**
+   * Checks the permission to remove a binding, and returns a refusal if it is missing. The user
+   * needs `write` on the binding's destination queue or exchange.
+   */
   toUnbind({ destination, boundBy }: Binding): AmqpRefusal | undefined {
     const kind = destination instanceof Exchange ? "exchange" : "queue";
     return this.to(boundBy, "write", kind, destination.name);

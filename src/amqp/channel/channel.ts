@@ -47,8 +47,9 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   /** True if the client and the broker sent channel.close at the same time. */
   #crossed = false;
   /**
-   * The position of this channel's latest acknowledgement or rejection in the broker's queue of
-   * storage writes. Replies on this channel wait until the queue is written up to this position.
+   * Tells when this channel's latest ack or reject has reached storage. The broker numbers its
+   * pending storage writes, and this is the number to wait for. The channel sends no reply until
+   * then.
    */
   #settled = 0;
   readonly deliveries: Deliveries;
@@ -214,8 +215,8 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   // ------------------------------------------------------------------------------------------- ending
 
   /**
-   * Refuses an incoming publish. The exception is raised after the earlier work of the channel has
-   * finished.
+   * Refuses an incoming publish and discards the channel's further input. The client gets the AMQP
+   * error after its earlier requests on this channel have finished.
    */
   #refuseInput(refusal: AmqpRefusal): void {
     this.#accepting = false;

@@ -9,8 +9,8 @@ import type { FieldReader } from "../wire/reader.ts";
 const BASIC = 60;
 
 /**
- * If a message announces a body of at most this size, the whole buffer is allocated at once. For a
- * larger body the buffer grows as the bytes arrive.
+ * The largest message body for which the whole buffer is allocated as soon as the content header
+ * announces its size. For a larger body, the buffer grows as the bytes arrive.
  */
 const TRUSTED_BYTES = 16 * 1024;
 

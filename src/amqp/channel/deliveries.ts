@@ -235,7 +235,10 @@ export class Deliveries {
     else item.source.acknowledged(item);
   }
 
-  /** Returns the refusal for a basic.get if the channel has too many unacknowledged deliveries. */
+  /**
+   * Checks whether the channel may take another message with basic.get. Returns a refusal if the
+   * message needs an ack and the channel has reached `broker.amqp.max_unacked`.
+   */
   getRefusal(noAck: boolean): AmqpRefusal | undefined {
     if (noAck || this.#unacked.size < this.maxUnacked) return undefined;
     return refuse(
@@ -260,8 +263,8 @@ export class Deliveries {
   // ----------------------------------------------------------------------------------------- settling
 
   /**
-   * Returns the delivery tags that an ack or a nack refers to. With `multiple` these are all tags
-   * up to `tag`, or all tags if `tag` is 0.
+   * Returns the delivery tags that an ack or a nack covers, or a refusal if `tag` is unknown. With
+   * `multiple`, it covers every unacknowledged delivery up to `tag`, and tag 0 means all of them.
    */
   meant(tag: number, multiple: boolean): number[] | AmqpRefusal {
     if (!(multiple && tag === 0) && this.#unacked.get(tag)?.promised !== false) {

@@ -30,7 +30,8 @@ export interface ChannelLink {
   /** False once the connection has begun to close, for any reason. */
   readonly open: boolean;
   /**
-   * Updates the connection's totals of unfinished requests, which are used for backpressure.
+   * Updates the number and total size of the connection's unfinished requests. The connection stops
+   * reading from the client while either is too high.
    * @param steps the number of new requests, or a negative number for finished ones
    * @param bytes the size of these requests, with the same sign
    */
@@ -42,9 +43,7 @@ export interface ChannelLink {
   internalError(error: unknown): void;
 }
 
-/**
- * The interface of an AMQP channel that is used by the code that handles its methods and publishes.
- */
+/** The parts of an AMQP channel that its method and publish handlers use. */
 export interface OpenChannel {
   readonly number: number;
   readonly link: ChannelLink;
@@ -59,7 +58,10 @@ export interface OpenChannel {
    * method.
    */
   readonly settledStored: Promise<unknown> | undefined;
-  /** Records that the channel has acknowledged, rejected or requeued a message. */
+  /**
+   * Call this after the client has acknowledged, rejected or requeued a message. The channel's next
+   * reply then waits until that change is stored.
+   */
   settledSome(): void;
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
   /**

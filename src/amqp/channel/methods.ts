@@ -243,8 +243,8 @@ export class ChannelMethods {
   }
 
   /**
-   * Returns a refusal if the queue has an exclusive consumer, or if an exclusive consumer would
-   * join other consumers.
+   * Enforces that an exclusive consumer is the only consumer of its queue. Returns a refusal for a
+   * new consumer that would break this rule.
    */
   #exclusion(source: ConsumerSource, exclusive: boolean): AmqpRefusal | undefined {
     if (!source.heldExclusively && !(exclusive && source.consumerCount > 0)) return undefined;

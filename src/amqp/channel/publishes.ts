@@ -16,8 +16,8 @@ import { Transaction } from "./transaction.ts";
  */
 export class Publishes implements AmqpPublisher {
   /**
-   * The temporary queue that holds direct reply-to messages for this channel until they can be
-   * written to the socket.
+   * The temporary queue behind RabbitMQ's direct reply-to feature (`amq.rabbitmq.reply-to`). It
+   * holds the replies for this channel until they can be written to the socket.
    */
   replyQueue: AmqpQueue | undefined;
   transaction: Transaction | undefined;
@@ -144,8 +144,8 @@ export class Publishes implements AmqpPublisher {
   }
 
   /**
-   * Adds a refused publish to the list of recent refusals that operators can view. Refusals from
-   * forwarding to MQTT are skipped, because the MQTT code lists them itself.
+   * Adds a refused publish to the list of recent refusals that operators can view. If the publish
+   * was refused while being forwarded to MQTT, it is already in that list and is not added again.
    */
   #trace({ outcome, message }: Publication, refusal: AmqpRefusal): void {
     const { link } = this.channel;

@@ -54,8 +54,8 @@ export class ChannelSteps {
   }
 
   /**
-   * Adds a publish that is already running to the work queue. The caller may start a publish itself
-   * only when the work queue is empty.
+   * Adds a publish that the caller has already started to the channel's work queue, so that later
+   * requests finish after it. Call it only when the work queue is empty.
    */
   addStarted(step: PublishStep): void {
     this.#waiting.push(step);

@@ -28,7 +28,7 @@ export interface Closable {
   readonly outbound: Outbound;
   readonly channels: AmqpChannels;
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
-  /** Cancels the connection's timers and every wait that pauses reading. */
+  /** Cancels the connection's timers, and wakes its read loop if that is paused. */
   stopWaiting(): void;
 }
 

@@ -308,7 +308,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     else throw new WireFault(Reply.ChannelError, `${name} on an open connection`);
   }
 
-  /** Pauses decoding until `work` has finished. */
+  /** Stops the connection from decoding further frames until the promise `work` has settled. */
   #isBusy(work: Promise<void> | undefined): void {
     this.#busy = work?.finally(() => this.#busy = undefined);
   }

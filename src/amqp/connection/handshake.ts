@@ -29,8 +29,8 @@ export interface HandshakeEvents {
   /** Closes the socket without sending anything. */
   cut(): void;
   /**
-   * True if the connection is already open, closing or closed. The handshake then sends nothing
-   * more.
+   * True once the handshake is over, because the connection has opened or has begun to close. No
+   * more handshake methods are sent then.
    */
   readonly over: boolean;
   tuned(tuned: TuneOffer): void;

@@ -24,8 +24,8 @@ export interface FrameConsumer extends FrameSink {
    */
   beforeNextFrame(): Promise<void> | undefined;
   /**
-   * Called when decoding resumes after a pause. Handles the frame, if any, that the connection had
-   * postponed.
+   * Called when the connection resumes decoding frames after a pause. If a basic.publish had to
+   * wait during the pause, it is processed now.
    */
   goOn(): void;
   /**

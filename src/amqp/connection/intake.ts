@@ -1,8 +1,8 @@
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * The broker stops reading from a connection when this many batches of its requests wait for
- * storage. The setting `publish_batch` gives the size of one batch.
+ * Limits how many requests of one connection can wait for storage. The broker stops reading from
+ * the connection at this number times the setting `publish_batch`.
  */
 const WAITING_BATCHES = 4;
 const WAITING_BYTES = 8 * 1024 * 1024;
@@ -51,8 +51,8 @@ export class Intake {
   }
 
   /**
-   * Returns a promise that resolves when the paused connection is woken to continue reading. Only
-   * one caller may wait at a time.
+   * Returns a promise that resolves at the next call of `wake`. The connection waits for it while
+   * reading is paused. Only one caller may wait at a time.
    */
   paused(): Promise<void> {
     return new Promise((resolve) => this.#resume = resolve);

@@ -4,8 +4,9 @@
  */
 const SMALLEST_BYTES = 512;
 /**
- * The maximum size of one socket read. Other connections must wait while the frames of one read are
- * handled. Larger reads could delay them too long: 64 KiB of declarations can take a second.
+ * The maximum size of one socket read. It is small because all other connections wait while the
+ * broker processes the frames of one read. For example, 64 KiB of AMQP declare requests can take a
+ * second.
  */
 const LARGEST_BYTES = 16 * 1024;
 

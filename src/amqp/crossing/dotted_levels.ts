@@ -13,11 +13,13 @@ export class DottedLevels {
   readonly #known = new Map<string, readonly boolean[] | null>();
 
   /**
-   * Checks whether a binding matches an MQTT topic only because AMQP treats dots as separators. For
-   * example, the binding key `a.b.*` matches the topic `a.b/c` only for that reason.
+   * Detects an accidental match between an AMQP binding and an MQTT topic that contains a dot. For
+   * example, the binding key `a.b.*` matches the topic `a.b/c` only because AMQP splits `a.b` into
+   * two words.
    *
-   * If so, returns one flag for each topic level. A flag is true if the binding key names that
-   * level without wildcards. If not, returns undefined.
+   * Returns undefined for a normal match. For an accidental match, returns one flag per topic
+   * level, which is true if the binding key contains that level literally. The example gives
+   * `[true, false]`.
    * @param bindingKey must match the routing key of `topic`
    */
   spelledOut(bindingKey: string, topic: string): readonly boolean[] | undefined {

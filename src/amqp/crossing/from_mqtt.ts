@@ -35,7 +35,10 @@ const PERSISTENT_MODE = Uint8Array.of(PERSISTENT);
  */
 export class FromMqtt implements Copying {
   readonly #topics: Exchange;
-  /** Keeps the publishes of each topic in order on their way into the queues. */
+  /**
+   * Ensures that the MQTT messages of one topic enter AMQP queues in the order in which they were
+   * published.
+   */
   readonly #order = new InOrder<string>();
   readonly #leftOut = () => void this.host.counters.propertiesLeftOut++;
 
@@ -48,12 +51,11 @@ export class FromMqtt implements Copying {
 
   /**
    * Checks whether the durable AMQP queues have space for an MQTT publish with QoS 1 or 2. Returns
-   * a refusal if one of the destination queues is full.
+   * a refusal if a destination queue is full, with two exceptions:
    *
-   * A full queue is ignored in two cases:
-   *
-   * - The configuration says to skip full queues.
-   * - The queue's user may not publish to the topic, and the message has another receiver.
+   * - The broker is configured to skip full queues.
+   * - The full queue belongs to a user with read-only access to the topic, and the message has
+   *   another receiver. Such a user must not be able to block publishers.
    */
   noRoom(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined {
     const { topic, payload, properties } = publish;
@@ -83,11 +85,11 @@ export class FromMqtt implements Copying {
   }
 
   /**
-   * Returns the full AMQP queues that an MQTT publish may skip. Normally a full queue makes the
-   * publish fail. But a user with read-only access to a topic must not block its publishers, so
-   * that user's queues are skipped.
+   * Returns the full AMQP queues to skip for an MQTT publish. These are the queues of users with
+   * read-only access to the topic. A full queue normally makes the publish fail, but such users
+   * must not be able to block publishers.
    *
-   * Returns undefined if no queue is full, or if the message has no other receiver.
+   * Returns undefined if no queue is full, or if only full queues would receive the message.
    */
   #fullReadersQueues(
     { topic, payload, retain }: Pick<OfferedMessage, "topic" | "payload" | "retain">,

@@ -112,8 +112,9 @@ export function mqttProperties(
 }
 
 /**
- * Converts the headers that have a text form to User Properties, up to the broker's MQTT header
- * limits.
+ * Converts AMQP headers to MQTT 5 User Properties. A header is dropped if its value cannot be
+ * written as text, or if it would exceed the broker's limits on User Properties. `leftOut` is
+ * called for each dropped value.
  */
 function userProperties(headers: FieldTable, limits: Limits, leftOut: () => void): Headers {
   const pairs: [string, string][] = [];

@@ -16,8 +16,10 @@ type Sent = Pick<AcceptedPublish, "message" | "user">;
  */
 export class Replies {
   /**
-   * The users who have sent ordinary messages to each queue. An MQTT client could try to steal such
-   * messages by using the queue's name as its Response Topic. This record helps to prevent that.
+   * For each AMQP queue, the users who have published to it through the default exchange. An MQTT
+   * client could try to steal their messages by using the queue's name as its Response Topic. So
+   * their later messages stay in the queue, unless they carry the correlation id of an MQTT
+   * request.
    */
   readonly #senders = new WeakMap<AmqpQueue, Set<string | null>>();
 
@@ -60,11 +62,12 @@ export class Replies {
   }
 
   /**
-   * Records a publish to the default exchange that was not forwarded to MQTT.
+   * Does the bookkeeping for a publish to the default exchange that was not forwarded to MQTT.
    *
-   * - If it is an ordinary message for a queue, its sender is remembered. This keeps an MQTT client
-   *   from redirecting that sender's later messages.
-   * - If it is an answer to an MQTT request and the ACL blocked it, it is counted and logged.
+   * - For a normal message to a queue, it remembers the sender. An MQTT client then cannot steal
+   *   that sender's messages by using the queue's name as its Response Topic.
+   * - For an answer to an MQTT request that the ACL blocked, it updates a metric and writes a log
+   *   entry.
    */
   stayedInAmqp({ message, user }: Sent): void {
     const { host } = this;

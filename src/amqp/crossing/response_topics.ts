@@ -28,11 +28,15 @@ export interface RequestingUser {
 export interface ResponseTopic {
   readonly topic: string;
   readonly requester: RequestingUser;
-  /** The AMQP users who have received a message with this topic as `reply_to`. */
+  /**
+   * The AMQP users who have received a request with this MQTT Response Topic as its `reply_to`.
+   * Their answers are forwarded to the topic even without a correlation id.
+   */
   readonly receivers: Set<string | null>;
   /**
-   * The routing key of the MQTT request, if the request was restored from storage after a restart.
-   * It is undefined for other requests.
+   * The routing key of the request that named this Response Topic. It is set only if the request
+   * was restored from storage after a restart. The request's sender is then unknown, and the key
+   * shows which users could have sent it.
    */
   readonly restoredKey: string | undefined;
 }
@@ -139,10 +143,12 @@ export class ResponseTopics {
 }
 
 /**
- * Chooses between two MQTT Response Topics with the same AMQP routing key, such as `a/b` and `a.b`.
- * Returns true if the old topic (`known`) wins over the new one (`named`).
+ * Decides which of two MQTT Response Topics gets the AMQP answers when both have the same routing
+ * key, as `a/b` and `a.b` do. Returns true to keep the earlier topic (`known`), and false to use
+ * the new one (`named`).
  *
- * A topic wins if the requesting client may read it. In a tie, the topic with fewer dots wins.
+ * A topic is preferred if the client that asked for answers on it has permission to read it. In a
+ * tie, the topic with fewer dots is preferred.
  */
 function outranks(known: ResponseTopic, named: ResponseTopic): boolean {
   // A restored request ranks below a job, because it has lost the dots within the levels of its topic.

@@ -68,9 +68,9 @@ export function declareExchange(
 }
 
 /**
- * Changes the owner of an exchange when another user declares it again. Messages go to the
- * alternate exchange with the owner's permissions. The owner changes only if the old owner may no
- * longer write to that alternate exchange.
+ * Makes `user`, who is redeclaring an exchange, its new owner if the current owner has lost write
+ * permission on its alternate exchange. Unroutable messages go to the alternate exchange with the
+ * owner's permissions, so this lets them flow again.
  */
 async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
   const { name, type, durable, autoDelete, internal, args, declaredBy, alternate } = found;

@@ -134,8 +134,9 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
 }
 
 /**
- * Changes the owner of a queue when another user declares it again. Dead letters are published with
- * the owner's permissions. The owner changes only if the old owner may no longer publish them.
+ * Makes the user who is redeclaring a queue its new owner, if the current owner has lost the
+ * permission to publish its dead letters. Dead letters are published with the owner's permissions,
+ * so this lets them flow again.
  */
 async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
   const found = host.queues.get(name);
@@ -154,8 +155,8 @@ async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
 }
 
 /**
- * Returns true if `user` lacks the permission to send this queue's dead letters to `amq.topic`.
- * Returns false if the dead letters do not go there, or if at least some are allowed.
+ * Returns true if the queue's dead letters go to `amq.topic` and the ACL would block all of them
+ * when published as `user`.
  */
 function deadLettersLackTopic(host: VirtualHost, queue: AmqpQueue, user: string | null): boolean {
   const { deadLetterExchange: exchange, deadLetterKey: key } = queue.policy;

@@ -14,8 +14,9 @@ export function isExchangeType(type: string): type is ExchangeType {
 }
 
 /**
- * The maximum number of bindings in an exchange's routing cache. The cache lists the matching
- * bindings for each routing key. An empty list counts as one binding.
+ * The size limit of an exchange's routing cache, which maps each routing key to its matching
+ * bindings. The size is the total number of cached bindings. A key with no match adds 1 to the
+ * size.
  */
 const CACHED_PLACES = 16_384;
 
@@ -73,8 +74,8 @@ export class Exchange implements ExchangeOptions {
   readonly #headers = new Map<Binding, (headers: ComparableHeaders) => boolean>();
   #routes = new Map<string, readonly Binding[]>();
   /**
-   * The number of bindings in the routing cache. A cached routing key without bindings counts as
-   * one.
+   * The current size of the cache that maps routing keys to their matching bindings. Each cached
+   * binding adds 1, and so does each key with no match.
    */
   #cached = 0;
 

@@ -33,8 +33,8 @@ export interface DeadLetterOrigin {
    */
   readonly topic: string | undefined;
   /**
-   * Whether the message went through `amq.topic` before it became a dead letter. Only routing keys
-   * that pass the test `matches` count.
+   * Returns true if this dead letter was earlier routed through `amq.topic` with a routing key for
+   * which `matches` returns true.
    */
   crossedUnder(matches: (key: string) => boolean): boolean;
 }
@@ -62,8 +62,8 @@ export class RouteGuard {
   withheld: WithheldCopy[] | undefined;
 
   /**
-   * @param empty true if the message has no body. Such a message can delete a topic's stored value,
-   *   and then needs the `delete` permission.
+   * @param empty true if the message has no body. In MQTT, an empty message can delete the message
+   *   stored for its topic. It then needs the ACL's `delete` permission.
    */
   constructor(
     private readonly permissions: AmqpPermissions,
@@ -73,8 +73,8 @@ export class RouteGuard {
   ) {}
 
   /**
-   * Returns a copy of this permission checker that has recorded no blocked destinations yet. The
-   * copy is used to simulate routing without changing the original.
+   * Returns a copy of this ACL checker with an empty list of blocked destinations. Use the copy for
+   * a dry run of routing, so that the dry run adds nothing to the original's list.
    */
   fresh(): RouteGuard {
     return new RouteGuard(this.permissions, this.author, this.empty, this.origin);
@@ -89,10 +89,10 @@ export class RouteGuard {
   }
 
   /**
-   * Whether the ACL lets a message be forwarded to `amq.topic` from another exchange or as a dead
-   * letter. For each routing key, the publisher or `owner` needs the permission to publish. A deny
-   * rule for either user blocks the message.
-   * @param owner the user who set up the forwarding, for example by creating a binding
+   * Whether the ACL lets a message enter `amq.topic` from another exchange or as a dead letter.
+   * Each routing key must be allowed for the publisher or for `owner`, and denied for neither.
+   * @param owner the user who set up the forwarding to `amq.topic`, for example by creating a
+   *   binding
    */
   entersTopics(owner: string | null, keys: readonly string[], destination: string): boolean {
     const { permissions, author, empty } = this;
@@ -120,8 +120,9 @@ export class RouteGuard {
   }
 
   /**
-   * Whether a deny rule forbids the binding's creator to read the message's topic. This check is
-   * for exchanges that receive the message from `amq.topic`, directly or indirectly.
+   * Whether an ACL deny rule forbids the user who created this binding to read the message's MQTT
+   * topic. It is checked on exchanges downstream of `amq.topic`, so that a chain of exchanges
+   * cannot bypass the rule.
    */
   deniesReading({ boundBy }: Binding, key: string): boolean {
     const topic = this.author.topic ?? topicOf(key);
@@ -141,11 +142,12 @@ export class RouteGuard {
   }
 
   /**
-   * Whether a dead letter may follow a binding, if its original MQTT topic contains dots.
+   * Stops a dead letter from following a binding that matches its original MQTT topic only by
+   * accident. Returns true if it may follow the binding.
    *
-   * The topics `a.b/c` and `a/b/c` have the same routing key, so a binding can match by accident.
-   * The publisher is no longer known, so its permissions cannot be checked. Such a match is allowed
-   * only if the binding key names `a.b` without wildcards.
+   * The topics `a.b/c` and `a/b/c` have the same routing key, so a binding for one also matches the
+   * other. A dead letter's publisher is unknown, so the ACL cannot decide. Instead, the binding key
+   * must contain each dotted level, here `a.b`, literally.
    */
   #deadLetterPassesDots({ exchange, routingKey, destination }: Binding, key: string): boolean {
     const topic = this.origin?.topic;
@@ -157,12 +159,12 @@ export class RouteGuard {
   }
 
   /**
-   * Stops a publisher from using dots in a topic to bypass the ACL. Returns true if the message may
-   * follow the binding.
+   * Stops a publisher from using dots in an MQTT topic to bypass the ACL. Returns true if the
+   * message may follow the binding.
    *
-   * The MQTT topics `a.b/c` and `a/b/c` have the same routing key. A message on the first could
-   * therefore reach a binding for the second. In that case, the publisher also needs permission for
-   * the routing key.
+   * For example, `a.b/c` and `a/b/c` both become the routing key `a.b.c`. A message on `a.b/c`
+   * could thus reach a binding meant for `a/b/c`. It does so only if the ACL also lets the
+   * publisher use that routing key.
    */
   passesDots(binding: Binding, key: string): boolean {
     const { topic } = this.author;
@@ -178,11 +180,12 @@ export class RouteGuard {
   }
 
   /**
-   * Whether a message may go to a destination that matches its routing key exactly, as in a direct
-   * exchange.
+   * Whether the ACL lets a message reach a destination that is chosen by its exact routing key, as
+   * in a direct exchange.
    *
-   * Only MQTT topics with dots are checked, because `a.b/c` has the same key as `a/b/c`. For such a
-   * topic, the publisher also needs permission for the routing key.
+   * The result is true unless the message has an MQTT topic with a dot. A topic such as `a.b/c`
+   * could reach a destination meant for `a/b/c`, because both become the key `a.b.c`. The publisher
+   * then needs permission for that key too.
    */
   passesByName(key: string, destination: string): boolean {
     const { topic } = this.author;

@@ -67,9 +67,9 @@ export function routeDeadLetter(
 }
 
 /**
- * Whether a message must be stored together with its original MQTT topic. This is needed if a deny
- * rule for that topic could apply when the message is dead-lettered. The routing key cannot replace
- * the topic, because `a.b/c` and `a/b/c` have the same key.
+ * Whether an MQTT message must keep its original topic in a header while it is in AMQP queues. It
+ * must if it could later be dead-lettered to a user whom the ACL forbids to read that topic. The
+ * routing key is not enough for that check, because `a.b/c` and `a/b/c` have the same key.
  */
 export function deadLettersNeedTopic(
   topology: Topology,
@@ -184,8 +184,8 @@ function walk(
   const queues: AmqpQueue[] = [];
   const names = [message.exchange];
   /**
-   * The exchanges that the message has reached so far. The value is true if the message passed
-   * through `amq.topic` on its way to that exchange.
+   * The names of the exchanges that the message has reached so far. Each name maps to true if the
+   * message came to that exchange by way of `amq.topic`.
    */
   let asked: Map<string, boolean> | undefined;
   let headers: ComparableHeaders | undefined;

@@ -16,8 +16,8 @@ interface KeyNode<T> {
   readonly stays: boolean;
   readonly values: Map<T, number>;
   /**
-   * Marks this node as visited, so that it is not visited twice for one word of a routing key. The
-   * value comes from a counter that increases with each word.
+   * The number of the last matching step that visited this tree node. Each word of a routing key is
+   * one step. The number prevents a second visit in the same step.
    */
   reached: number;
 }

@@ -125,7 +125,10 @@ export function flagFrom(value: unknown, what: string): boolean {
     "true";
 }
 
-/** Reads a value that must be one of `words`. The first word is the default. */
+/**
+ * Validates a field of an API request that must be one of the strings in `words`, and returns it.
+ * If the field is missing, returns the first of `words`.
+ */
 export function wordFrom(value: unknown, what: string, words: readonly string[]): string {
   const word = words.find((each) => each === (value ?? words[0]));
   if (word === undefined) throw new ApiError(400, `${what} is not one of ${words.join(", ")}`);

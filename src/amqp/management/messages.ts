@@ -52,8 +52,9 @@ export function takesMessages({ ackmode }: Json): boolean {
 }
 
 /**
- * Returns the first messages of a queue for the management API. If the request asks to requeue
- * them, the queue stays unchanged, and the messages are not even marked as redelivered.
+ * Fetches messages from the head of a queue for the management API. The request's `ackmode` says
+ * whether to remove or requeue them. With requeue, they are only read and are not marked as
+ * redelivered.
  */
 export async function getMessages(
   host: VirtualHost,

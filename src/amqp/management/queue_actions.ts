@@ -54,7 +54,8 @@ export function entriesOf(queue: AmqpQueue, only?: number, most = Infinity): Que
 }
 
 /**
- * Reads the messages of `entries` in batches without changing the queue.
+ * Yields the messages for the given queue entries in batches, loading them from storage if needed.
+ * The messages stay in the queue.
  * @throws StorageFailure
  */
 export async function* batchesOf(

@@ -66,9 +66,8 @@ export class DeadLetters {
   }
 
   /**
-   * Returns promises to wait for the pending dead letters that clients have caused, for example by
-   * a reject. Each promise resolves after the broker has tried to route them. Expired messages are
-   * not included.
+   * Returns promises that resolve once the broker has tried to route the pending dead letters that
+   * clients caused, for example by basic.reject. Messages that merely expired are not waited for.
    */
   caused(): Promise<void>[] {
     return [...this.#lines.values()].flatMap((line) => line.tried(line.caused) ?? []);
@@ -103,8 +102,8 @@ class DeadLetterBacklog {
   #held: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
   /**
-   * The total number of dead letters that were ever added to this backlog. Callers use it as a
-   * position in the backlog to wait for.
+   * The number of dead letters that were ever queued here for routing. To wait for all current dead
+   * letters, pass this number to `tried`.
    */
   added = 0;
   caused = 0;

@@ -35,8 +35,8 @@ function routeAlong(
 }
 
 /**
- * Returns the queues that missed a message because of a lost permission. The permission can be for
- * a binding or for an alternate exchange.
+ * Returns the queues that a message failed to reach because a user has lost an ACL permission. That
+ * user created a binding, or set an alternate exchange, on the way to the queue.
  * @param routed the queues that the message did reach
  */
 export function behindSuspendedBindings(
@@ -54,11 +54,12 @@ export function behindSuspendedBindings(
 }
 
 /**
- * Whether `queue` is a `reject-publish` queue of a user who may only read the message's topic. A
- * queue counts as that user's if the user declared it, or created a binding that the message needs.
+ * Whether `queue` rejects publishes when full and belongs to a user with read-only access to the
+ * message's topic. It belongs to a user who declared it, or who created a binding that the message
+ * needs to reach it.
  *
- * Such a user must not be able to block publishers. The caller therefore skips this queue when it
- * is full, if the message has another receiver.
+ * A read-only user must not be able to block publishers. So when such a queue is full, the caller
+ * skips it, provided that the message has another receiver.
  */
 export function isReadersBoundedQueue(
   host: Topology & {

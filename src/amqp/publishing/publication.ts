@@ -115,18 +115,19 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * The full queue that refused the message, or undefined if there is none. It is named in the
-   * error for the publisher. Queues that are not full still receive the message.
+   * The full queue to name in the error for the publisher, or undefined if no full queue refused
+   * the message. The other destination queues still receive the message.
    *
-   * If several queues are full, one that reached a broker-wide limit is preferred.
+   * If several queues are full, a queue at a broker-wide limit is named before one at its own
+   * `x-max-length`.
    */
   get full(): Full | undefined {
     return this.#full?.findLast(({ bound }) => bound !== "x-max-length") ?? this.#full?.[0];
   }
 
   /**
-   * Skips each full queue for which `mayMiss` returns true. Such a queue does not get the message,
-   * but it no longer causes the publish to be refused.
+   * Lets the publish succeed although some destination queues are full. Each full queue for which
+   * `mayMiss` returns true is skipped: it does not get the message and causes no error.
    */
   skipFull(mayMiss: (queue: AmqpQueue) => boolean): void {
     this.#full = this.#full?.filter(({ queue }) => {
@@ -137,8 +138,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * Records that `queue` does not get this message, and why. The metric is increased only later, if
-   * the publish succeeds.
+   * Records that `queue` does not get this message, and why. If the publish later succeeds, this is
+   * counted in the metric of missed messages.
    */
   miss(queue: AmqpQueue, cause: MissCause): void {
     (this.#missed ??= []).push({ queue, cause });
@@ -240,8 +241,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
 }
 
 /**
- * Counts a message that a full queue refused. It also logs a warning, unless the limit is the
- * queue's own `x-max-length`.
+ * Counts in the metrics that a full queue refused a message. It also logs a warning if the queue
+ * reached a broker-wide limit, and not its own `x-max-length`.
  */
 export function reportFull(host: PublicationHost, { name: queue }: AmqpQueue, bound: Bound): void {
   host.counters.queueFull++;

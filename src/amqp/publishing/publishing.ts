@@ -54,8 +54,8 @@ export interface Elsewhere {
    */
   takes(publish: AcceptedPublish): boolean;
   /**
-   * Prepares the forwarding to MQTT, if the message needs it. The function that does the forwarding
-   * is saved in `publication` and is called later.
+   * Decides whether a message must also be forwarded to MQTT. If so, it sets `publication.handOver`
+   * to the function that will forward it.
    */
   claim(publication: Publication, user: string | null): void;
   /**
@@ -71,7 +71,7 @@ export interface Elsewhere {
  */
 export class Publishing {
   /**
-   * True if the storage provider signalled backpressure at the last publish. Connections that are
+   * True if storage had too many pending writes at the last publish. Connections that are
    * publishing then stop reading from their sockets.
    */
   saturated = false;

@@ -12,8 +12,8 @@ export interface Form {
   readonly wanted: string;
   fits(field: FieldValue): boolean;
   /**
-   * The only queue type for which this queue.declare argument is valid. It is undefined if the
-   * argument is valid for both types.
+   * Set if this queue.declare argument is valid only for classic queues or only for quorum queues.
+   * It is undefined if the argument is valid for both.
    */
   readonly only?: "classic" | "quorum";
 }
