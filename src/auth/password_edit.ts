@@ -1,6 +1,6 @@
 /**
- * Edits one user's line in a password file and keeps all other lines, including comments, blank
- * lines and lines of other programs. Errors are whole sentences and never contain any part of a
+ * Adds, changes or removes one user in a password file. All other lines stay unchanged, including
+ * comments and blank lines. Error messages are whole sentences and never contain any part of a
  * hash.
  */
 import { quoted } from "../config/finding.ts";
@@ -39,7 +39,8 @@ export function removeUser(text: string, user: string): Edited {
 
 /**
  * Returns the text of a password file with new scopes for `user`. Scopes list the HTTP routes that
- * an operator may use. Undefined removes the scopes, which allows every route.
+ * an operator may use. If `scope` is undefined, the user's scopes are removed, which allows every
+ * route.
  */
 export function setScope(text: string, user: string, scope: string | undefined): Edited {
   const found = linesOf(text, user);

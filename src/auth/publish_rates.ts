@@ -1,8 +1,9 @@
 /**
- * Enforces the rate limits `publish_rate` and `publish_bytes`. Each client id has a token bucket,
- * called a budget, which holds the allowance for one second.
+ * Limits how many messages (`publish_rate`) and bytes (`publish_bytes`) a client may publish per
+ * second. Each client id has a token bucket, called a budget here, that holds one second's
+ * allowance.
  *
- * A budget survives reconnects. It is deleted when it has refilled completely.
+ * Reconnecting does not reset the bucket. A bucket is deleted once it has refilled completely.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
@@ -78,11 +79,12 @@ export class PublishBudgets {
   }
 
   /**
-   * Counts one message against the client's rate limits. If the message must wait, nothing is
-   * counted and the waiting time is returned.
+   * Counts one message against the client's rate limits. If the message must wait, counts nothing
+   * and returns the waiting time.
    *
-   * A message larger than the per-second byte limit could never fit. It is therefore accepted
-   * unless the client is already over its limit. Later messages then wait longer.
+   * A message that is larger than the per-second byte limit would wait forever. So it needs to wait
+   * only while the client is already over its limit. Its full size is still counted, which delays
+   * later messages.
    */
   take(spender: Spender, rates: PublishRates, bytes: number): OverRate | undefined {
     const { messagesPerSecond, bytesPerSecond } = rates;
@@ -105,11 +107,11 @@ export class PublishBudgets {
   }
 
   /**
-   * Returns the token bucket for a publisher's rate limit, and creates it if needed. Each MQTT
-   * client id has its own bucket.
+   * Returns the token bucket for a publisher's rate limit, and creates the bucket if needed.
    *
-   * AMQP has no client ids, so all AMQP connections of a user share one bucket. The user's first
-   * MQTT client uses that bucket too.
+   * There is one bucket per MQTT client id. AMQP has no client ids, so there is one bucket per AMQP
+   * user. A user who uses both protocols shares the AMQP bucket with the first of their MQTT
+   * clients.
    */
   #budgetOf({ clientId, user }: Spender, rates: PublishRates): Budget {
     const now = this.clock.monotonic();
@@ -165,8 +167,8 @@ function refill(budget: Budget, now: number): void {
 }
 
 /**
- * Refills a token bucket: subtracts the allowance for `seconds` from the `used` amount. The result
- * is never negative, and is 0 if there is no limit.
+ * Returns how much of a token bucket is still used after it has refilled for `seconds` at the rate
+ * `perSecond`. The result is never negative, and is 0 if there is no rate limit.
  */
 function paidOff(used: number, perSecond: number | undefined, seconds: number): number {
   return perSecond === undefined ? 0 : Math.max(0, used - perSecond * seconds);

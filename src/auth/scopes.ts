@@ -44,7 +44,10 @@ export const SCOPED_ROUTES: readonly string[] = [
   ACTIONS,
 ];
 
-/** The HTTP routes whose path can continue with the name of a queue or a table. */
+/**
+ * The HTTP routes for which an operator's access can be limited to one queue or table. The allowed
+ * path then ends with that name, as in `/v1/operations/queues/jobs`.
+ */
 const NAMING: readonly string[] = ["/v1/operations/ingest", "/v1/operations/queues"];
 
 /**

@@ -23,8 +23,9 @@ import { Retry } from "./retry.ts";
 
 const TICK_MS = 1_000;
 /**
- * A connection counts as stable after this many ms. If a stable connection ends, the reconnect
- * delay starts again at its minimum. The same applies to a connection that carried a message.
+ * The time in ms after which a bridge's connection counts as stable. A connection also counts as
+ * stable once it has carried a message. When a stable connection ends, the reconnect backoff is
+ * reset.
  */
 const STEADY_MS = 10_000;
 /**

@@ -9,8 +9,8 @@ export class BridgeContext {
   connected = false;
   /**
    * True if the bridge may send several messages of one topic without waiting for each
-   * acknowledgement. This is safe only if the peer is a saguin broker. Such a peer keeps the
-   * messages in order even if it refuses one of them.
+   * acknowledgement. This requires the remote broker to be a saguin broker. After refusing one
+   * message, saguin also refuses the topic's later messages, so that they cannot overtake it.
    */
   chained = false;
   /**

@@ -174,8 +174,8 @@ export class Broker {
   }
 
   /**
-   * The number of stored messages that a session or shared subscription still has to receive. Only
-   * messages on ordinary topics count, not the records of channels.
+   * The number of stored messages that a session or shared subscription still has to receive.
+   * Messages in channels (configured message stores) are not counted.
    */
   get logLength(): number {
     return this.#broadcastLog.owed;
@@ -297,7 +297,10 @@ export class Broker {
     await Promise.all([this.groups.flush(session), this.sessions.disconnected(session, link, how)]);
   }
 
-  /** Handles a SUBSCRIBE. Calls `answer` once, at the moment when the SUBACK must be sent. */
+  /**
+   * Adds the subscriptions of a SUBSCRIBE to the session. Calls `answer` once, at the moment when
+   * the SUBACK must be sent.
+   */
   async subscribe(
     session: Session,
     request: SubscribeRequest,
@@ -490,8 +493,9 @@ function placeChannels(
 }
 
 /**
- * Lists the stores that the storage provider `name` must open. Each of its channels has one store.
- * Other stores hold the broker's own data, such as retained messages.
+ * Lists the stores that the storage provider `name` must open. There is one store for each channel
+ * that is configured to use this provider. Further stores hold the broker's own data, such as
+ * retained messages.
  */
 function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   const stores: StoreSpec[] = configuration.channels

@@ -4,9 +4,12 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
 
 /**
- * The number of bytes that a client may read before the broker sees any progress. The kernel's
- * socket buffer hides the progress. On Linux it grows to 4 MiB, and the socket is writable again
- * only when a third of it is free. This value is that third, rounded up.
+ * The number of bytes that a client may have to read before the broker can notice that it is
+ * reading.
+ *
+ * The broker notices only when the socket becomes writable again. On Linux, that happens when a
+ * third of the send buffer is free, and the buffer grows up to 4 MiB. This value is a third of 4
+ * MiB, rounded up.
  */
 export const UNSEEN_BYTES = 2 * 1024 * 1024;
 
@@ -33,9 +36,9 @@ const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
 
 /**
- * Returns how many extra bytes a delivery queue may take above its size limit. To grow further, the
- * queue needs a new sign that its client is reading. The amount is smaller if the setting
- * `limits.slowest_reader` is off.
+ * Returns how many bytes an overfull delivery queue may grow by without any sign that its client is
+ * reading. The allowance starts again whenever a delivery is sent or acknowledged. It is a share of
+ * `limits.burst_bytes`, and at least 8 MiB.
  */
 function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
@@ -55,9 +58,9 @@ export interface Taker {
   /** A counter that changes whenever a delivery is sent or acknowledged. */
   readonly progress: number;
   /**
-   * True if the client may be reading slowly although the broker sees no progress. That is assumed
-   * if the client has acknowledged a message before, or if bytes are waiting to be written to its
-   * socket.
+   * True if a client that shows no progress should get extra time, because it may only be slow.
+   * That is the case if the client has acknowledged a message before, or if bytes are waiting to be
+   * written to its socket.
    */
   readonly mayBeReading: boolean;
 }
@@ -135,8 +138,8 @@ export class Loan {
   #largest = 0;
   #checkTimer: Timer | undefined;
   /**
-   * Remembers that the client stopped reading. It holds the value that the client's progress
-   * counter had at that time. The queue may not borrow more memory until the counter changes.
+   * The value of the client's progress counter when the client was found to have stopped reading.
+   * Its queue may not borrow memory again until the counter changes.
    */
   #stoppedAt = -1;
   /**
@@ -241,10 +244,9 @@ export class Loan {
 
   /**
    * Checks periodically that the client is still reading. If the client has stopped, its queue
-   * loses the extra memory that it borrowed.
-   *
-   * `stalledMs` is the time without progress so far. Each check adds one fixed interval to it. So
-   * if the broker itself is paused, the client is not blamed for that time.
+   * drops messages until it is back within its size limit.
+   * @param stalledMs how long the client has made no progress. It is the sum of the check intervals
+   *   instead of clock time, so that a pause of the broker does not count against the client.
    */
   #watch(stalledMs: number): void {
     const { taker, bursts: { limits, timers } } = this;

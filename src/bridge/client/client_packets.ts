@@ -1,6 +1,6 @@
 /**
- * Encodes the MQTT packets that only a client sends. They are rare, so the code is simple instead
- * of fast.
+ * Encodes the MQTT packets that only a client sends, such as CONNECT and SUBSCRIBE. A bridge rarely
+ * sends them, so the code favours simplicity over speed.
  */
 import { BRIDGE_GREETING } from "../../broker/publishing/relays.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
@@ -19,8 +19,9 @@ export const PINGREQ = packet(PacketType.Pingreq << 4, []);
 export const DISCONNECT = packet(PacketType.Disconnect << 4, []);
 
 /**
- * Builds a CONNECT that resumes the bridge's session. It sets no Maximum Packet Size, because the
- * server would then silently drop larger messages.
+ * Builds the CONNECT packet with which a bridge resumes its session at the remote broker. The
+ * packet sets no Maximum Packet Size, because the remote broker would silently drop messages above
+ * that size.
  */
 export function connectPacket(
   bridge: BridgeConfiguration,

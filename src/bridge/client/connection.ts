@@ -64,7 +64,10 @@ export interface ConnectionEvents {
   ended(loss: ConnectionLoss): void;
 }
 
-/** Extra bytes allowed for the properties that a peer adds to a message of maximum size. */
+/**
+ * The number of bytes by which a packet from the remote broker may exceed the local message size
+ * limit. The margin leaves room for properties that the remote broker adds to a message.
+ */
 const LABEL_BYTES = 1024;
 /**
  * The number of bytes in the output buffer above which the bridge stops adding messages to the

@@ -14,8 +14,9 @@ import { Retry } from "../retry.ts";
 import { Echoes, Redeliveries } from "./repeats.ts";
 
 /**
- * The bridge stops reading from its peer when the unacknowledged payloads exceed this many bytes.
- * Receive Maximum alone is not enough, because it does not apply to QoS 0 or MQTT 3.1.1.
+ * The maximum total payload size of the messages that a bridge has received and not yet
+ * acknowledged. Above this size, the bridge stops reading from the remote broker. Receive Maximum
+ * cannot replace this limit, because it does not apply to QoS 0 or MQTT 3.1.1.
  */
 const WAITING_BYTES = 32 * 1024 * 1024;
 const BEYOND_WINDOW = 1_024;
@@ -65,7 +66,10 @@ export class Inbox {
   readonly #entries = new Fifo<InboxEntry>();
   readonly #fresh = new Fifo<InboxEntry>();
   readonly #refused = new Set<InboxEntry>();
-  /** For each topic, the number of records that are being stored or waiting for a retry. */
+  /**
+   * For each topic, the number of messages from the remote broker that are being written to
+   * storage, or that wait to retry a failed write.
+   */
   readonly #busy = new Map<string, number>();
   #due: InboxEntry[] = [];
   #bytes = 0;
@@ -75,8 +79,9 @@ export class Inbox {
    */
   #storageAway = false;
   /**
-   * The number of unfinished QoS 0 publishes that have bypassed the queue. QoS 0 messages may
-   * bypass the queue while storage is failing.
+   * The number of QoS 0 messages that have skipped the bridge's inbound queue and are still being
+   * published. While storage is failing, QoS 0 messages may skip that queue so that they still
+   * reach connected subscribers.
    */
   #overtaking = 0;
   #pumping = false;
@@ -166,9 +171,9 @@ export class Inbox {
   }
 
   /**
-   * Tries to publish a QoS 0 message at once, while earlier messages wait for failing storage.
-   * Connected subscribers thus still get live messages. Returns false if the message must be queued
-   * instead, for example because a channel has to store it.
+   * Publishes a received QoS 0 message at once, ahead of the queued messages. It is used while
+   * storage is failing, so that connected subscribers still get live messages. Returns false if the
+   * message must be queued after all, for example because its topic requires storage.
    */
   #overtakes(packet: Incoming): boolean {
     const { publisher, routes } = this.broker;

@@ -8,12 +8,16 @@ import type { Incoming } from "../client/server_packets.ts";
  * before the acknowledgement arrived.
  */
 export class Redeliveries {
-  /** Hashes of the most recently received messages, by packet identifier and oldest first. */
+  /**
+   * Maps the packet identifier of each recently received message to a hash of its content, to
+   * detect redeliveries. The oldest entry is first.
+   */
   readonly #seen = new Map<number, string>();
 
   /**
    * Returns true if `packet` is a redelivery: it has the DUP flag, and the same message was
-   * received before. Also remembers the packet, keeping at most `most` packets.
+   * received before. Also adds the packet to the history of received packets, which is limited to
+   * `most` entries.
    */
   repeats(packet: Incoming, id: string | undefined, most: number): boolean {
     if (packet.qos === 0) return false;

@@ -27,7 +27,10 @@ export class PeerSubscriptions {
   readonly #note: Note<string[]>;
   #held = new Set<string>();
   #noted = "[]";
-  /** The filters that need no further SUBSCRIBE on this connection. */
+  /**
+   * The topic filters for which the bridge has already sent a SUBSCRIBE to the remote broker, so
+   * that it does not send another one.
+   */
   #settled = new Set<string>();
   /** The filters of unanswered SUBSCRIBE and UNSUBSCRIBE packets, by packet identifier. */
   readonly #asked = new Map<number, string>();

@@ -11,12 +11,12 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
 const REMOVED_AT_ONCE = 10_000;
 
 /**
- * Buffers a bridge rule's outgoing messages in storage, so that they survive a network outage. A
- * message is stored before its publisher is acknowledged. It is deleted after the remote broker has
- * acknowledged it.
+ * Buffers a bridge rule's outgoing messages in storage, so that they survive a network outage. Only
+ * rules with the `keep` setting have this buffer. Messages that a channel (a configured message
+ * store) already holds are not buffered again.
  *
- * The buffer is used for rules with the `keep` setting. It holds only messages that no channel
- * stores.
+ * A message is stored before its publisher gets an acknowledgement. It is deleted after the remote
+ * broker has acknowledged it.
  */
 export class KeptSource implements BridgeSource {
   #removing = false;

@@ -16,8 +16,9 @@ export interface Parcel {
   /** Called once, when the peer has accepted the message or it was dropped and counted. */
   done(): void;
   /**
-   * The previous message of the same topic. Set only if the bridge may have several messages of one
-   * topic in flight to another saguin broker.
+   * The previous message of the same topic. The bridge uses this link to keep the order when
+   * several messages of one topic are in flight. It is set only if the remote broker is a saguin
+   * broker.
    */
   ahead?: Parcel;
   /**
@@ -40,29 +41,30 @@ export function aheadOf(parcel: Parcel): Parcel | undefined {
 /** The queued and in-flight messages of one topic. */
 interface TopicWindow {
   /**
-   * The number of this topic's messages that are being sent. It includes those that are ready, in
-   * flight or waiting for a retry. All these messages have the same QoS.
+   * The number of this topic's messages that are ready to send, in flight or waiting for a retry.
+   * They all have the same QoS, because the remote broker keeps the order only within one QoS
+   * level.
    */
   out: number;
   qos: number;
   /** The message of this topic that most recently became ready to send. */
   last: Parcel | undefined;
   /**
-   * The refused messages of this topic that wait to be resent. Each was refused while an earlier
-   * message was still unacknowledged. They are resent once the earlier message is acknowledged or
-   * dropped.
+   * The messages of this topic that the remote broker refused while an earlier message was still
+   * unacknowledged. To keep the order, they are resent only after the earlier message is
+   * acknowledged or dropped.
    */
   bounced: Parcel[] | undefined;
   waiting: Fifo<Parcel> | undefined;
 }
 
 /**
- * A queue of messages that a bridge must send to its peer (the remote broker). Messages of one
- * topic are sent in order, and different topics are sent in parallel. If the peer refuses a stored
- * message, its topic is blocked until a retry succeeds.
+ * A queue of messages that a bridge must send to the remote broker. The queue has no size limit, so
+ * the caller must limit it.
  *
- * A bridge rule has one queue for each channel, and one for all other topics. The queue has no size
- * limit of its own, so the caller must limit it.
+ * Messages of one topic are sent in order, and different topics are sent in parallel. If the remote
+ * broker refuses a message that is also in local storage, the message is retried. Later messages of
+ * its topic wait until the retry succeeds.
  */
 export class BridgeLane {
   /**

@@ -8,8 +8,9 @@ import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 
 const SCAN_PAGE = 256;
 /**
- * The maximum number of topics whose unsent values are kept in memory. Further values, and large
- * values, are read from storage when they are sent.
+ * The maximum number of unsent topic values that a bridge rule keeps in memory. For any further
+ * topic, and for a large value, the bridge remembers only that the topic changed. It reads the
+ * value from storage just before sending it.
  */
 const VALUES_IN_HAND = 1_024;
 const SMALL_BYTES = 4_096;
@@ -29,8 +30,8 @@ export class LatestSource implements BridgeSource {
   /** The changes that wait to be sent, by topic, in offset order. */
   readonly #waiting = new Map<string, ValueChange>();
   /**
-   * An iterator over the map of unsent changes. The iterator is reused, because a new one would
-   * have to skip all deleted map entries again.
+   * The iterator that finds the next changed topic to send in `#waiting`. It is kept between calls,
+   * because a new iterator would be slow: it would have to skip all deleted map entries again.
    */
   #turn = this.#waiting.entries();
   readonly #sending = new Map<string, ValueChange>();

@@ -16,7 +16,10 @@ const OVERHEAD_BYTES = 400;
 interface QueuedBroadcast {
   readonly message: Message;
   readonly bytes: number;
-  /** Whether the broker accepted the publish. It is undefined until that is known. */
+  /**
+   * Whether the local broker accepted this message from its publisher. Undefined until the broker
+   * has decided. The bridge forwards only accepted messages.
+   */
   accepted: boolean | undefined;
 }
 

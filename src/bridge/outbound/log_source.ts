@@ -8,7 +8,7 @@ import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { ReadSize } from "./read_size.ts";
 
 /**
- * The number of records that a bridge loads before it can send them, so that storage reads overlap
+ * The maximum number of records that a bridge reads ahead from storage, so that reading overlaps
  * with sending.
  */
 const READ_AHEAD = 256;
@@ -41,9 +41,11 @@ interface TakenRecord {
 }
 
 /**
- * Forwards the records of a stored message log to the remote broker. After a restart, forwarding
- * resumes at the stored read position. At most Receive Maximum records are sent beyond that
- * position, so a crash causes at most that many duplicates.
+ * Forwards a stored message log to the remote broker, and saves its progress as a read position.
+ * After a restart, forwarding resumes at the saved position.
+ *
+ * A crash causes the records after that position to be sent again. To limit these duplicates, the
+ * bridge sends at most Receive Maximum records beyond the saved position.
  */
 export class LogSource implements BridgeSource {
   /**

@@ -30,8 +30,9 @@ const TURN = 16;
 const BURST = 20;
 
 /**
- * Some brokers refuse a message by disconnecting. A message therefore counts as refused after this
- * many disconnects in which it was the oldest unacknowledged message.
+ * The number of disconnects after which a bridge treats a message as refused. A disconnect counts
+ * against the oldest unacknowledged message. This is needed because some brokers refuse a message
+ * by closing the connection.
  */
 const STRIKES = 3;
 
@@ -69,9 +70,9 @@ export class BridgeOutbox {
    */
   readonly #again = new Fifo<Flight>();
   /**
-   * The QoS 2 packet identifiers of abandoned exchanges, for example from before a restart. The
-   * peer may still consider them in use. The bridge frees each one with a PUBREL before using it
-   * again.
+   * The QoS 2 packet identifiers that the remote broker may still consider in use, for example
+   * after this broker restarted in the middle of an exchange. The bridge frees each one with a
+   * PUBREL before using it again.
    */
   readonly #doubtful = new Set(Array.from({ length: QOS_2_IDS }, (_, at) => at + 1));
   #releasing = false;
@@ -127,11 +128,11 @@ export class BridgeOutbox {
   }
 
   /**
-   * Handles the loss of the connection to the peer. Returns true if the oldest unacknowledged
-   * message now counts as refused.
+   * Called when the connection to the remote broker is lost. Returns true if the oldest
+   * unacknowledged message is now treated as refused.
    *
-   * Many brokers refuse a message by disconnecting, and MQTT 3.1.1 has no other way. A message
-   * therefore counts as refused when several connections have ended without its acknowledgement.
+   * That happens after `STRIKES` disconnects without an acknowledgement for the message. The reason
+   * is that many brokers refuse a message by disconnecting, and MQTT 3.1.1 has no other way.
    */
   lost(reason: string): boolean {
     this.#link = undefined;

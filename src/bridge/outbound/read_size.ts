@@ -2,8 +2,8 @@ import type { Context } from "../../broker/context.ts";
 
 const SMALL_READ = 64;
 /**
- * Local clients count as active for this many ms after a publish. While they are active, the bridge
- * reads storage in small batches, so that it does not delay them.
+ * The time in ms after a local client's publish during which a bridge reads from storage only in
+ * small batches. More publishes are expected in this time, and a large read would delay them.
  */
 const EXPECTED_MS = 500;
 

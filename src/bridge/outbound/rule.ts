@@ -17,7 +17,8 @@ export const BYTES_IN_HAND = 8 * 1024 * 1024;
 
 /**
  * Supplies the messages that an outbound bridge rule forwards. A rule has one source for each
- * channel, and one for all topics outside channels.
+ * channel (a configured message store) that it reads. One more source supplies the messages of all
+ * other topics.
  */
 export interface BridgeSource {
   readonly lane: BridgeLane;
@@ -25,7 +26,7 @@ export interface BridgeSource {
   readonly lag: number;
   /** When the oldest waiting message was published. */
   readonly since: Nanoseconds | undefined;
-  /** Called every second to retry failed work. */
+  /** Called every second, so that the bridge retries any storage read or write that has failed. */
   tick(): void;
 }
 

@@ -1,4 +1,7 @@
-/** Connects an outbound bridge rule to the channels and ordinary topics that match its filter. */
+/**
+ * Creates the message sources of an outbound bridge rule, which supply the local messages that the
+ * rule forwards.
+ */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -11,8 +14,9 @@ import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
 /**
- * Sets up forwarding for an outbound bridge rule. The rule reads every matching `append` or
- * `latest` channel, and the topics outside channels. `queue` channels are never forwarded.
+ * Creates the message sources of an outbound bridge rule. There is one for each message log
+ * (`append` channel) and last-value store (`latest` channel) that matches the rule's filter. One
+ * more source covers ordinary MQTT topics. Job queues (`queue` channels) are never forwarded.
  * @param home the storage provider that holds the broker's sessions
  * @throws StorageFailure
  */

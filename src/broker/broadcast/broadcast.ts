@@ -68,9 +68,11 @@ function divide(
 }
 
 /**
- * Delivers ordinary MQTT messages to the sessions that are subscribed. A message is ordinary (a
- * "broadcast") if its topic belongs to no channel. For persistent sessions, QoS 1 and 2 messages
- * are stored first. All other deliveries come from memory.
+ * Delivers ordinary MQTT messages, called broadcasts here, to the subscribed sessions. Topics that
+ * are assigned to a channel (a configured message store) are delivered elsewhere.
+ *
+ * For persistent sessions, QoS 1 and 2 messages are stored before delivery. All other messages are
+ * delivered from memory.
  */
 export class Broadcast {
   readonly order: PublishOrder;

@@ -14,9 +14,12 @@ export interface HandingGroup {
   /** The number of members of the shared subscription. */
   readonly size: number;
   /**
-   * Returns the read position to store for the shared subscription. The position must not pass a
-   * message that a crash could lose. It may pass the messages in `window`, because that member's
-   * in-flight messages are stored in the same write.
+   * Returns the shared subscription's read position, to be stored in the same write as `window`,
+   * one member's in-flight messages.
+   *
+   * Delivery resumes at this position after a crash. So the position may move past an
+   * unacknowledged message only if that message is stored as in flight, by this write or an earlier
+   * one.
    */
   cursorWith(window: LogWindow): Offset;
   /** Called when storage has recorded which member received the message at `offset`. */
@@ -37,8 +40,8 @@ export interface HandingGroup {
    */
   giveBack(offset: Offset, bytes: number): void;
   /**
-   * Asks the shared subscription to delete an outdated "requeued" mark from storage. The marked
-   * message, at `offset`, no longer waits to be delivered.
+   * Called when the message at `offset` is still marked in storage as waiting for redelivery,
+   * although it no longer waits. The shared subscription must delete that mark.
    */
   rowStale(offset: Offset): void;
   /**
@@ -62,8 +65,9 @@ export interface Handing {
    */
   readonly group: HandingGroup | undefined;
   /**
-   * True if the message was requeued because another member of the shared subscription did not
-   * acknowledge it. Its stored "requeued" mark is deleted when the new delivery is stored.
+   * True if this is a shared subscription's redelivery of a message that a member did not
+   * acknowledge. Storage marks such a message as waiting for redelivery. The write that records the
+   * new delivery also deletes that mark.
    */
   readonly returned: boolean;
 }

@@ -14,7 +14,10 @@ const PAGE_BYTES = 256 * 1024;
  */
 const FIRST_PAGE_VALUES = 8;
 
-/** An offset higher than every real one. It means that no value is pending. */
+/**
+ * The result of a search for the lowest undelivered offset when nothing is left to deliver. It is
+ * higher than every real offset.
+ */
 export const NOTHING: Offset = Infinity;
 
 export interface ScanFilter {
@@ -26,9 +29,9 @@ export interface ScanFilter {
 }
 
 /**
- * A range of offsets in which a session must be told about deleted values. These deletions are
- * updates that the session has not seen yet. So they are sent even if the subscription did not ask
- * for older deletions.
+ * The range of offsets in which a session has missed updates of topic values. If a value was
+ * deleted in this range, the session must be told so, even if its subscription does not ask for
+ * past deletions.
  */
 export interface OwedDeletions {
   readonly from: Offset;
@@ -49,9 +52,9 @@ export type ScanKind =
   | "changes";
 
 /**
- * Iterates over the stored values that match a session's topic filters. The values are retained
- * messages, or the last values of a latest channel. It reads one filter after another, one page at
- * a time. A topic that matches several filters is returned only once.
+ * Iterates over the stored topic values, such as retained messages, that match a session's topic
+ * filters. The store holds the newest value of each topic. The scan reads one filter after another,
+ * one page at a time. A topic that matches several filters is returned only once.
  */
 export class LatestScan {
   /** The filters that have not been scanned completely, including the current one. */
@@ -71,8 +74,9 @@ export class LatestScan {
   reading = false;
 
   /**
-   * Creates a scan of the values in `store` that match `filters`. If the offset range
-   * `owedDeletions` is given, tombstones (marks of deleted values) outside that range are skipped.
+   * Creates a scan of the values in `store` that match `filters`.
+   * @param owedDeletions if given, the scan reports the deletion of a value only if it happened in
+   *   this range of offsets
    */
   constructor(
     readonly kind: ScanKind,
@@ -97,8 +101,8 @@ export class LatestScan {
   }
 
   /**
-   * Returns the lowest offset that the scan may still return. A topic filter is ignored if the
-   * callback `counts` returns false for it.
+   * Returns the lowest starting offset among the topic filters that are not completely scanned yet,
+   * or `NOTHING` if there is none. The callback `counts` selects which filters to consider.
    */
   lowest(counts: (filter: string) => boolean): Offset {
     let lowest = NOTHING;

@@ -10,7 +10,7 @@ import { Fifo } from "../../platform/fifo.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 import { logReaders } from "./log_reader.ts";
 
-/** A message on an ordinary topic that waits in memory until it can be sent to the session. */
+/** An MQTT message that waits in a session's in-memory queue until it can be sent. */
 interface QueuedDelivery {
   readonly message: Message;
   readonly grant: SubscriptionGrant;
@@ -22,8 +22,9 @@ interface QueuedDelivery {
   readonly filterVersion: number;
   readonly bytes: number;
   /**
-   * Keeps this in-memory message in order with the session's stored messages. Stored messages below
-   * this offset were published before this message.
+   * The end offset of the session's queue of stored messages at the time when this message was
+   * queued in memory. Stored messages below this offset are older than this message. It is used to
+   * keep the two queues in order.
    */
   readonly logEnd: Offset;
 }
@@ -45,13 +46,14 @@ export interface Mark {
 export const liveQueues = new SessionSlot<LiveQueue>();
 
 /**
- * A session's queue of messages that are kept only in memory. It holds QoS 0 messages, and all
- * messages for a non-persistent session. Its size limit is `limits.session_queue_bytes`. While the
- * client keeps reading, it may borrow more memory from a shared pool.
+ * A session's in-memory queue of outgoing messages. It holds QoS 0 messages, and all messages for a
+ * non-persistent session. Its size limit is `limits.session_queue_bytes`. While the client keeps
+ * reading, the queue may exceed the limit by borrowing from a shared memory pool.
  *
- * Two rules make the last value of a topic arrive last, at any QoS:
- * - A stored message never overtakes a message in this queue.
- * - A retained publish in this queue never overtakes a stored message.
+ * A persistent session has a second queue, in storage. Two rules ensure that a topic's newest value
+ * arrives last, whichever queue holds it:
+ * - A stored message waits for older messages in this queue.
+ * - A message in this queue that has the RETAIN flag waits for older stored messages.
  */
 export class LiveQueue implements DeliverySource, Borrower {
   readonly #waiting = new Fifo<QueuedDelivery>();
@@ -113,8 +115,9 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Wakes the stored and retained messages that were waiting behind this queue. Call it when the
-   * first message of the queue changes, and when sending is paused or resumed.
+   * Tells the session's other senders (of stored and of retained messages) how far they may now
+   * send without overtaking this queue. Call it when the queue's first message changes, and when
+   * sending is paused or resumed.
    */
   #moved(): void {
     const end = Math.min(this.#held?.logEnd ?? Infinity, this.#waiting.peek()?.logEnd ?? Infinity);

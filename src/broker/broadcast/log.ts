@@ -14,8 +14,8 @@ import type { Flushable } from "../drain.ts";
 const FULL_WARNING_MS = 10_000;
 
 /**
- * Delivered messages are deleted in batches. A batch is written at the latest when it has this many
- * messages.
+ * The number of delivered messages that triggers their deletion from storage as one batch. Smaller
+ * batches are deleted after a delay.
  */
 const RELEASE_BATCH = 500;
 
@@ -56,8 +56,9 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * The offset of the next stored message that will be queued for its recipients. A reader's
-   * position must never be higher, or the reader could miss that message.
+   * The offset of the first message in the log that has not been added to its recipients' queues
+   * yet. A recipient's read position must never be higher, or the recipient could miss that
+   * message.
    */
   get end(): Offset {
     return this.#reported.next;
@@ -94,9 +95,10 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Counts the undelivered messages that were deleted because storage was full. The counting cannot
-   * be left to the recipients. A recipient notices a loss only when it tries to read the message,
-   * and a restart hides the loss.
+   * Updates the loss statistics when undelivered messages were deleted because storage was full.
+   *
+   * Counting a loss later, when a recipient tries to read the message, would be unreliable. A
+   * restart before that read would hide the loss.
    */
   #evicted(offsets: readonly Offset[]): void {
     const owed = offsets.flatMap((offset) => this.#owers.get(offset) ?? []);

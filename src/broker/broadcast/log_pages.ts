@@ -19,8 +19,8 @@ export class LogPages {
   #page: readonly StoredRecord[] = [];
   #at = 0;
   /**
-   * The offset at which the read of the cached page started. If the page skips an offset after this
-   * one, that message was deleted.
+   * The start of the offset range that the cached page of messages covers. If an offset in this
+   * range is missing from the page, its message was deleted.
    */
   #from: Offset = 0;
   #to: Offset = 0;

@@ -30,9 +30,9 @@ export const logReaders = new SessionSlot<LogReader>();
 type SendOutcome = "handed" | "blocked" | "later";
 
 /**
- * Sends the stored messages of ordinary topics to one persistent session, in order. It holds the
- * queue of unsent messages, and exists as long as the session. It also tracks the session's
- * in-flight messages from shared subscriptions.
+ * Queues and sends the stored MQTT messages that wait for one persistent session, in order. The
+ * reader exists as long as the session. It also tracks the session's in-flight messages from shared
+ * subscriptions.
  */
 export class LogReader implements DeliverySource, Debt, Borrower {
   readonly window: LogWindow;
@@ -134,9 +134,9 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Queues a retained message for a new subscription, ahead of the session's other queued messages.
-   * It goes first because it was published earlier. Its offset is higher only because it was just
-   * copied to storage.
+   * Queues a retained message that was copied to storage for a new subscription. The copy is sent
+   * before the session's other queued messages. Although the copy has a higher offset than they do,
+   * the original was published earlier.
    */
   oweCopy(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);

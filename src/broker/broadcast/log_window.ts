@@ -32,14 +32,15 @@ interface SentEntry {
 }
 
 /**
- * Tracks the stored messages that are in flight to one persistent session. It writes this state to
- * storage in batches. The batches also include the session's deliveries from channels.
+ * Tracks the messages that are in flight to one persistent session, and stores this state in
+ * batches so that it survives a crash.
  *
- * A QoS 1 message is sent before its state is stored. That is safe because its packet identifier is
- * computed from its offset. A resend after a crash therefore has the same identifier.
- *
- * A QoS 2 message is sent only after its state is stored. So is a QoS 1 message whose computed
- * identifier is in use. Later messages wait behind such a message, to keep the order.
+ * A resend after a crash must have the same packet identifier as the first attempt. There are two
+ * ways to ensure that:
+ * - At QoS 1, the identifier is normally computed from the message's offset. The message can then
+ *   be sent at once.
+ * - At QoS 2, or if the computed identifier is in use, the identifier is stored before the message
+ *   is sent. Later messages wait meanwhile, to keep the order.
  */
 export class LogWindow implements WindowSource, Flushable, RowWriter {
   readonly #out = new TurnoverMap<number, SentEntry>();
@@ -52,7 +53,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   #wanted = false;
   #flushScheduled = false;
   #changes = new Changes();
-  /** The packet identifiers of the deliveries that are, or may be, stored as in flight. */
+  /**
+   * The packet identifiers for which storage may hold an in-flight record. An identifier is added
+   * when the write of its record starts. The record must be deleted when the delivery is
+   * acknowledged.
+   */
   readonly #rows = new Set<number>();
   readonly #writes = new Serial();
   /** The deliveries that will be sent, in this order, once their packet identifiers are stored. */
@@ -90,8 +95,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * The stored state of the session's in-flight QoS 2 deliveries from channels. The object is
-   * created on first use, because most sessions never need it.
+   * Tracks which QoS 2 deliveries from channels (configured message stores) are stored as in flight
+   * for this session. The object is created on first use, because most sessions never need it.
    */
   get channelRows(): ChannelRows {
     return this.#channelRows ??= new ChannelRows(this.session.outbox, this);
@@ -121,8 +126,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Called when the in-flight window is full. A slot becomes free only when its acknowledgement is
-   * stored. So acknowledgements are now stored at once, without the usual delay.
+   * Frees slots in a full in-flight window by writing acknowledgements to storage at once, without
+   * the usual batching delay. A delivery occupies its slot until its acknowledgement is stored.
    */
   makeRoom(): void {
     this.#wanted = true;
@@ -297,9 +302,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Cancels an unacknowledged delivery, because the ACL now forbids the client to read it. At QoS
-   * 1, drops the delivery and returns false. At QoS 2, the delivery stays in flight until PUBCOMP.
-   * It continues with a PUBREL, so that the client frees the packet identifier.
+   * Cancels an unacknowledged delivery, because the ACL now forbids the client to read it.
+   * - QoS 1: drops the delivery and returns false.
+   * - QoS 2: returns true. The broker then sends a PUBREL instead of the message, so that the
+   *   client frees the packet identifier.
    */
   #withdraw(entry: WindowEntry): boolean {
     if (entry.qos === 2) {
@@ -352,9 +358,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the range of offsets after the read position `cursor` that were already sent. The range
-   * is stored, so that a restart does not resend acknowledged messages. Unacknowledged messages in
-   * the range are stored separately, and are resent.
+   * Returns the range of offsets after the read position `cursor` that a restart must skip, so that
+   * acknowledged messages are not sent again.
+   *
+   * Every message in the range has been sent. Any that are still unacknowledged have their own
+   * in-flight records in storage, from which they are resent.
    */
   #acknowledgedRanges(cursor: Offset): AcknowledgedRanges | undefined {
     let end = this.#unsent;
@@ -424,9 +432,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Stores the session's read positions in the channels that `origins` names. Resolves to false if
-   * the session has ended or is being replaced. The caller must then write nothing more for the
-   * session.
+   * Stores how far the session has read in each channel (configured message store) in `origins`.
+   * Resolves to false if the session has ended or is being replaced by a new session. The caller
+   * must then write nothing more for the session.
    */
   async #storePositions(origins: ReadonlySet<RowOrigin>, priority: Priority): Promise<boolean> {
     const { lifetime } = this.session;
@@ -480,8 +488,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns a snapshot of the session's read position and in-flight messages. It is written back to
-   * storage if an attempt to replace the session fails.
+   * Returns a snapshot of the session's read position and in-flight messages. If a new connection
+   * starts to replace the session and then fails, the snapshot is used to restore the session in
+   * storage.
    */
   image(): { readonly cursor: Offset; readonly inFlight: readonly InFlight[] } {
     const inFlight = this.#channelRows?.image() ?? [];
@@ -495,8 +504,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   // --------------------------------------------------------------------------------- start and end
 
   /**
-   * The highest number of in-flight messages that storage can currently hold for the session. It
-   * includes acknowledged messages, until their acknowledgement is stored.
+   * An upper bound on the number of in-flight messages that are stored for the session. An
+   * acknowledged message still counts until its acknowledgement is stored.
    */
   get size(): number {
     return Math.max(this.#unwritten, this.#out.size);
@@ -525,11 +534,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Discards the pending writes about messages from shared subscriptions, after the session has
-   * ended.
+   * Discards the unwritten records of the messages that shared subscriptions assigned to this
+   * session. Call it after the session has ended.
    *
-   * Some of these messages are marked as "requeued" in storage. The discarded write would have
-   * removed that mark. So the shared subscription is told to remove the mark itself.
+   * Writing the record of a redelivered message would also have deleted its "requeued" mark from
+   * storage. This method asks the shared subscription to delete that mark instead.
    */
   letGo(): void {
     for (const { group, offset, returned } of this.#changes.handOvers) {

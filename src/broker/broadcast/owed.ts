@@ -48,7 +48,10 @@ export class OwedList {
     return this.#length;
   }
 
-  /** The total size that the list counts towards `limits.session_queue_bytes`. */
+  /**
+   * The total size in bytes of the queued messages, including their overhead. It counts towards
+   * `limits.session_queue_bytes`.
+   */
   get bytes(): number {
     return this.#bytes;
   }

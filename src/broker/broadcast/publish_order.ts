@@ -5,21 +5,22 @@ import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * The key that keeps retained publishes and new subscriptions in order, across all clients.
- * Operations with the same key run one after another.
+ * The ordering key shared by all retained publishes and all new subscriptions. `InOrder` runs
+ * operations with the same key one after another, so all clients see these operations in the same
+ * order.
  */
 const RETAINED = Symbol("retained");
 /**
- * The key that keeps certain storage writes in order: the writes of retained messages that were
- * already delivered. Operations with the same key run one after another.
+ * The ordering key for the storage writes of retained messages that were delivered before being
+ * stored. A new subscription waits on this key, so that it reads the retained messages only after
+ * these writes have finished.
  */
 const WRITES = Symbol("writes");
 
 /**
- * Returns true if a stored retained message must be sent to a new subscription.
- *
- * A retained message can be published just after the SUBSCRIBE. The subscriber then gets it as a
- * normal publish. In that case the result is false, so that the message does not arrive twice.
+ * Decides whether to send a stored retained message to a new subscription. Returns false if the
+ * subscriber gets the message as a normal publish, because it was published after the SUBSCRIBE.
+ * This keeps the message from arriving twice.
  */
 export type WasRetained = (record: StoredRecord) => boolean;
 
@@ -38,26 +39,26 @@ interface Newcomer {
 }
 
 /**
- * Keeps ordinary (non-channel) messages in order for subscribers, although each message may wait
- * for different storage writes.
+ * Keeps ordinary MQTT messages in order, although some wait for storage writes and others do not.
+ * It guarantees the following:
  *
  * 1. The publishes of one client keep their order (MQTT-4.6.0-5).
- * 2. Retained publishes keep the order in which they were accepted, so the last value that each
- *   subscriber gets is the stored one.
- * 3. A new subscription takes a position in that order. It gets earlier publishes as retained
- *   messages and later ones as normal publishes, and never gets one both ways.
- * 4. Only publishes that need an acknowledgement wait for the commit delay
- *   `publish_commit_interval`. With that setting, a QoS 0 publish is delivered before it is stored.
- *   A write that blocks a QoS 0 publish or a subscription is committed at once.
- * 5. Messages are passed to storage in delivery order. No message overtakes a retained QoS 2
- *   publish that is written to two storage providers, one after the other.
+ * 2. Retained publishes are delivered in the order in which they were accepted. So the last value
+ *   that a subscriber gets is the stored one.
+ * 3. A new subscription gets earlier retained publishes as retained messages, and later ones as
+ *   normal publishes. It never gets one both ways.
+ * 4. The commit delay `publish_commit_interval` never holds up a QoS 0 publish or a subscription.
+ *   With that setting, a QoS 0 publish is delivered before it is stored, and any write that blocks
+ *   it or a subscription is committed at once.
+ * 5. Messages are passed to storage in delivery order. If a retained QoS 2 publish needs two
+ *   successive writes to different storage providers, later messages wait for it.
  */
 export class PublishOrder {
   readonly #order = new InOrder<string | symbol>();
   readonly #newcomers = new Map<Session, Newcomer>();
   /**
-   * The sessions that have just subscribed and have since received a retained publish. A session is
-   * listed only until its new subscription starts to read the retained messages.
+   * The sessions that received a retained publish while their new subscription was still waiting to
+   * read the stored retained messages. A session is removed when that wait ends.
    */
   readonly #hearers = new Map<Session, Newcomer>();
   /**
@@ -107,9 +108,10 @@ export class PublishOrder {
   }
 
   /**
-   * Makes new subscriptions wait for the storage write of a retained message that was already
-   * delivered. Call the returned function when the write ends. Pass the message's offset, or 0 if
-   * the write failed.
+   * Registers the storage write of a retained message that was delivered before being stored. New
+   * subscriptions wait for this write, so that they do not miss the message.
+   * @return a function to call when the write ends, with the message's offset, or with 0 if the
+   *   write failed
    */
   writing(): (offset: Offset) => void {
     const place = this.#order.enter(WRITES);
@@ -132,11 +134,12 @@ export class PublishOrder {
   }
 
   /**
-   * Records that a retained publish is delivered to `subscribers`. Returns any other sessions that
-   * must get it too.
+   * Records that a retained publish on `topic` is delivered to `subscribers`. Returns the
+   * additional sessions to which the caller must deliver it.
    *
-   * Such a session has just subscribed, and has already received an earlier publish on this topic.
-   * It will therefore skip the topic's retained message, and would otherwise miss the newest value.
+   * These sessions have just subscribed, and have already received an earlier retained publish on
+   * `topic`. To avoid a duplicate, they will not be sent the topic's stored retained message. So
+   * this delivery is their only way to get the newest value.
    */
   retained(topic: string, offset: Offset, subscribers: readonly Session[]): Session[] {
     const sequence = ++this.#sequence;
@@ -158,8 +161,10 @@ export class PublishOrder {
   }
 
   /**
-   * Makes a new subscription wait until every earlier retained publish has been stored, and then
-   * calls `stored`, possibly at once. `next` is the next offset of the retained message store.
+   * Delays the sending of retained messages to a new subscription until every earlier retained
+   * publish has been stored.
+   * @param next the offset that the retained message store will assign next
+   * @param stored called when the wait ends, which may be at once
    */
   subscribe(session: Session, next: Offset, stored: (wasRetained: WasRetained) => void): void {
     const newcomer = this.#newcomers.get(session) ?? { waiting: 0, heard: new Map() };

@@ -15,16 +15,12 @@ import { logReaders } from "./log_reader.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
 
 /**
- * The maximum size of one batch of retained messages, as a fraction of
- * `limits.session_queue_bytes`. Retained messages are copied to a persistent session's stored queue
- * in such batches.
+ * Limits how many bytes of retained messages are copied at once to a persistent session's stored
+ * queue after a SUBSCRIBE. The limit is this fraction of `limits.session_queue_bytes`.
  */
 const COPIED_SHARE = 1 / 4;
 
-/**
- * The components needed to send retained messages to a new subscription. The broadcast log is the
- * store in which messages wait for persistent sessions.
- */
+/** The components needed to send retained messages to a new subscription. */
 export interface RetainedDependencies {
   readonly store: LatestStore;
   readonly order: PublishOrder;

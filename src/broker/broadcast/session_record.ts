@@ -21,12 +21,13 @@ export function sessionRecord(session: Session): SessionRecord {
 }
 
 /**
- * Returns the maximum number of in-flight messages that may be stored for a session. Normally this
- * is the client's Receive Maximum. It is raised in two cases:
+ * Returns the maximum number of in-flight messages that may be stored for a session. It is the sum
+ * of two parts:
  *
- * - An earlier connection left more messages in flight.
- * - Deliveries from channels are stored too. They are counted separately, because deliveries that
- *   the ACL blocks can exceed the Receive Maximum.
+ * - The client's Receive Maximum, or the current number of in-flight messages if an earlier
+ *   connection left more.
+ * - The number of stored deliveries from channels (configured message stores). They need extra
+ *   room, because deliveries that the ACL blocks can exceed the Receive Maximum.
  */
 export function storedWindow(session: Session, receiveMaximum: number): number {
   const window = logReaders.of(session)?.window;

@@ -30,9 +30,9 @@ export class Changes {
    */
   readonly receipts: Receipt[] = [];
   /**
-   * The channel readers that have finished a delivery in this batch. Their read positions are
-   * stored first, and the deliveries are deleted afterwards. In the opposite order, a crash could
-   * repeat a delivery.
+   * The message sources whose read positions must be stored before this batch is written. The batch
+   * deletes the in-flight records of their finished deliveries. If a record were deleted first, a
+   * crash could repeat its delivery.
    */
   origins: Set<RowOrigin> | undefined;
   /** The number of deliveries that were acknowledged in this batch. */

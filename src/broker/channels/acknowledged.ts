@@ -59,8 +59,8 @@ function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[]
  */
 export class Acknowledged {
   /**
-   * The acknowledged offset ranges that were loaded from storage at startup, highest first. A range
-   * is removed when the subscriber's reading reaches it.
+   * The offset ranges that the subscriber acknowledged before the last broker restart, highest
+   * first. Delivery skips these ranges, and each one is removed once it has been skipped.
    */
   readonly #ahead: Stretch[];
   /** The highest acknowledged offset plus one. */

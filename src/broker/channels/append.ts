@@ -37,7 +37,10 @@ export interface AppendPolicy {
  */
 export class AppendChannel {
   readonly kind = "append";
-  /** The number of accepted publishes. Dead letters are not counted. */
+  /**
+   * The number of publishes that this channel has accepted. Dead letters that a queue has moved to
+   * this channel are not counted.
+   */
   published = 0;
   /** The number of records that retention has deleted. */
   retentionRemoved = 0;
@@ -61,8 +64,8 @@ export class AppendChannel {
   #floor: Offset = 0;
   #end: Offset;
   /**
-   * The offset of the newest record that may have a subscriber. If many later records have no
-   * subscriber, the cache of recent records is useless and is cleared.
+   * The offset of the newest record that had a subscriber or another reader when it arrived. It is
+   * used to notice that nobody needs the cache of recent records, which is then cleared.
    */
   #wanted: Offset = -Infinity;
   /**
@@ -152,8 +155,8 @@ export class AppendChannel {
   }
 
   /**
-   * Forwards a QoS 0 message to the connected subscribers when it could not be stored because the
-   * disk is full. The delivery has no offset.
+   * Sends a QoS 0 message directly to the connected subscribers after a full disk has prevented
+   * storing it. The delivery carries no offset, because the message is not in the channel's log.
    */
   passOn(message: Message): void {
     if (this.#consumers.size === 0) return;
@@ -163,9 +166,9 @@ export class AppendChannel {
   }
 
   /**
-   * Estimates how much work it takes to deliver a record on `topic` to all its subscribers. The
-   * result is proportional to the number of subscribers, or 0 if the channel has only a few
-   * consumers.
+   * Estimates the work of delivering a record on `topic`, as the number of subscribers times a
+   * constant. If the whole channel has only a few subscribers, the work is negligible and the
+   * result is 0.
    */
   reach(topic: string): number {
     if (this.#consumers.size < FEW_READERS) return 0;
@@ -281,8 +284,8 @@ export class AppendChannel {
   }
 
   /**
-   * Creates the consumer that delivers this channel to a session loaded from storage. Delivery is
-   * paused until a subscription of the session needs the channel.
+   * Creates the object that delivers this channel's records to a session that was loaded from
+   * storage. Delivery starts only when one of the session's subscriptions matches the channel.
    */
   restore(session: Session, stored: Standing): AppendConsumer {
     const consumer = this.#add(session, stored.offset, stored);
