@@ -18,8 +18,8 @@ export interface HandingGroup {
    * one member's in-flight messages.
    *
    * Delivery resumes at this position after a crash. So the position may move past an
-   * unacknowledged message only if that message is stored as in flight, by this write or an earlier
-   * one.
+   * unacknowledged message only if this write or an earlier one records the message as in flight or
+   * requeued.
    */
   cursorWith(window: LogWindow): Offset;
   /** Called when storage has recorded which member received the message at `offset`. */
