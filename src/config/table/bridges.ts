@@ -25,8 +25,8 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.client_id",
     kind: text,
     required: true,
-    doc: "The client id that the bridge uses at the remote broker. The client id identifies " +
-      "the bridge's session on the remote broker.",
+    doc: "The client id that the bridge uses at the remote broker. The remote broker finds the " +
+      "bridge's session by this id, so no other client may use it.",
   },
   {
     path: "bridges.*.user",
@@ -42,8 +42,8 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.local_user",
     kind: text,
     default: { says: "no ACL check" },
-    doc: "The local user whose permissions in `acl_file` apply to the messages that the bridge " +
-      "receives from the remote broker.",
+    doc: "The user that the bridge acts as when it publishes incoming messages on this broker. " +
+      "The user's permissions in `acl_file` limit the topics that the bridge may publish to.",
   },
   {
     path: "bridges.*.ca_file",
@@ -97,8 +97,8 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.retry_max",
     kind: milliseconds("10ms", "1d"),
     default: "30s",
-    doc: "The maximum delay between connection attempts. `retry_max` applies even if " +
-      "`retry_min` is longer.",
+    doc: "The maximum delay between connection attempts. If `retry_min` is longer than " +
+      "`retry_max`, every delay is `retry_max`.",
   },
   {
     path: "bridges.*.status_topic",
@@ -111,9 +111,9 @@ export const BRIDGE_KEYS = [
     field: false,
     kind: keep,
     default: "none",
-    doc: "The size of the disk buffer for each outbound rule that has no `keep` of its own. " +
-      "The buffer holds messages on topics that belong to no channel until the bridge can " +
-      "send them.",
+    doc: "The default size of the disk buffer in which outgoing messages wait while the remote " +
+      "broker is unreachable. Each rule in `topics` has its own buffer, and can set its own " +
+      "`keep`. Messages that a channel already stores need no buffer.",
   },
   {
     path: "bridges.*.session_expiry",
@@ -134,9 +134,9 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.inflight_per_topic",
     kind: count(1, 65_535),
     default: "1",
-    doc: "How many messages of one topic may be in flight at once. With a value above 1, later " +
-      "messages can overtake a message that the remote broker refused and the bridge " +
-      "retries.",
+    doc: "How many messages of one topic may be in flight at once. A value above 1 can reorder " +
+      "messages: if the remote broker refuses a message, later messages can arrive before the " +
+      "bridge resends it.",
   },
   {
     path: "bridges.*.ack_interval",
@@ -156,14 +156,16 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.topics.filter",
     kind: filter,
     required: true,
-    doc: "The topics to forward, as they are named on the broker that the messages come from.",
+    doc: "The topic filter that selects the messages to forward. It is matched against the topic " +
+      "on the source broker, before any renaming.",
   },
   {
     path: "bridges.*.topics.topic",
     kind: text,
-    doc: "The topic under which a forwarded message is published on the destination broker. " +
-      "`$1`, `$2` and so on stand for the levels that `+` matched, and `$#` for the levels " +
-      "that `#` matched.",
+    doc: "The topic under which a forwarded message is published on the destination broker. `$1` " +
+      "stands for the topic level that the first `+` in the rule's `filter` matched, `$2` for " +
+      "the second, and so on. `$#` stands for the topic levels that the `#` in `filter` " +
+      "matched.",
   },
   {
     path: "bridges.*.topics.direction",
@@ -176,8 +178,9 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.topics.keep",
     kind: keep,
     default: { says: "the bridge's keep" },
-    doc: "The size of the disk buffer for outbound messages on topics that belong to no " +
-      "channel. When the buffer is full, the oldest messages are dropped.",
+    doc: "The size of the disk buffer in which this rule's outgoing messages wait while the " +
+      "remote broker is unreachable. Messages that a channel already stores need no buffer. " +
+      "When the buffer is full, the oldest messages are dropped.",
   },
 ] as const satisfies readonly Key[];
 

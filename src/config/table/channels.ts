@@ -35,15 +35,16 @@ export const CHANNEL_KEYS: readonly Key[] = [
     path: "channels.*.type",
     kind: word("a channel type", "append", "latest", "queue"),
     required: true,
-    doc: "`append` keeps every message in order. `latest` keeps the last value of each topic. " +
-      "`queue` gives each message, as a job, to one worker at a time.",
+    doc: "An `append` channel is a log that keeps every message in order. A `latest` channel " +
+      "keeps only the last message of each topic. A `queue` channel is a work queue that " +
+      "gives each message (a job) to one subscriber (a worker) at a time.",
   },
   {
     path: "channels.*.filter",
     kind: filter,
     default: { says: "<name>/#", of: (_near, _root, name) => `${name}/#` },
-    doc: "The topics that belong to the channel. A level written as `{a,b}` matches either `a` " +
-      "or `b`.",
+    doc: "The topic filter that selects the messages that the channel stores. A topic level " +
+      "written as `{a,b}` matches either `a` or `b`.",
   },
   {
     path: "channels.*.storage",
@@ -57,8 +58,9 @@ export const CHANNEL_KEYS: readonly Key[] = [
     kind: word("a starting point", "floor", "tail"),
     default: "floor",
     only: APPEND,
-    doc: "Where a new subscriber starts to read the channel. `floor` starts at the oldest " +
-      "stored record. `tail` delivers only new records.",
+    doc: "Where a new subscriber starts to read the channel. With `floor`, the subscriber starts " +
+      "at the oldest stored message. With `tail`, the subscriber receives only messages that " +
+      "are published after it subscribes.",
   },
   {
     path: "channels.*.retention_period",
@@ -86,7 +88,8 @@ export const CHANNEL_KEYS: readonly Key[] = [
     kind: seconds("1s", undefined, "as long as the channel"),
     default: "1d",
     only: LATEST,
-    doc: "How long the channel remembers that a topic's value was deleted.",
+    doc: "How long the channel remembers that a topic's stored message was deleted, so that it " +
+      "can tell subscribers that were offline at the time.",
   },
   {
     path: "channels.*.visibility_timeout",
@@ -114,7 +117,9 @@ export const CHANNEL_KEYS: readonly Key[] = [
     path: "channels.*.retry.backoff",
     kind: word("a backoff", "none", "linear", "exponential"),
     default: { says: "none" },
-    doc: "How the delay between attempts grows. Set `backoff` together with `backoff_base`.",
+    doc: "How the delay before a failed job is retried grows. After each further failure, " +
+      "`linear` adds `backoff_base` to the delay, and `exponential` doubles the delay. Set " +
+      "`backoff` together with `backoff_base`.",
   },
   {
     path: "channels.*.retry.backoff_base",
@@ -126,13 +131,13 @@ export const CHANNEL_KEYS: readonly Key[] = [
     kind: seconds("1s", undefined, KEEP),
     default: DEFAULT_PERIOD,
     only: QUEUE,
-    doc: "The `retention_period` of the queue's dead-letter channel.",
+    doc: "How long failed and expired jobs are kept in the queue's dead-letter channel.",
   },
   {
     path: "channels.*.dlq_retention_bytes",
     kind: size("1", undefined, KEEP),
     default: DEFAULT_BYTES,
     only: QUEUE,
-    doc: "The `retention_bytes` of the queue's dead-letter channel.",
+    doc: "The size above which the queue's dead-letter channel deletes its oldest messages.",
   },
 ];

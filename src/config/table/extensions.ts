@@ -64,8 +64,8 @@ export const EXTENSION_KEYS = [
       says: "limits.max_message_size if you set it, otherwise 64MiB",
       of: (_near, _root, _name, written) => written("broker.limits.max_message_size") ?? "64MiB",
     },
-    doc: "The maximum size of an AMQP message body. If the storage provider's `max_bytes` is " +
-      "smaller, `max_bytes` limits the message size instead.",
+    doc: "The maximum size of an AMQP message body. A message also cannot be larger than the " +
+      "storage provider's total capacity (`max_bytes`).",
   },
   {
     path: "broker.amqp.max_ready",
@@ -83,7 +83,8 @@ export const EXTENSION_KEYS = [
     ),
     default: "none",
     doc: "The maximum total size of the ready messages in one AMQP queue. With `none`, messages " +
-      "that are held only in memory are still limited to 256MiB.",
+      "on disk have no limit, but a queue still holds at most 256MiB of messages that exist " +
+      "only in memory.",
   },
   {
     path: "broker.amqp.max_unacked",
@@ -129,8 +130,8 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.requeue_counts_attempt",
     kind: flag,
     default: "true",
-    doc: "Whether a nack or reject with requeue counts as a failed attempt for a job of a queue " +
-      "channel.",
+    doc: "Whether a job that an AMQP consumer nacks or rejects with `requeue` uses up one of its " +
+      "`retry.max_attempts`. A job is a message in a channel of type `queue`.",
   },
 
   {
@@ -157,8 +158,8 @@ export const EXTENSION_KEYS = [
     path: "ingest.routes",
     kind: { of: "rows", short: routeInShort },
     required: true,
-    doc: "The list of ingest routes. Each route copies the messages of some topics into a " +
-      "table. The short form of a route is `filter:table`.",
+    doc: "The list of ingest routes. Each route copies the messages of some topics into a table. " +
+      "A route can also be written as one string, `<topic filter>:<table name>`.",
   },
   {
     path: "ingest.routes.filter",
@@ -182,7 +183,8 @@ export const EXTENSION_KEYS = [
     path: "ingest.routes.payload",
     kind: word("a kind of payload", "json", "text", "binary", "cbor", "sparkplug"),
     default: "json",
-    doc: "The format of the payloads. Each payload is stored as a JSON document.",
+    doc: "The format of the payloads. The broker converts each payload from this format to a " +
+      "JSON document for the table.",
   },
   {
     path: "ingest.routes.columns",
@@ -193,7 +195,8 @@ export const EXTENSION_KEYS = [
   {
     path: "ingest.routes.levels",
     kind: { of: "levels" },
-    doc: "The topic levels that become TEXT columns. Topic levels are numbered from 1.",
+    doc: "The levels of a message's topic that are stored in their own TEXT columns. For " +
+      "example, `{site: 2}` stores the second topic level in the column `site`.",
   },
   {
     path: "ingest.routes.index",
@@ -209,8 +212,8 @@ export const EXTENSION_KEYS = [
   {
     path: "ingest.routes.rollups",
     kind: { of: "rows" },
-    doc: "The rollups of the table. A rollup is a table of aggregates for each time bucket, " +
-      "which the broker keeps up to date.",
+    doc: "The summary tables (rollups) that the broker keeps up to date for the route's table. A " +
+      "rollup holds aggregates, such as averages, for each time interval (bucket).",
   },
   {
     path: "ingest.routes.rollups.table",
@@ -245,7 +248,8 @@ export const EXTENSION_KEYS = [
     path: "ingest.routes.rollups.values",
     kind: { of: "texts" },
     required: true,
-    doc: "The numeric columns to aggregate.",
+    doc: "The numeric columns for which the rollup stores aggregates, such as the average, " +
+      "minimum and maximum.",
   },
   {
     path: "ingest.routes.rollups.retention_period",

@@ -113,8 +113,8 @@ export const LIMIT_KEYS = [
     path: "broker.limits.write_timeout",
     kind: milliseconds("1ms", undefined, "no deadline"),
     default: "5s",
-    doc: "How long a client with waiting data may read nothing and acknowledge nothing before " +
-      "the broker disconnects the client.",
+    doc: "How long the broker waits before it disconnects a stalled client. A client is stalled " +
+      "if it has data waiting, but neither reads nor acknowledges any.",
   },
   {
     path: "broker.limits.slowest_reader",
@@ -126,10 +126,10 @@ export const LIMIT_KEYS = [
         return typeof timeoutMs === "number" && timeoutMs < 5_000 ? "none" : "4KiB";
       },
     },
-    doc: "The slowest speed at which a healthy client is expected to read, in bytes per " +
-      "second. The broker cannot observe a client's progress through data that is already " +
-      "in the operating system's socket buffers. Before `write_timeout` starts, the broker " +
-      "allows the time that a client needs to read the socket buffers at the " +
+    doc: "The slowest speed at which a healthy client is expected to read, in bytes per second. " +
+      "A slow client can look stalled while it is still reading data from the operating " +
+      "system's socket buffers. To avoid disconnecting a slow client, the broker extends " +
+      "`write_timeout` by the time needed to read the already sent data at the " +
       "`slowest_reader` speed.",
   },
   {
@@ -177,6 +177,6 @@ export const LIMIT_KEYS = [
     },
     why: "a reader that is slower than its publishers would fill the memory",
     doc: "Extra queue space, above `session_queue_bytes`, for subscribers that are reading but " +
-      "fall behind. All subscribers share one `burst_bytes` allowance.",
+      "fall behind. `burst_bytes` is the total for all subscribers together.",
   },
 ] as const satisfies readonly Key[];

@@ -96,7 +96,7 @@ function nameKey(listener: string): Key {
     kind: { of: "text", fault: nameFault },
     default: { says: "the kind of listener, such as tcp" },
     doc: "The listener's name in logs and in the HTTP API. A name is required if there are " +
-      "several listeners of one kind.",
+      "several listeners of the same kind, such as two `tcp` listeners.",
   };
 }
 
@@ -114,7 +114,7 @@ function mqttKeys(listener: string): readonly Key[] {
       path: `${listener}.user_from_certificate`,
       kind: flag,
       default: { says: "true" },
-      doc: "Whether the name in a client certificate is used as the user name. If " +
+      doc: "Whether the Common Name of a client certificate is used as the user name. If " +
         "`user_from_certificate` is false, a client with a certificate must also send a user " +
         "name and password.",
     },
@@ -172,15 +172,16 @@ export const LISTENER_KEYS = [
     path: "broker.mqtt.listen.ws.same_origin",
     kind: flag,
     default: { says: "true, unless allowed_origins names a page on the listener's own port" },
-    doc: "Whether web pages from the listener's own host and port may connect. If " +
-      "`same_origin` is false and `allowed_origins` is empty, every page may connect.",
+    doc: "Whether a web page may open a WebSocket if the page's origin has the same host and " +
+      "port as the listener. If `same_origin` is false and `allowed_origins` is empty, every " +
+      "page may connect.",
   },
   {
     path: "broker.mqtt.listen.ws.allowed_origins",
     kind: { of: "texts", fault: originFault },
     default: { says: "empty" },
-    doc: "The origins of other web pages that may connect, as `scheme://host` or " +
-      "`scheme://host:port`.",
+    doc: "The origins of the web pages that may open a WebSocket to the listener, as " +
+      "`scheme://host` or `scheme://host:port`.",
   },
   {
     path: "broker.mqtt.listen.unix",

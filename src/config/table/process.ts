@@ -31,8 +31,8 @@ export const PROCESS_KEYS = [
     path: "broker.standby",
     kind: flag,
     default: "false",
-    doc: "If true, the broker waits while another broker uses its storage, and takes over when " +
-      "that broker stops.",
+    doc: "If true, this broker is a standby for another broker that uses the same storage. The " +
+      "standby waits, and takes over when the active broker stops.",
   },
   {
     path: "broker.mqtt",

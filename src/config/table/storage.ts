@@ -37,22 +37,25 @@ export const STORAGE_KEYS = [
     path: "broker.storage.default",
     kind: provider,
     required: true,
-    doc: "The storage provider for all data that has no `storage` key of its own.",
+    doc: "The storage provider that is used wherever the configuration does not name one in a " +
+      "`storage` key.",
   },
   {
     path: "broker.storage.default_retention_period",
     field: false,
     kind: seconds("1s", undefined, KEEP),
     required: true,
-    doc: "How long append channels, latest channels and ingest tables keep data, unless they set " +
-      "their own `retention_period`.",
+    doc: "How long stored messages are kept by default. The default applies to channels of type " +
+      "`append` or `latest` and to `ingest` tables, unless they set their own " +
+      "`retention_period`.",
   },
   {
     path: "broker.storage.default_retention_bytes",
     field: false,
     kind: size("1", undefined, KEEP),
     required: true,
-    doc: "How many bytes an append channel keeps, unless it sets its own `retention_bytes`.",
+    doc: "How many bytes of messages a channel of type `append` (a message log) keeps, unless it " +
+      "sets its own `retention_bytes`.",
   },
   {
     path: "broker.storage.providers",
@@ -86,7 +89,8 @@ export const STORAGE_KEYS = [
     path: "broker.storage.providers.*.file_group",
     kind: { of: "text" },
     only: SQLITE,
-    doc: "The group, by name or number, that the broker sets on the database at each start.",
+    doc: "The Unix group (name or gid) that the broker assigns to the database file at each " +
+      "start.",
   },
   {
     path: "broker.storage.providers.*.lock_timeout",
@@ -94,7 +98,7 @@ export const STORAGE_KEYS = [
     default: "60s",
     only: SQLITE,
     doc: "How long publishes wait while another program holds the database's write lock. The " +
-      "broker refuses a publish that has waited longer.",
+      "broker refuses a publish that has waited longer than `lock_timeout`.",
   },
   {
     path: "broker.storage.providers.*.snapshot_dir",
@@ -107,9 +111,9 @@ export const STORAGE_KEYS = [
   {
     path: "broker.storage.providers.*.max_bytes",
     kind: size("1"),
-    doc: "The maximum size of the provider's data. The broker refuses publishes a little below " +
-      "`max_bytes`, to keep space for the writes that lead to deleting data, such as job " +
-      "acknowledgements.",
+    doc: "The maximum size of the provider's data. The broker starts to refuse publishes shortly " +
+      "before the data reaches `max_bytes`. The remaining space is reserved for writes that " +
+      "free up storage, such as job acknowledgements.",
   },
   {
     path: "broker.storage.providers.*.acknowledge",
@@ -119,10 +123,11 @@ export const STORAGE_KEYS = [
       of: (near) => near("type") === "postgresql" ? "synced" : "committed",
     },
     only: [...SQLITE, ...POSTGRESQL],
-    doc: "When the broker acknowledges a message. With `committed`, the broker acknowledges " +
-      "after the database commit. With `synced`, the broker acknowledges after the commit " +
-      "is flushed to disk. With `replicated` (PostgreSQL only), the broker acknowledges " +
-      "after the commit is also on a standby server's disk.",
+    doc: "How safely a message must be stored before the broker acknowledges it to the " +
+      "publisher. With `committed`, the broker acknowledges after the database commit. With " +
+      "`synced`, the broker acknowledges after the commit is flushed to disk. With " +
+      "`replicated` (PostgreSQL only), the broker acknowledges after the commit is also on a " +
+      "standby server's disk.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_interval",
@@ -174,8 +179,8 @@ export const STORAGE_KEYS = [
     only: POSTGRESQL,
     shown: withoutPassword,
     doc: "The connection URL, such as " +
-      "`postgresql://user@host:5432,other:5432/database?sslmode=verify-full`. The broker uses " +
-      "the host that accepts writes.",
+      "`postgresql://user@host:5432,other:5432/database?sslmode=verify-full`. If the URL " +
+      "lists several hosts, the broker connects to the one that accepts writes (the primary).",
   },
   {
     path: "broker.storage.providers.*.password_file",
@@ -189,16 +194,17 @@ export const STORAGE_KEYS = [
     kind: { of: "text", fault: schemaNameFault },
     default: DEFAULT_SCHEMA,
     only: POSTGRESQL,
-    doc: "The schema for the provider's tables. The broker creates the schema if the schema " +
-      "does not exist.",
+    doc: "The PostgreSQL schema in which the broker creates its tables. The broker creates the " +
+      "schema if the schema does not exist.",
   },
   {
     path: "broker.storage.providers.*.pool_size",
     kind: count(1, 32),
     default: "4",
     only: POSTGRESQL,
-    doc: "The maximum number of connections for reading. The broker also uses one connection " +
-      "for writing and one for the lock that marks it as the active broker.",
+    doc: "The maximum number of PostgreSQL connections for reading. The broker opens two more " +
+      "connections: one for writing, and one for the lock that keeps other brokers from using " +
+      "the same data.",
   },
   {
     path: "broker.storage.providers.*.lease",
@@ -214,22 +220,23 @@ export const STORAGE_KEYS = [
     kind: seconds("1s", "1h"),
     default: "15s",
     only: POSTGRESQL,
-    doc: "How long publishes wait while the server is unreachable. The broker refuses a " +
-      "publish that has waited longer.",
+    doc: "How long publishes wait while the PostgreSQL server is unreachable. The broker refuses " +
+      "a publish that has waited longer than `wait_for_database`.",
   },
   {
     path: "broker.storage.providers.*.statement_timeout",
     kind: seconds("1s", "1h"),
     default: "30s",
     only: POSTGRESQL,
-    doc: "The maximum time that the server may spend on one SQL statement of the broker.",
+    doc: "The maximum time that PostgreSQL may spend on one SQL statement of the broker.",
   },
 
   {
     path: "broker.retained",
     kind: block,
     why: "retained messages are always kept; deny them to a client in the ACL file",
-    doc: "Retained messages on topics that belong to no channel.",
+    doc: "Settings for ordinary MQTT retained messages. Topics that a channel stores use the " +
+      "channel's settings instead.",
   },
   {
     path: "broker.retained.storage",
@@ -247,16 +254,17 @@ export const STORAGE_KEYS = [
     path: "broker.qos2",
     kind: block,
     why: "QoS 2 is always offered; deny it to a client in the ACL file",
-    doc: "Incoming QoS 2 messages for which the broker has sent PUBREC and waits for PUBREL.",
+    doc: "Settings for incoming QoS 2 messages for which the broker has sent PUBREC and waits " +
+      "for PUBREL.",
   },
   {
     path: "broker.qos2.max_inflight_per_client",
     kind: count(1, 65_535),
     default: "1024",
-    doc: "The maximum number of unfinished publishes per client. The broker announces the " +
-      "limit to MQTT 5 clients as Receive Maximum. MQTT 3.1.1 has no Receive Maximum, so " +
-      "the broker reads at most `max_inflight_per_client` publishes at a time from such " +
-      "clients.",
+    doc: "The maximum number of QoS 2 publishes per client that are waiting for PUBREL. The " +
+      "broker announces the limit to MQTT 5 clients as Receive Maximum. An MQTT 3.1.1 client " +
+      "cannot be told the limit, so the broker reads at most `max_inflight_per_client` of its " +
+      "publishes at a time.",
   },
   {
     path: "broker.qos2.expires_after",
@@ -269,22 +277,23 @@ export const STORAGE_KEYS = [
     path: "broker.share.expires_after",
     kind: seconds(),
     default: { says: "kept as long as the group has a member session" },
-    doc: "The age at which the broker drops a message that waits for a shared subscription. If " +
-      "a channel stores the expired message, the shared subscription skips the message, but " +
-      "the channel keeps it.",
+    doc: "The age at which the broker drops a message that waits for a shared subscription. An " +
+      "expired message that is stored in a channel is not deleted, but only skipped by the " +
+      "shared subscription.",
   },
   {
     path: "broker.share.deliver_expired",
     kind: flag,
     default: "false",
-    doc: "Whether shared subscriptions receive records of append channels that are older than " +
-      "their Message Expiry Interval or `expires_after`.",
+    doc: "Whether shared subscriptions also receive expired messages, for example to archive " +
+      "them. A message expires after its Message Expiry Interval or after " +
+      "`broker.share.expires_after`. The setting applies only to channels of type `append`.",
   },
   {
     path: "broker.session",
     kind: block,
     why: "persistent sessions are always offered; deny them to a client in the ACL file",
-    doc: "Persistent sessions, which are kept after the client disconnects.",
+    doc: "Settings for persistent sessions, which are kept after the client disconnects.",
   },
   {
     path: "broker.session.storage",
