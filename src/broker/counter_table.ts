@@ -26,13 +26,16 @@ export class LabelledCounter<Label extends LabelValue> {
   }
 }
 
-/** The names of the dashboard's plots. Each plot shows the rate of a sum of counters. */
+/**
+ * The names of the plots on the dashboard. Several counters can belong to one plot, which shows how
+ * fast their sum grows.
+ */
 export type Plot = "publishes" | "deliveries" | "bytes_in" | "bytes_out" | "dropped";
 
 interface CounterRow {
   /**
-   * The counter's name in the Prometheus `/metrics` output. The name must never change. A counter
-   * without a name has no metric of its own.
+   * The name under which the counter is exported in the Prometheus `/metrics` output. The name must
+   * never change. If this field is omitted, the counter has no metric of its own.
    */
   readonly metric?: string;
   /** The description of the counter, which is also the help text of its metric. */

@@ -158,8 +158,8 @@ export type SessionDropCause = LabelOf<typeof BROKER_COUNTERS.sessionsDropped>;
 export type CountersCopy = CopyOf<typeof BROKER_COUNTERS>;
 
 /**
- * The broker's live statistics, with one field for each declared counter. It also lists recent
- * refusals, and the readers whose unread records were deleted by retention.
+ * The broker's live statistics, with one field for each counter in `BROKER_COUNTERS`. The class
+ * also records which clients were refused, and which subscribers lost unread messages to retention.
  */
 export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly refusedClients = new RefusedClients();
@@ -168,8 +168,9 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly positionLosses = new PositionLosses();
 
   /**
-   * Counts a message that a shared subscription dropped without queueing it. The message is counted
-   * as both queued and dropped. That keeps this equation true: backlog = queued - sent - dropped.
+   * Counts a message that a shared subscription dropped without ever queueing it. The "queued"
+   * counter is increased as well as the "dropped" counter, so that monitoring can still compute the
+   * backlog as queued - sent - dropped.
    */
   shareDropped(cause: ShareDropCause): void {
     this.sharesHeld++;

@@ -2,8 +2,9 @@ import type { AppendStore, LatestStore, Provider, QueueStore } from "../storage/
 import type { Message, Offset } from "../storage/record.ts";
 
 /**
- * A channel, as the code that handles publishes sees it. It offers a store to write records to, and
- * a callback to run after a record is stored.
+ * The interface through which a published message is written to a channel (a message log, a
+ * last-value store or a work queue). It has the channel's store, and a callback to run after the
+ * message is stored.
  */
 export type Destination = AppendDestination | LatestDestination | QueueDestination;
 
@@ -24,8 +25,8 @@ interface AppendDestination extends AnyDestination {
    */
   passOn(message: Message): void;
   /**
-   * Estimates how much work it is to deliver one record on `topic`. More subscribers give a higher
-   * number. Returns 0 if the channel has only a few readers.
+   * Estimates the cost of delivering one record on `topic`. The cost grows with the number of
+   * subscribers. Returns 0 if the channel has so few subscribers that the cost does not matter.
    */
   reach(topic: string): number;
 }

@@ -7,7 +7,10 @@ import { type Priority, StorageFailure } from "../storage/contract.ts";
  * delay. Examples are a read position and the list of in-flight messages.
  */
 export interface Flushable {
-  /** Names the client and the channel or store, for log lines. */
+  /**
+   * The text that identifies this object in log lines: the client, and the channel or store that it
+   * reads.
+   */
   readonly label: string;
   /** True if there are changes that have not been written yet. */
   readonly dirty: boolean;

@@ -31,14 +31,17 @@ interface ConsumedChannel extends ReadChannel {
  * is its lowest unacknowledged offset. That position is stored, and delivery resumes there after a
  * restart.
  *
- * A consumer that has caught up is notified only of records that match its filters. It skips all
- * other records without any work. This progress is stored with the next acknowledgement, at a
- * disconnect, and periodically. After a crash, the consumer may have to skip the same records
- * again, which is harmless.
+ * At the end of the log, the consumer is notified only of records that match the session's topic
+ * filters. Other records advance its position in memory only. The position is stored with the next
+ * acknowledgement, at a disconnect, and periodically. A crash before that is harmless: the
+ * non-matching records are just skipped again.
  */
 export class AppendConsumer implements DeliverySource {
   readonly neverSkips = true;
-  /** The consumer's read cursor, which is used while it is not caught up. */
+  /**
+   * The cursor that reads older records of the channel from storage. It is not used once the
+   * consumer has reached the newest record.
+   */
   readonly #cursor: AppendCursor;
   #following = false;
   #reading = false;
@@ -95,8 +98,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Prepares a consumer that was loaded from storage at startup. Loads the ranges of acknowledged
-   * offsets, and pauses delivery until a subscription of the session needs the channel.
+   * Initializes a consumer whose read position was loaded from storage at startup. Restores the
+   * offsets that the client had already acknowledged. Delivery stays paused until `unpause` is
+   * called.
    */
   restore(): void {
     this.#acknowledged = new Acknowledged(this.#position.stored);
@@ -121,8 +125,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Marks the record at `offset` as already delivered, so that it is not sent again. Used at
-   * startup, when all deliveries, finished or not, must be restored in offset order.
+   * Marks the record at `offset` as delivered before the broker restarted, so that it is not sent
+   * again. Calls to this method and to `restoreOpen` must be made in ascending offset order.
    */
   restoreDone(offset: Offset): void {
     this.#acknowledged.note(offset);
@@ -210,8 +214,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Makes the consumer read its next records from storage instead of receiving them directly. This
-   * is needed when commit notifications arrive out of order.
+   * Makes the consumer read its next records from storage. Normally, the channel pushes each new
+   * record to a consumer that has caught up. That would reorder the records when storage reports
+   * its commits out of order.
    */
   sendBack(): void {
     if (this.#paused) return;
@@ -220,9 +225,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Called after retention has deleted the records below the offset `floor`. A consumer that has
-   * caught up may still have an old position in storage. That position is updated now. Otherwise, a
-   * restart would wrongly conclude that the consumer had lost records.
+   * Saves the read position of a consumer that has caught up, if its stored position is below
+   * `floor`. Called after retention has deleted the records below that offset. Without this write,
+   * the broker would wrongly conclude after a restart that the consumer had lost records.
    */
   trimmed(floor: Offset): void {
     if (this.#position.stored.offset < floor) this.storeFollowing();
@@ -304,8 +309,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Sends `record`, or skips it if it is not for this session. Returns false if it cannot be sent
-   * now and must be tried again.
+   * Sends `record` to the client. Skips it if it matches no subscription or is already
+   * acknowledged. Returns false if the record cannot be sent now and must be tried again.
    */
   #hand(record: StoredRecord, bytes: number): boolean {
     if (this.#open.withholding || this.#seeking > 0) return this.#park();
@@ -340,8 +345,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Blocks the consumer at a record that the client may not read. The record is never skipped, and
-   * delivery continues from it once the permission is granted.
+   * Stops delivery at a record that the client has no permission to read, and logs a warning.
+   * Delivery continues with the same record once the permission is granted. Always returns false.
    */
   #stopAt({ offset, message }: StoredRecord): boolean {
     this.session.outbox.park(this);
@@ -482,8 +487,8 @@ export class AppendConsumer implements DeliverySource {
   // ------------------------------------------------------------------------------------ positions
 
   /**
-   * Writes the position if it has changed. The stored position never passes an unacknowledged
-   * record, and only one write runs at a time.
+   * Writes the consumer's read position to storage if it has changed. The stored position is never
+   * past an unacknowledged record. Only one write runs at a time.
    */
   flush(priority: Priority): Promise<void> {
     return this.#position.flush(priority);

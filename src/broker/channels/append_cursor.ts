@@ -36,7 +36,7 @@ export interface ReadChannel {
  */
 export class AppendCursor {
   #at: Offset;
-  /** The matching records that the last storage read returned. */
+  /** The records from the last storage read, all of which match the cursor's topic filters. */
   #batch = NONE;
   #batchAt = 0;
   #batchEnd: Offset = 0;
@@ -113,11 +113,11 @@ export class AppendCursor {
   }
 
   /**
-   * Loads the next batch of matching records from storage into memory. The batch can be empty. If
-   * retention has deleted unread records, the cursor reports the loss and moves to the oldest
-   * record that is still stored.
+   * Loads the next batch of records that match the topic filters from storage into memory. The
+   * batch can be empty. If retention has deleted unread records, the cursor reports the loss and
+   * moves to the oldest record that is still stored.
    *
-   * @throws StorageFailure; the next call tries again
+   * @throws StorageFailure if the read fails; the call can then be repeated
    */
   async fetch(records = READ_RECORDS): Promise<void> {
     const { store, end } = this.channel;

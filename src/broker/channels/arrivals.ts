@@ -2,11 +2,11 @@ import type { Offset } from "../../storage/record.ts";
 import { EARLY_REPORTS, Watermark } from "../broadcast/watermark.ts";
 
 /**
- * Prevents a `latest` channel from sending an old value of a topic after a newer one. This could
- * happen because storage may report its commits out of order.
+ * Prevents a `latest` channel (a store of the newest value of each topic) from sending an old value
+ * after a newer one. This could happen because storage can report its commits out of order.
  *
- * The class remembers topics only while an earlier commit has not been reported yet. Commits that
- * are reported in order therefore need no memory.
+ * While the report of an earlier commit is missing, the class remembers the newest offset of each
+ * changed topic. When no report is missing, it remembers no topics.
  */
 export class Arrivals {
   readonly #reported: Watermark;
@@ -17,7 +17,10 @@ export class Arrivals {
    */
   readonly #newest = new Map<string, Offset>();
 
-  /** `next` is the offset that the channel's storage will give to the next value. */
+  /**
+   * Starts tracking the commits of a channel. `next` is the offset that the next stored value will
+   * get.
+   */
   constructor(next: Offset) {
     this.#reported = new Watermark(next);
     this.#end = next;

@@ -40,8 +40,8 @@ export class ConsumerGroups {
    */
   readonly #readers = new Map<string, GroupReader[]>();
   /**
-   * The expiry timers of the groups without members, by group name. The group that has been empty
-   * longest is first.
+   * For each consumer group without members, the timer that will delete its read positions. The key
+   * is the group's name. The group that has been empty longest comes first.
    */
   readonly #empty = new Map<string, Timer>();
 
@@ -142,8 +142,8 @@ export class ConsumerGroups {
   }
 
   /**
-   * Deletes a group's position in one channel. Returns false and deletes nothing if the group has a
-   * member.
+   * Deletes the stored read position of a consumer group in one channel. Returns false and deletes
+   * nothing if the group still has a member.
    * @throws StorageFailure
    */
   async forget(reader: GroupReader): Promise<boolean> {
@@ -174,8 +174,8 @@ export class ConsumerGroups {
    * Loads the read positions of all consumer groups at startup. Call it after the sessions are
    * loaded and before the first publish.
    *
-   * A group that was stored by an older broker version has no position. It starts at the end of the
-   * channel, because that version stored its undelivered messages separately.
+   * Older broker versions stored a group's undelivered messages instead of a position. Such a group
+   * starts reading at the end of the channel, so that it does not get those messages twice.
    */
   async restore(
     channels: readonly AppendChannel[],

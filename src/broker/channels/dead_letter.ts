@@ -30,8 +30,8 @@ const SWEEP_JOBS = 32;
 export interface JobFailure {
   readonly queue: string;
   /**
-   * One of the topic filters that select the queue's messages. The filter is used to build the dead
-   * letter's topic.
+   * One of the queue's topic filters. It determines where the extra topic level goes when the dead
+   * letter's topic is built from the job's topic.
    */
   readonly filter: string;
   readonly reason: DeadLetterReason;
@@ -70,8 +70,8 @@ function rfc3339(at: Nanoseconds): string {
 }
 
 /**
- * Returns `job` with its attempt counter raised to `attempt` and its delivery times updated with
- * `at`. If the counter is already that high, `job` is returned unchanged.
+ * Returns a copy of `job` that counts the delivery attempt number `attempt`, made at the time `at`.
+ * Returns `job` itself if that attempt is already counted.
  */
 export function withAttempt(job: Job, attempt: number, at: Nanoseconds): Job {
   if (job.attempts >= attempt) return job;
@@ -115,7 +115,8 @@ export class DeadLetterMoves {
   ) {}
 
   /**
-   * Returns the cutoff time: a job received before it has expired. Returns 0n if jobs never expire.
+   * Returns `now` minus the maximum age of a job. Jobs that were received before the returned time
+   * have expired. Returns 0n if jobs never expire.
    */
   #cutoff(now: Nanoseconds): Nanoseconds {
     const { jobExpiresAfterMs } = this.policy;

@@ -11,9 +11,10 @@ const RECORDS_A_WRITE = 250;
 const BYTES_A_WRITE = 1024 * 1024;
 
 /**
- * Erases the stored messages whose topic matches `filter`, and returns their numbers. It searches
- * the append channels, the latest channels and the retained messages. Queue jobs and messages that
- * are already being delivered are not erased.
+ * Erases the stored messages whose topic matches `filter`. Messages in work queues and messages
+ * that are already being delivered are not erased.
+ * @return the counts of erased messages: `records` for message logs (`append` channels), and
+ *   `values` for last-value stores (`latest` channels) and retained messages
  * @throws StorageFailure
  */
 export async function eraseTopics(

@@ -1,7 +1,7 @@
 /**
- * Handles stored records whose timestamps are in the future. Such records exist if the system clock
- * was different in an earlier run of the broker. Their timestamps are never rewritten, because the
- * current clock may be the wrong one. Instead, retention and searches by time treat them specially.
+ * Makes retention and searches by time work for stored records whose timestamps are in the future.
+ * Such records exist if the system clock was set differently in an earlier run of the broker. The
+ * timestamps are never corrected, because the current clock may be the wrong one.
  */
 import {
   adjustForClockStep,
@@ -24,9 +24,9 @@ async function stampAt(store: AppendStore, offset: Offset): Promise<Nanoseconds>
 }
 
 /**
- * Finds the end of a run of records whose timestamps satisfy `within`. The run starts at the offset
- * `from`. Returns the first offset after the run. The search is exponential, so it assumes that the
- * run has no gaps.
+ * Returns the first offset at or after `from` whose record has a timestamp for which `within`
+ * returns false. The function uses a binary search. It therefore assumes that the records accepted
+ * by `within` are consecutive.
  */
 async function endOfStretch(
   store: AppendStore,
@@ -80,9 +80,10 @@ export async function trimFuture(
 /**
  * Finds the first record that was stored at or after `time`.
  *
- * A record with a future timestamp was stored under a wrong clock, so its age is estimated. For
- * example, a record dated one hour ahead counts as one hour old. No estimate is made if `time`
- * itself is in the future.
+ * A timestamp in the future comes from a wrong clock, so the record's real age is unknown. The
+ * search then assumes that the record is as far in the past as its timestamp is in the future. For
+ * example, a record dated one hour ahead counts as one hour old. If `time` is in the future too,
+ * timestamps are compared unchanged.
  */
 export async function firstSince(
   store: AppendStore,
@@ -102,9 +103,12 @@ export async function firstSince(
 }
 
 /**
- * Deletes the stored values whose timestamps are in the future. These values come from an earlier
- * run of the broker. Call this function only when the uptime exceeds the retention period, because
- * only then are they certainly too old. It reads every value in the store.
+ * Deletes the stored values whose timestamps are in the future, which normal retention would keep
+ * too long. An earlier run of the broker wrote them with a different clock, so their real age is
+ * unknown.
+ *
+ * Call this function only after the broker has run for longer than the retention period. Only then
+ * have the values certainly expired. The function reads the whole store.
  */
 export async function removeFutureValues(store: LatestStore, clock: Clock): Promise<Removed> {
   const total = { removed: 0, freed: 0 };

@@ -11,7 +11,10 @@ import type { Context } from "../context.ts";
  */
 export class GroupExpiry {
   #timer: Timer | undefined;
-  /** The time in ms on the monotonic clock at which the timer fires. */
+  /**
+   * The time at which the expiry timer of a waiting record fires, in ms on the monotonic clock.
+   * Infinity if no timer is set.
+   */
   #timerDue = Infinity;
 
   /**

@@ -37,8 +37,9 @@ export interface HandoverOwner {
    */
   returned(open: OpenRecord): void;
   /**
-   * Called when a member has finished a QoS 2 delivery or has disconnected. `lane` is the queue
-   * that the record came from.
+   * Tells the consumer group that a QoS 2 record is no longer in flight, because the member has
+   * finished the delivery or has disconnected. `lane` is the group's in-memory queue that the
+   * record came from.
    */
   leaves(lane: GroupLane): void;
 }
@@ -53,8 +54,8 @@ export interface HandedByGroup {
   readonly offset: Offset;
   readonly session: Session;
   /**
-   * The unfinished delivery as it was restored in the session, or undefined if the channel no
-   * longer has the record.
+   * The session's in-flight entry for this QoS 2 record, as restored at startup. Undefined if the
+   * record has been deleted from the channel.
    */
   readonly entry: WindowEntry | undefined;
 }
@@ -71,21 +72,22 @@ interface Handover {
    */
   open: OpenRecord | undefined;
   /**
-   * The queue that the record came from. While the field is set, an ordered group sends that
-   * queue's records only to this member.
+   * The consumer group's in-memory queue that the record came from. If the group keeps topics in
+   * order, no other member gets records from that queue until this field is cleared.
    */
   lane: GroupLane | undefined;
 }
 
 /**
- * Sends a consumer group's QoS 2 records to its members. A QoS 2 record must never go to a second
- * member (MQTT-4.8.2-5). The choice of the member (the "handover") is therefore stored before the
- * PUBLISH is sent. After that, the group treats the record as delivered.
+ * Sends the QoS 2 records of a consumer group (a shared subscription) to its members. A QoS 2
+ * record must never go to a second member (MQTT-4.8.2-5), even after a crash. The class therefore
+ * writes to storage before it sends the PUBLISH. After that write (the "handover"), the group
+ * treats the record as delivered.
  *
- * What is stored depends on the member's session:
- * - Persistent session: the record is stored as an in-flight delivery of the session. That entry is
- *   removed only after the group's read position is stored.
- * - Any other session: the group's read position is stored, with the record marked as delivered.
+ * What is written depends on the member's session:
+ * - Persistent session: an in-flight entry of that session. The entry is kept at least until the
+ *   group's read position has been stored too.
+ * - Non-persistent session: the group's read position, with the record marked as delivered.
  */
 export class GroupHandovers implements WindowSource, RowOrigin {
   readonly neverSkips = true;
@@ -179,8 +181,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Ends the wait of a QoS 2 delivery for its storage write. Returns the delivery's record, or
-   * undefined if the delivery was not waiting.
+   * Marks a QoS 2 delivery as no longer waiting for the storage write that must precede its
+   * PUBLISH. Returns the record to be delivered, or undefined if the delivery was not waiting.
    */
   #endStoring(handover: Handover | undefined): OpenRecord | undefined {
     if (handover?.open === undefined) return undefined;
@@ -223,9 +225,10 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Called for each unfinished QoS 2 delivery when a member disconnects. Returns true if the record
-   * goes back to the consumer group. That happens only if the record is unsent and the session is
-   * not persistent. In every case, other members may now get later records of the same topics.
+   * Decides whether an unfinished QoS 2 delivery goes back to the consumer group when its member
+   * disconnects. Returns true only if the record was not sent yet and the session is not
+   * persistent. Whatever the result, the delivery stops blocking later records of its topic, so
+   * other members can get them.
    */
   takesBack(entry: WindowEntry): boolean {
     const handover = this.#handovers.get(entry);
@@ -270,8 +273,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   // -------------------------------------------------------------------------------- start and seek
 
   /**
-   * Takes responsibility for an unfinished QoS 2 delivery of the consumer group that was loaded
-   * from storage at startup.
+   * Starts tracking an unfinished QoS 2 delivery to a group member again after a broker restart, so
+   * that the exchange can be completed.
    */
   restore(session: Session, entry: WindowEntry): void {
     const rows = logReaders.of(session)!.window.channelRows;
@@ -281,11 +284,12 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Called when the consumer group's read position is moved to `offset`. Unsent QoS 2 deliveries
-   * are cancelled, and those already sent continue.
+   * Updates the consumer group's QoS 2 deliveries after its read position was moved to `offset`.
+   * Unsent deliveries are cancelled. Sent deliveries continue.
    *
-   * After a restart, the group skips the records of its stored deliveries. Records from `offset` on
-   * must now be read again, so their deliveries are unlinked from the group.
+   * After a restart, the group skips every record whose offset is in a stored delivery. Records
+   * from `offset` on must now be delivered again, so their offsets are removed from the stored
+   * deliveries.
    * @return the sessions whose stored in-flight deliveries have changed
    */
   seek(offset: Offset): Set<Session> {

@@ -11,14 +11,14 @@ export interface OpenRecord {
 }
 
 /**
- * A queue of unsent records of a consumer group. The records are sent in order. A group that keeps
- * each topic in order hashes its topics into several such queues. Any other group has a single
- * queue.
+ * An in-memory queue of records that a consumer group (a shared subscription) has yet to send. A
+ * group normally has one such queue. A group that guarantees the order within each topic has
+ * several, and a hash of the topic selects the queue.
  */
 export class GroupLane {
   /**
-   * The member that has unacknowledged records from this queue. If there are several, it is the one
-   * that got the last record. Undefined if there is none.
+   * The consumer group member that got the last record from this queue. Undefined when no record
+   * from the queue is in flight.
    */
   holder: Session | undefined;
   out = 0;
@@ -88,9 +88,9 @@ export class Lanes {
   }
 
   /**
-   * Tries to send one record, and returns true on success. The queues are tried round-robin. The
-   * callback `hand` gets the first record of a queue, and returns true if it has handled that
-   * record.
+   * Sends the first record of one queue by calling `hand`. The queues are tried round-robin. If
+   * `hand` returns false, that queue is marked as blocked and the next one is tried. Returns true
+   * if a record was taken from a queue.
    */
   offer(hand: (open: OpenRecord) => boolean): boolean {
     for (let lane = this.#due.peek(); lane !== undefined; lane = this.#due.peek()) {

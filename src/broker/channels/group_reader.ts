@@ -29,8 +29,9 @@ const AHEAD_RECORDS = 2_048;
 const AHEAD_BYTES = 1024 * 1024;
 
 /**
- * The number of acknowledgements after which a consumer group's read position is stored at once,
- * without waiting for the commit interval. This limits the number of duplicates after a crash.
+ * A consumer group's read position is written to storage at once when this many acknowledgements
+ * are unsaved. Normally, the write waits for `broker.session.ack_commit_interval`. The limit bounds
+ * the number of duplicates after a crash.
  */
 const UNWRITTEN_RECORDS = 2_048;
 
@@ -83,9 +84,11 @@ export class GroupReader implements Feed, WindowSource {
    */
   #epoch = 0;
   /**
-   * The state of reading the channel for the consumer group. `following` means that all records
-   * have been read and the group waits for new ones. `resting` means that no member is connected
-   * and no records are buffered.
+   * The consumer group's progress in reading the channel:
+   * - `reading`: there may be unread records.
+   * - `following`: all records have been read, and the group waits for new ones.
+   * - `resting`: no member is connected, and no records are buffered.
+   * - `closed`: reading has stopped for good.
    */
   #state: "reading" | "following" | "resting" | "closed" = "reading";
   #fetching = false;
@@ -280,10 +283,11 @@ export class GroupReader implements Feed, WindowSource {
 
   /**
    * Sends a record to a member of the consumer group, or drops the record if it has expired.
-   * Returns false if the record must wait.
+   * Returns false if no member can take the record now.
    *
-   * Some groups keep each topic in order. There, a record also waits while another member has
-   * unacknowledged records from the same partition of topics.
+   * A group that guarantees the order within each topic splits its topics into partitions. While
+   * one member has unacknowledged records of a partition, no other member gets records of that
+   * partition.
    */
   readonly #hand = (open: OpenRecord): boolean => {
     const { record, bytes, lane } = open;
@@ -340,8 +344,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Marks the QoS 2 records that were assigned to members before the broker restarted as delivered.
-   * This is needed because the group's stored read position may not include them yet.
+   * Tells the consumer group at startup which QoS 2 records it had already assigned to members. The
+   * group marks these records as delivered. Its stored read position may be older than the
+   * assignments, so it could otherwise send the records twice.
    */
   restoreHandovers(handed: readonly HandedByGroup[]): void {
     this.#begin(withDone(this.position.stored, handed.map(({ offset }) => offset)));
@@ -360,9 +365,11 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Handles a record that no connected member can receive. Either the members may not read it, or
-   * it exceeds their Maximum Packet Size. Returns true if the group skips the record, and false if
-   * the group must wait.
+   * Decides whether the consumer group skips a record that no connected member can receive. Returns
+   * true if it is skipped, and false if the group must wait. A record is skipped in two cases:
+   * - It exceeds the members' Maximum Packet Size, and no member has a persistent session.
+   * - The ACL lets every member read the channel but not this topic, and `wide_filters` is
+   *   `narrow`.
    */
   #skipOrHold(record: StoredRecord): boolean {
     const { offset, message } = record;
@@ -485,9 +492,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Updates the stored in-flight deliveries after the group's read position was moved. This is done
-   * for `sessions` and for all group members. Without the update, a restart could skip records that
-   * must be delivered again.
+   * Writes the in-flight deliveries of `sessions` and of all group members to storage. Called after
+   * the consumer group's read position was moved. Outdated entries in storage could make the group
+   * skip records after a restart, although they must be delivered again.
    */
   async #storeRows(sessions: Set<Session>): Promise<void> {
     for (const { session } of this.group.members.all) sessions.add(session);

@@ -4,9 +4,9 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
 /**
- * Completes QoS 2 deliveries that were in flight before a restart and that no current subscription
- * owns. If a delivery came from a consumer group that still exists, that group completes it
- * instead.
+ * Completes a session's QoS 2 deliveries that were in flight at a broker restart and whose
+ * subscription no longer exists. Deliveries from a consumer group that still exists are completed
+ * by that group instead.
  */
 export class HandedRecords implements WindowSource {
   readonly neverSkips = true;

@@ -20,9 +20,9 @@ import { LatestView, type ViewRequest } from "./latest_view.ts";
 const CACHED_TOPICS = 8_192;
 
 /**
- * Changes are normally ordered by their storage offsets. Deleting a topic that has no value stores
- * nothing, so that change has no offset. It is ordered as if its offset were the newest offset plus
- * this fraction.
+ * The fraction that gives a sequence number to a change that is not stored. A stored change uses
+ * its offset as its sequence number. Deleting a topic that has no value stores nothing. That change
+ * gets the newest offset plus this fraction, so it sorts before the next stored change.
  */
 const BETWEEN_OFFSETS = 0.5;
 
@@ -44,13 +44,17 @@ export class LatestChannel {
   readonly kind = "latest";
   /** The number of accepted publishes. */
   published = 0;
-  /** The number of values that were replaced by a newer value while they waited to be sent. */
+  /**
+   * The number of topic values that a subscriber never got, because a newer value of the same topic
+   * replaced them in its send queue.
+   */
   superseded = 0;
   /** The number of values and deletion markers that retention has removed. */
   retentionRemoved = 0;
   /**
-   * The callbacks that are called for every change of a value. Bridges use them. The offset is 0 if
-   * nothing was stored, which happens when a topic without a value is deleted.
+   * The callbacks through which bridges learn of every new or deleted topic value in this channel.
+   * `offset` is the storage offset of the change. It is 0 if the deleted topic had no value,
+   * because nothing is stored then.
    */
   readonly watchers: ((offset: Offset, message: Message) => void)[] = [];
   readonly arrivals: Arrivals;
@@ -59,7 +63,10 @@ export class LatestChannel {
   readonly #filters = new SubscriptionTree<LatestView, LatestView>();
   readonly #viewers = new Map<string, readonly LatestView[]>();
 
-  /** The storage provider of `store` must already be open. */
+  /**
+   * Creates the channel. `provider`, the storage backend that contains `store`, must already be
+   * open.
+   */
   constructor(
     readonly name: string,
     readonly store: LatestStore,
@@ -111,8 +118,8 @@ export class LatestChannel {
   }
 
   /**
-   * Estimates how much work it takes to deliver a change of `topic` to all its subscribers. The
-   * result is proportional to the number of subscribers, or 0 if the channel has only a few
+   * Estimates the cost of delivering a change of `topic`, in proportion to the topic's number of
+   * subscribers. Returns 0 without counting them if the whole channel has fewer than `FEW_READERS`
    * sessions.
    */
   reach(topic: string): number {
@@ -173,8 +180,9 @@ export class LatestChannel {
   }
 
   /**
-   * Removes the topic filters that `session` has unsubscribed from. The cleanup runs only when many
-   * such filters have accumulated in `view`. Until then they use memory but cause no deliveries.
+   * Removes from `view` the topic filters that `session` has unsubscribed from. To save work, it
+   * does so only when `view` has at least twice as many filters as the session has subscriptions.
+   * Leftover filters use memory but cause no deliveries.
    */
   #forgetUnsubscribed(view: LatestView, session: Session): void {
     if (view.filters.size < 2 * session.subscriptions.size) return;

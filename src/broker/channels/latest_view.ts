@@ -33,8 +33,8 @@ import { ValueSender } from "./value_sender.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 
 /**
- * The memory limit for one session's queued changes of one channel, as a fraction of
- * `limits.session_queue_bytes`. Changes that do not fit are read from storage later.
+ * The fraction of `limits.session_queue_bytes` that one session's unsent updates from one channel
+ * can use in memory. Updates that do not fit are read from storage later.
  */
 const WAITING_SHARE = 1 / 4;
 
@@ -67,18 +67,19 @@ export interface ViewRequest {
 }
 
 /**
- * Delivers a `latest` channel (the newest value of each topic) to one session. The session first
- * gets the current values, and then the changes.
+ * Delivers a `latest` channel (a store of the newest value of each topic) to one session. The
+ * session first gets the current values, which are read by a scan of storage. It then gets each
+ * change.
  *
  * Values are sent in this order:
- * 1. The values from the running scan of the channel's storage.
- * 2. The values from the next scan.
- * 3. The changes that are queued in memory, one for each topic.
+ * 1. The values from the scan in progress.
+ * 2. The values from the scan for later subscriptions, if there is one.
+ * 3. The changes that are queued in memory, at most one for each topic.
  * 4. The changes that did not fit in memory, which are read from storage again.
  *
- * Changes wait while a scan runs. A scanned value is never older than one that was sent earlier. It
- * is skipped if a newer change is queued. A topic therefore never goes back to an older value, and
- * the class need not remember every topic.
+ * The client never gets an older value of a topic after a newer one. Two rules ensure this without
+ * remembering every topic: changes are queued while a scan runs, and a scan skips a value if a
+ * newer change is queued.
  *
  * While the session is offline, nothing is queued. The class only remembers the offset from which
  * delivery must continue.
@@ -96,9 +97,9 @@ export class LatestView implements DeliverySource {
   #spilled: Offset = NOTHING;
   #mark: Offset = NOTHING;
   /**
-   * The lowest offset of a value that was too large for the client's Maximum Packet Size. Delivery
-   * is retried from this offset on each reconnect. Only a SUBSCRIBE that asks for all current
-   * values resets the field.
+   * The lowest offset of a value that could not be sent because it exceeded the client's Maximum
+   * Packet Size. Delivery is retried from this offset on each reconnect. The field is reset only
+   * when the client subscribes again and asks for the current values.
    */
   #held: Offset = NOTHING;
   /**
@@ -108,9 +109,9 @@ export class LatestView implements DeliverySource {
   #refused: Offset = NOTHING;
   #refusedKept: Offset = NOTHING;
   /**
-   * The offset range of the topic deletions that had not been sent yet when the connection closed.
-   * They are sent after the client reconnects. Deletions made while the session is offline are not
-   * delivered.
+   * The offset range that contains the deletions (messages with an empty payload) that were still
+   * unsent when the client disconnected. Only these deletions are sent after it reconnects. It is
+   * not told about topics that were deleted while it was offline.
    */
   #owedDeletions: OwedDeletions | undefined;
   /**
@@ -150,7 +151,7 @@ export class LatestView implements DeliverySource {
     this.#resuming = session.link === undefined;
   }
 
-  /** The number of changes that are queued in memory. */
+  /** The number of changed topic values that wait in memory to be sent to the session. */
   get waiting(): number {
     return this.#waiting.size;
   }
@@ -164,8 +165,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Returns the lowest offset of a value that still has to be sent to the session. Values that
-   * exceeded the client's Maximum Packet Size do not count.
+   * Returns the lowest offset of a value that still has to be sent to the session. Unlike `mark`,
+   * it ignores values that were too large for the client's Maximum Packet Size.
    */
   #owedFrom(): Offset {
     // QoS 0 filters do not count, because all their values are sent again at every resume.
@@ -214,8 +215,9 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Returns a storage scan that has not started yet, and creates one if needed. The caller adds its
-   * topic filters to the scan. In this way, several SUBSCRIBE packets share one scan.
+   * Returns the storage scan that will read the current topic values for a new subscription. A scan
+   * that has not started yet is reused, so that several SUBSCRIBE packets share it. Otherwise a new
+   * scan is created.
    */
   #scanToJoin(): LatestScan {
     if (this.#nextScan !== undefined) return this.#nextScan;
@@ -529,9 +531,10 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides whether an unacknowledged delivery is kept after the session has unsubscribed from the
-   * channel. If the session has subscribed again, the old value is not resent, because it may be
-   * outdated.
+   * Returns true to keep an unacknowledged delivery when a session is resumed after it has
+   * unsubscribed from the channel. The delivery is normally kept and resent. If the session has
+   * subscribed again since, the value may be outdated. A QoS 1 delivery is then dropped, and a QoS
+   * 2 delivery continues with PUBREL.
    */
   #resendLeft(entry: WindowEntry): boolean {
     return this.channel.view(this.session) === undefined || endedByRelease(entry);
@@ -569,9 +572,9 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Restarts delivery for a session that reconnected without a new SUBSCRIBE. QoS 0 subscriptions
-   * get all current values again. Other subscriptions get the values from the lowest undelivered
-   * offset onward.
+   * Restarts delivery of the channel when the client resumes its session. A QoS 0 subscription gets
+   * the current value of every matching topic again. A QoS 1 or 2 subscription continues at the
+   * lowest offset that was not delivered.
    */
   #resume(): void {
     this.#resuming = false;

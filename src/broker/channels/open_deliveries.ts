@@ -14,13 +14,13 @@ interface ChannelReader extends WindowSource {
 }
 
 /**
- * The unacknowledged deliveries from one append channel (a stored message log) to one session, in
- * offset order. A seek request empties the list, although its deliveries stay in flight.
+ * Lists the unacknowledged deliveries from one append channel (a stored message log) to one
+ * session, in offset order. Moving the session's read position empties the list, but the client can
+ * still acknowledge those deliveries.
  *
- * For a persistent session, each QoS 2 delivery is recorded in storage before it is sent. All older
- * unacknowledged deliveries are recorded with it. After a restart, any older message without such a
- * record is thus known to be acknowledged. Nothing is recorded for a session that gets no QoS 2
- * messages.
+ * The list is only in memory until a persistent session gets a QoS 2 message. Before each such
+ * message is sent, its delivery and all older unacknowledged ones are written to storage. After a
+ * restart, an older message that has no stored delivery is thus known to be acknowledged.
  */
 export class OpenDeliveries implements RowOrigin {
   #oldest: WindowEntry | undefined;
@@ -124,7 +124,10 @@ export class OpenDeliveries implements RowOrigin {
     return entry.older !== undefined || this.#oldest === entry;
   }
 
-  /** Handles a PUBREC. Calls `proceed` once the PUBREL may be sent. */
+  /**
+   * Called when the client sends the PUBREC for the delivery `entry`. Calls `proceed` once the
+   * broker can send the PUBREL.
+   */
   received(entry: WindowEntry, proceed: () => void): void {
     if (this.#rows === undefined) proceed();
     else this.#rows.received(entry, proceed);
@@ -173,9 +176,10 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Resends, in order, the deliveries that were held back for lack of the read permission. If the
-   * client still may not read one, the method stops and returns that delivery. With the ACL setting
-   * `wide_filters: narrow`, that delivery is skipped instead.
+   * Resends, in order, the unacknowledged deliveries that were held back because the client had
+   * lost the permission to read them. Stops at the first delivery that is still forbidden, and
+   * returns it. If the ACL file sets `wide_filters: narrow`, forbidden deliveries are skipped
+   * instead.
    */
   sendWithheld(): WindowEntry | undefined {
     if (!this.#withholding) return undefined;
@@ -198,8 +202,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Called when the client's connection closes. Resending is no longer blocked, because the read
-   * permission is checked again on the next connection.
+   * Called when the client's connection closes. Clears the flag that says that resending is blocked
+   * by a missing read permission. The permission is checked again on the next connection.
    */
   detached(): void {
     this.#withholding = false;

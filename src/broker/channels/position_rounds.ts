@@ -18,16 +18,17 @@ interface Follower {
 /**
  * Periodically saves the read positions of subscribers that have caught up with a channel.
  *
- * These subscribers skip records of other topics without saving their positions. A stored position
- * can thus become so old that retention deletes the record at that position. After a crash, the
- * broker would wrongly conclude that the subscriber had lost records, and would end its session.
+ * A position is otherwise saved when the subscriber acknowledges a record. If no record matches its
+ * filters for a long time, retention can delete the record at its stored position. After a crash,
+ * the broker would then wrongly conclude that the subscriber had lost records, and would end its
+ * session.
  */
 export class PositionRounds {
   readonly #stepMs: number;
   #round: Iterator<Follower> | undefined;
   /**
-   * True if new records have arrived since the last pass over all subscribers began, so that
-   * another pass is needed.
+   * True if another pass is needed to save the subscribers' read positions, because the channel got
+   * new records after the last pass began.
    */
   #due = false;
   #armed = false;

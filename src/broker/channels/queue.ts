@@ -41,9 +41,9 @@ export interface JobPolicy {
 }
 
 /**
- * A `queue` channel at run time: a work queue in which each message (a job) goes to one consumer (a
- * worker). The class sends jobs to workers and tracks which worker is processing which job. The
- * storage layer decides which job is next and which delivery of a job is the current one.
+ * A work queue (a channel of type `queue`), in which each message (a job) goes to one consumer (a
+ * worker). The class sends jobs to workers and tracks which worker is processing which job. Storage
+ * selects the next job, and detects operations on a delivery that has already ended.
  */
 export class QueueChannel implements WorkerEvents {
   readonly kind = "queue";
@@ -60,8 +60,8 @@ export class QueueChannel implements WorkerEvents {
   #serving = false;
   #tick: Timer | undefined;
   /**
-   * True while jobs are being handed to idle workers. The dispatch timer sets the flag, and it is
-   * cleared when no job or no worker is left.
+   * True while idle workers can be given jobs. They get jobs only in rounds, which a timer starts.
+   * A round ends when no job or no worker is left.
    */
   #ticking = false;
   #tickAt = 0;
@@ -74,7 +74,8 @@ export class QueueChannel implements WorkerEvents {
 
   /**
    * Creates the queue.
-   * @param filter one of the queue's topic filters, used to build the topics of dead letters
+   * @param filter one of the queue's topic filters; it determines how a job's topic is changed when
+   *   the job is dead-lettered
    * @param deadLetters the channel that receives the failed and expired jobs
    */
   constructor(
@@ -273,9 +274,9 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Returns a cutoff time for retries. A failed job may be sent again only if its retry delay ended
-   * before the cutoff. The cutoff lies slightly in the past, so that a worker does not get back the
-   * job that it just returned.
+   * Returns the time by which a failed job's retry delay must have ended for the job to be sent
+   * now. The time is slightly in the past, so that a worker does not immediately get back the job
+   * that it has just returned.
    */
   #readyBefore(): number {
     return this.#workers.someDue ? this.context.clock.monotonic() - TICK_MS : this.#tickAt;

@@ -5,8 +5,9 @@ import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Session } from "../session/session.ts";
 
 /**
- * The number of random bytes in the id of a job delivery. The id is sent as text, with two
- * characters per byte. A longer id is not allowed.
+ * The number of random bytes in the id of a job delivery. The id is sent to the worker as
+ * Correlation Data, encoded as text with two characters per byte. This number must not be
+ * increased.
  */
 export const DELIVERY_ID_BYTES = 16;
 

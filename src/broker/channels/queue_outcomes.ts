@@ -34,7 +34,10 @@ export class JobOutcomes {
   };
   readonly #unsettled = new PendingWork();
 
-  /** `available` is called when a job is back in the queue and can be sent to a worker again. */
+  /**
+   * Creates the object that stores the job outcomes of one queue.
+   * @param available called when a job is back in the queue and can be sent to a worker again
+   */
   constructor(
     private readonly name: string,
     private readonly store: QueueStore,

@@ -52,8 +52,9 @@ export interface Worker {
   subscribed: boolean;
   held: LeasedJob | undefined;
   /**
-   * The size in bytes of the last job that did not fit into the worker's connection. It is 0 if the
-   * worker is not waiting for capacity.
+   * The free space, in bytes, that the worker's connection needs before the worker gets another
+   * job. It is the size of the last job that did not fit, or 0 if the worker is not waiting for
+   * space.
    */
   needed: number;
   /** The name under which the worker is shown to operators. */
@@ -72,8 +73,9 @@ export interface Worker {
   readonly hasRoom: boolean;
   fits(bytes: number): boolean;
   /**
-   * Sends a job for which the worker has capacity. Returns false if this job can never be sent to
-   * this worker.
+   * Sends a job to the worker. The caller must have checked `fits(bytes)`. Returns false if the
+   * worker cannot accept the job at all, for example because it exceeds the client's Maximum Packet
+   * Size.
    */
   send(offer: Offer, deliveryId: string, bytes: number): boolean;
   /** Asks the worker to notify the queue when it may have capacity for a job again. */
@@ -129,9 +131,9 @@ export class QueueWorker implements DeliverySource, Worker {
   constructor(readonly session: Session, private readonly events: WorkerEvents) {}
 
   /**
-   * True if jobs can be sent to the session: it is subscribed, connected with MQTT 5 and permitted
-   * to consume. MQTT 3.1.1 clients cannot respond to jobs. A missing permission is checked again
-   * after a reload of the ACL file.
+   * True if jobs can be sent to the session. The session must be subscribed, connected, and allowed
+   * by the ACL to consume. It must also use MQTT 5, because an MQTT 3.1.1 client cannot respond to
+   * a job.
    */
   get live(): boolean {
     const { link, access } = this.session;
@@ -244,17 +246,19 @@ export class Workers {
   }
 
   /**
-   * Marks all workers that expect a job immediately as idle. Called when the queue has no job for
-   * them. They then wait behind the other idle workers.
+   * Changes every worker in the state `due` (to be served at once) to `idle` (served later, by a
+   * timer). Called when the queue has no job to send. These workers go to the end of the list of
+   * idle workers.
    */
   allIdle(): void {
     for (const worker of this.#due) this.put(worker, "idle");
   }
 
   /**
-   * Returns the worker that gets the next job, without changing its state. Workers that have just
-   * finished a job come first. Workers that are offline or have no capacity are set aside.
-   * @param ticking true if idle workers may be chosen too, which is the case after the dispatch
+   * Returns the worker that gets the next job, or undefined if none is ready. Workers that have
+   * just finished a job come before idle ones. The search marks unavailable workers as `away`, and
+   * workers with a full connection as `blocked`.
+   * @param ticking true if idle workers can be chosen too; they are served only after the queue's
    *   timer has fired
    */
   next(ticking: boolean): Worker | undefined {

@@ -49,9 +49,9 @@ export interface PositionOptions {
 }
 
 /**
- * Saves the read position of a session, a consumer group or a bridge rule in one channel. This
- * class decides when the position is written, and runs one write at a time. The owner of the object
- * computes the position.
+ * Writes one reader's position in one channel to storage. The reader is a session, a consumer group
+ * or a bridge rule, and it supplies the position through a callback. This class decides when to
+ * write, and runs one write at a time.
  */
 export class StoredPosition implements Flushable {
   readonly #writes = new Serial();
@@ -70,7 +70,9 @@ export class StoredPosition implements Flushable {
     return this.options.label;
   }
 
-  /** The last position that was stored, which is the one a restart would load. */
+  /**
+   * The read position that was last written to storage. Reading would resume there after a restart.
+   */
   get stored(): Standing {
     return this.#stored;
   }
@@ -166,7 +168,7 @@ export class StoredPosition implements Flushable {
     });
   }
 
-  /** Stops all further writes of the position. */
+  /** Stops writing the subscriber's read position to storage, for good. */
   close(): void {
     this.#closed = true;
     this.drain.remove(this);

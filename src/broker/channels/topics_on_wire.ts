@@ -15,9 +15,9 @@ interface Topic {
 }
 
 /**
- * Tracks which topics of a `latest` channel have unacknowledged deliveries to one session. For each
- * such topic, it also remembers the newest change. Memory use is bounded by the session's limit on
- * in-flight messages.
+ * Tracks the topics that have unacknowledged deliveries from a `latest` channel (the newest value
+ * of each topic) to one session. When the session is resumed, this shows which values are outdated
+ * or already sent. Memory use is bounded by the session's limit on in-flight messages.
  */
 export class TopicsOnWire {
   readonly #topics = new TurnoverMap<string, Topic>();
@@ -43,15 +43,18 @@ export class TopicsOnWire {
     if (held !== undefined && --held.entries === 0) this.#topics.delete(topic);
   }
 
-  /** Records a new change of the topic, if the topic has a value in flight. */
+  /**
+   * Records that `topic` has a newer value, with the sequence number `order`, so that its older
+   * in-flight values are not resent. Does nothing if the topic has no unacknowledged delivery.
+   */
   changed(topic: string, order: number): void {
     const held = this.#topics.get(topic);
     if (held !== undefined && order > held.newest) held.newest = order;
   }
 
   /**
-   * Returns true if the value with the sequence number `order`, or a newer one, was already sent.
-   * Always returns false if `topic` has no unacknowledged delivery.
+   * Returns true if `topic` has an unacknowledged delivery, and its value with the sequence number
+   * `order` or a newer value has been sent.
    */
   carries(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);
@@ -59,8 +62,8 @@ export class TopicsOnWire {
   }
 
   /**
-   * Returns true if `topic` has changed since the value with the sequence number `order`. Always
-   * returns false if `topic` has no unacknowledged delivery.
+   * Returns true if `topic` has an unacknowledged delivery, and has a newer value than the one with
+   * the sequence number `order`.
    */
   supersedes(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);

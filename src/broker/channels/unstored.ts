@@ -5,10 +5,11 @@ import type { Session } from "../session/session.ts";
 import { shedAtOnce } from "../session/shed.ts";
 
 /**
- * Sends a session a QoS 0 message that the channel could not store, for example on a full disk. The
- * message is never queued. If it cannot be sent now, it is dropped and counted. The session's read
- * position does not change.
- * @param inOrder false if the message would overtake an older record; the message is then dropped
+ * Sends a session a QoS 0 message that the channel could not store, for example on a full disk. If
+ * the message cannot be sent at once, it is dropped and counted. The session's read position does
+ * not change.
+ * @param inOrder false if older records still wait to be sent; the message is then dropped to keep
+ *   the order
  * @returns true if the message was sent
  */
 export function sendUnstored(

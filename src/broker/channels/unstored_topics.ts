@@ -1,4 +1,7 @@
-/** The estimated memory of one entry in bytes, without its topic. */
+/**
+ * The estimated memory in bytes that each topic in an `UnstoredTopics` set uses, in addition to the
+ * topic string.
+ */
 const ENTRY_BYTES = 64;
 
 function entryBytes(topic: string): number {

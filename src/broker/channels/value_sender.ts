@@ -45,7 +45,10 @@ export class ValueSender {
     return entry !== undefined;
   }
 
-  /** Handles a PUBREC. Calls `proceed` once the PUBREL may be sent. */
+  /**
+   * Called when the client sends the PUBREC for the delivery `entry`. Calls `proceed` once the
+   * broker can send the PUBREL.
+   */
   received(entry: WindowEntry, proceed: () => void): void {
     if (this.#rows === undefined) proceed();
     else this.#rows.received(entry, proceed);

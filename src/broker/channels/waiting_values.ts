@@ -72,7 +72,10 @@ export class WaitingValues {
     return true;
   }
 
-  /** Returns the lowest offset of the queued values, or Infinity if none of them has an offset. */
+  /**
+   * Returns the lowest storage offset of the queued values, or Infinity if there is none. Values
+   * that were never stored have no offset and are ignored.
+   */
   lowest(): Offset {
     let lowest = Infinity;
     for (const { record: { offset } } of this.#values.values()) {

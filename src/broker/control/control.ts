@@ -14,8 +14,9 @@ import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";
 
 /**
- * Handles the requests that clients send to the broker by publishing to a control topic under
- * `$saguin/`. The class passes each of the five request types to its handler.
+ * Dispatches the requests that clients send to the broker by publishing to a control topic under
+ * `$saguin/`. A client can ask for a channel's description, get a topic's value, move a read
+ * position, respond to a queue job, or disconnect another client.
  */
 export class ControlTopics {
   readonly #deps: ControlDependencies;

@@ -53,7 +53,10 @@ export async function get(
   return answer(request, { topic, payload: value, correlationData: correlation });
 }
 
-/** Returns the latest channel that stores the topic `key`, or a refusal if there is none. */
+/**
+ * Returns the channel of type `latest` (a store of the newest value of each topic) that the topic
+ * `key` belongs to. Returns a refusal if there is none.
+ */
 function latestChannel(deps: ControlDependencies, key: string): LatestChannel | Refusal {
   if (key.startsWith("$")) return notAKey("a topic that starts with $ has no current value");
   const refused = deps.routes.topicRefusal(key);

@@ -44,11 +44,12 @@ interface SeekRefusal {
 }
 
 /**
- * Handles a seek request, which moves a read position in the append channel `name`. The position
- * belongs to the client's session or to a consumer group. The outcome is sent as a reply message.
+ * Carries out a client's request to move a read position (a seek) in the stored message log `name`.
+ * The position belongs to the client's session or to a consumer group. The result, or the error, is
+ * sent as a reply message.
  *
- * An MQTT 5 client also gets any error in the acknowledgement. An MQTT 3.1.1 client does not,
- * because the broker can refuse its publish only by disconnecting.
+ * An MQTT 5 client also gets the error as a reason code in the acknowledgement. MQTT 3.1.1 has no
+ * such code, and the client is not disconnected for the error.
  */
 export async function seek(
   deps: ControlDependencies,

@@ -10,10 +10,12 @@ import type { ControlDependencies, ControlRequest } from "./request.ts";
 const GROUP_PROPERTY = "saguin-group";
 
 /**
- * Returns the consumer groups that a seek request (a request to move a read position) applies to:
- * - If the request names a group: the groups of that name that the client may join.
- * - If the session reads the channel only through groups: those groups.
- * - Otherwise: undefined, which means that the session's own position moves.
+ * Returns the consumer groups (shared subscriptions) whose read position a client's seek request
+ * moves.
+ * - If the request names a group, returns the groups of that name that the client is allowed to
+ *   join.
+ * - Otherwise, if all the client's subscriptions to the channel are shared, returns their groups.
+ * - Otherwise returns undefined: the request moves the position of the client's own session.
  */
 export function soughtGroups(
   { groups, routes }: ControlDependencies,

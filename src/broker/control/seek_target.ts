@@ -11,13 +11,16 @@ export type SeekTarget =
   | { readonly kind: "floor" }
   | { readonly kind: "end" }
   /**
-   * An explicit offset. It is at least 1, and may be far past the end of the channel or even
-   * Infinity.
+   * An offset that the client gave as a number. It is at least 1. The parser sets no upper limit,
+   * so it can be past the end of the channel, or even Infinity.
    */
   | { readonly kind: "offset"; readonly offset: Offset }
   | { readonly kind: "time"; readonly time: Nanoseconds };
 
-/** The maximum length of a seek payload in bytes. No valid target is longer. */
+/**
+ * The maximum payload size, in bytes, of a request to move a read position. Every valid offset,
+ * time or duration fits in this size.
+ */
 const LONGEST_BYTES = 64;
 
 /**

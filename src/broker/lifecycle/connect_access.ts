@@ -7,8 +7,9 @@ import { SessionAccess } from "../session/access.ts";
 import type { ConnectRequest } from "./claim.ts";
 
 /**
- * The refusal for a login that is not accepted. It has the same text as for a wrong password, so
- * that only the log reveals the real cause.
+ * The "bad user name or password" refusal of a CONNECT. It is also used when the login fails for
+ * another reason, such as a forbidden client id. The client cannot tell the causes apart; only the
+ * log shows the real one.
  */
 export const BAD_CREDENTIALS = {
   code: Reason.BadUserNameOrPassword,

@@ -5,8 +5,9 @@
 export interface WaitingConnect {
   readonly clientId: string;
   /**
-   * True if this CONNECT may be skipped when a newer CONNECT with the same client id is waiting.
-   * Only a CONNECT that would resume a persistent session may be skipped.
+   * True if the CONNECT asks to resume a persistent session (no Clean Start, and an expiry above
+   * 0). Only such a CONNECT can be skipped when a newer CONNECT with the same client id is waiting
+   * to take over the session.
    */
   readonly passable: boolean;
 }
@@ -27,8 +28,8 @@ interface Queue {
   /** The arrival sequence number of each CONNECT. */
   readonly order: Map<WaitingConnect, number>;
   /**
-   * The result of the last successful CONNECT with this client id, and its position in the order of
-   * arrival. Any CONNECT that arrived earlier has lost the session.
+   * The result of the last successful CONNECT with this client id. `order` is its arrival sequence
+   * number. A waiting CONNECT with a lower number has already lost the session to it.
    */
   owned: (Owned & { readonly order: number }) | undefined;
 }
@@ -52,12 +53,13 @@ export class ConnectTurns {
   }
 
   /**
-   * Decides what to do with a CONNECT that has acquired the lock of its client id.
+   * Decides whether a CONNECT is processed, or is skipped for a newer CONNECT with the same client
+   * id. The caller must hold the lock of that client id.
    * @return one of:
    * - "serve": process the CONNECT.
-   * - "pass": a newer CONNECT is waiting, so the caller must call the method `pass` and release the
+   * - "pass": a newer CONNECT is waiting. Call `pass()` to wait for its result, and release the
    *   lock.
-   * - the result of a newer CONNECT that already has the session.
+   * - an `Owned` object: a newer CONNECT has already taken the session, and this is its result.
    */
   begin(turn: WaitingConnect): "serve" | "pass" | Owned {
     const queue = this.#queues.get(turn.clientId)!;

@@ -28,7 +28,7 @@ export type DisconnectCause =
  * Handles the end of a session's connection, and the expiry and Will timers of offline sessions.
  */
 export class Disconnects {
-  /** The sessions whose disconnect could not be stored yet. */
+  /** The sessions for which the storage write at disconnect has failed and must be retried. */
   readonly #unwritten = new Set<Session>();
   #stopping = false;
 
@@ -42,9 +42,9 @@ export class Disconnects {
   ) {}
 
   /**
-   * Called as soon as a DISCONNECT is read. The client's earlier publishes may not be stored yet. A
-   * normal DISCONNECT discards the Will right away. Otherwise a quick reconnect would look like a
-   * session takeover and publish the Will.
+   * Discards the session's Will as soon as a normal DISCONNECT is read. This cannot wait for the
+   * rest of the disconnect handling, which runs after the client's earlier publishes are stored. A
+   * reconnect during that wait would look like a session takeover and publish the Will.
    */
   announced(session: Session, link: ClientLink, how: DisconnectCause): void {
     if (session.link === link && how.kind === "clean" && !how.will) {
@@ -218,8 +218,9 @@ export class Disconnects {
   // ------------------------------------------------------------------------------------------ stop
 
   /**
-   * Disconnects every client at shutdown and stores every persistent session, including those whose
-   * earlier disconnect could not be stored. Non-persistent sessions are ended at the next start.
+   * Disconnects every client at shutdown, and writes the clients' persistent sessions to storage.
+   * Also retries the writes that failed at earlier disconnects. Non-persistent sessions are cleaned
+   * up at the next start of the broker.
    */
   async stop(): Promise<void> {
     this.#stopping = true;

@@ -17,8 +17,9 @@ export class LateWrites {
   ) {}
 
   /**
-   * Retries storing a session that was resumed while the disk was full. Stops when `link` closes,
-   * because the disconnect stores the session anyway.
+   * Keeps trying to store a session that could not be stored when it was resumed, because the disk
+   * was full. The retries stop when the connection `link` closes, because the session is stored at
+   * every disconnect anyway.
    */
   storeResumed(session: Session, link: ClientLink): void {
     const attempt = async () => {
