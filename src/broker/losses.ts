@@ -3,8 +3,8 @@ import type { Offset } from "../storage/record.ts";
 import { cutToBytes } from "./refusals/refused_clients.ts";
 
 /**
- * The maximum number of entries in the table of losses. The table lists the readers whose unread
- * records were deleted by retention. Losses that do not fit in the table are still logged.
+ * The maximum size of the table that lists the readers whose unread messages were deleted by
+ * retention. A loss that does not fit in the table is still logged.
  */
 export const MOST_LOSSES = 1_000;
 
@@ -47,8 +47,8 @@ export interface PositionLoss {
 export class PositionLosses {
   readonly #losses = new Map<string, PositionLoss>();
   /**
-   * The number of times that a reader was left out of the table, or removed from it, because the
-   * table was full.
+   * The number of readers with lost messages that were left out or evicted because this table was
+   * full. A reader can be counted more than once.
    */
   untracked = 0;
 
@@ -97,8 +97,9 @@ export class PositionLosses {
   }
 
   /**
-   * Evicts the reader that lost the fewest records. Returns false and evicts none if every reader
-   * has lost at least `missed` records.
+   * Frees a place in the full table for a new reader that lost `missed` messages, by evicting the
+   * reader that lost the fewest. Returns false and evicts none if no listed reader lost fewer than
+   * the new one.
    */
   #makeRoom(missed: number): boolean {
     this.untracked++;

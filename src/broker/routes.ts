@@ -38,8 +38,9 @@ const RESERVED = "$saguin/";
 const NOT_DEFINED = "this is not a topic saguin defines";
 
 /**
- * The result of a publish to a `$SYS` topic: the message is dropped, but the connection stays open.
- * No error is counted, because the bridges of other brokers publish their state there by default.
+ * The result of a client's publish to a `$SYS` topic: the message is dropped, but the connection
+ * stays open. This is not counted as an error, because bridges such as mosquitto's publish their
+ * connection state to `$SYS` by default.
  */
 export const DROPPED: Refusal = {
   code: Reason.NotAuthorized,

@@ -16,8 +16,8 @@ class Drop {
   ) {}
 
   /**
-   * Tries the write, or waits for an attempt that is in progress. Resolves to true if the write has
-   * succeeded.
+   * Runs this deletion from storage, or waits for the attempt that is already running. Resolves to
+   * true if the deletion has succeeded.
    */
   attempt(): Promise<boolean> {
     if (this.done) return Promise.resolve(true);
@@ -62,7 +62,10 @@ export class PendingCleanup {
     return settled;
   }
 
-  /** Tries the pending cleanup writes of a client id now. Resolves to true if none remains. */
+  /**
+   * Retries now the storage deletions that are left over from the client's ended session. Resolves
+   * to true if none remains.
+   */
   async settle(clientId: string): Promise<boolean> {
     const left = this.#left.get(clientId);
     if (left === undefined) return true;
@@ -81,8 +84,8 @@ export class PendingCleanup {
   }
 
   /**
-   * Tries all pending writes once more at shutdown. State that still remains is deleted at the next
-   * start.
+   * At shutdown, makes one last attempt to delete the stored state of ended sessions. State that
+   * still remains is deleted at the next start.
    */
   async stop(): Promise<void> {
     await Promise.all([...this.#left.keys()].map((clientId) => this.settle(clientId)));

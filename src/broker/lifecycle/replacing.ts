@@ -22,21 +22,24 @@ export class Replacing {
     private readonly store: SessionStore,
     private readonly deps: LifecycleDependencies,
     /**
-     * The old session's unacknowledged messages from shared subscriptions. They were requeued in
-     * storage before the old session was deleted.
+     * The messages that the old session got from shared subscriptions and never acknowledged. In
+     * storage, they are already back in those subscriptions' queues, for other members.
      */
     readonly rows: readonly Returning[],
-    /** Snapshots of the shared subscriptions that are deleted together with the old session. */
+    /**
+     * Snapshots of the shared subscriptions that are deleted together with the old session. They
+     * are written back to storage if the replacement fails.
+     */
     private readonly groups: readonly GroupImage[],
     private readonly unlock: () => void,
   ) {}
 
   /**
-   * Prepares to replace the session `old`, in three steps:
+   * Prepares to replace the session `old` with a new session of the same client id:
    *
-   * 1. Locks the session's shared subscriptions.
-   * 2. Gives unacknowledged messages back to those subscriptions, in storage.
-   * 3. Stops further storage writes for the session.
+   * 1. Locks the shared subscriptions that `old` is a member of.
+   * 2. Requeues, in storage, the messages that `old` got from them and has not acknowledged.
+   * 3. Stops further storage writes for `old`.
    *
    * @throws StorageFailure, which leaves the session unchanged
    */
@@ -76,7 +79,10 @@ export class Replacing {
     this.unlock();
   }
 
-  /** Cancels the replacement after the new session has failed. The old session continues. */
+  /**
+   * Cancels the replacement of a session, because the new CONNECT failed. The old session stays in
+   * use.
+   */
   undo(): Promise<void> {
     this.old.lifetime.frozen = false;
     for (const { group, offset } of this.rows) group.rowStale(offset);

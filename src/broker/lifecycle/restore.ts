@@ -19,9 +19,8 @@ import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
 /**
- * The minimum time in ms that a restarted broker waits for a client to reconnect. If the client
- * does not return, its Will is published. The default wait is 1.5 times the client's Keep Alive,
- * but never less than this minimum.
+ * The lower limit, in ms, of the default Will grace period. That period is how long a restarted
+ * broker waits for a client to reconnect before it publishes the client's Will.
  */
 const MIN_WILL_GRACE_MS = 5_000;
 const MAX_WILL_GRACE_MS = 60_000;
@@ -88,8 +87,9 @@ export class Restoration {
   }
 
   /**
-   * Restores a session's user and permissions from storage. An older storage format recorded the
-   * user only inside the Will. If such an old session has no Will, its user stays unknown.
+   * Restores a session's user and permissions from storage. Sessions in an older storage format
+   * have no user field, so the user is taken from their Will. Without a Will, the user stays
+   * unknown.
    */
   #identify(session: Session, record: SessionImage["record"]): void {
     const login = record.login ??
@@ -108,8 +108,9 @@ export class Restoration {
   }
 
   /**
-   * Restores one session from storage. `cut` is true if the client was connected when the broker
-   * crashed. Storage may then be missing some of the messages that were in flight.
+   * Restores one session from storage.
+   * @param cut true if a broker crash cut the client's connection. In that case, some messages may
+   *   have been sent to the client without being recorded as in flight.
    */
   #restoreSession(image: SessionImage, cut: boolean): void {
     const { record } = image;
@@ -147,10 +148,10 @@ export class Restoration {
   // ------------------------------------------------------------------------------------------- log
 
   /**
-   * Rebuilds the message queues of all sessions and shared subscriptions at startup. It reads the
-   * stored messages of ordinary topics. A subscriber gets each message after its stored read
-   * position, if it was subscribed when the message was published. Messages that were in flight
-   * keep their packet identifiers.
+   * Rebuilds the message queues of all sessions and shared subscriptions at startup, from the log
+   * of stored messages. A message is queued for a subscriber if it comes after the subscriber's
+   * stored position in the log, and matched a subscription when it was published. Messages that
+   * were in flight keep their packet identifiers.
    */
   async #readLog(): Promise<void> {
     const { broadcastLog } = this.deps;

@@ -52,11 +52,12 @@ export interface SessionRow extends InFlight {
 }
 
 /**
- * Restores every session's unacknowledged deliveries from channels, at startup. Returns the
- * deliveries that came from consumer groups.
+ * At startup, restores the deliveries from channels that each session had not acknowledged. Returns
+ * those that a session received as a member of a consumer group.
  *
- * Restore the sessions' queues of ordinary messages first. This function stores each session's
- * position in its queue, so the queue must be complete.
+ * Call this only after each session's queue of messages on ordinary topics has been rebuilt. This
+ * function also saves the session's position in that queue, which would be wrong for an incomplete
+ * queue.
  */
 export async function restoreChannelRows(
   all: readonly SessionRow[],
@@ -133,8 +134,9 @@ async function readUnanswered(
 /** Restores the unacknowledged deliveries of one channel at startup, session by session. */
 class ChannelRestoration {
   /**
-   * The restored in-flight deliveries, by their stored row. Only deliveries from a consumer group
-   * or from a latest channel are listed.
+   * Maps each delivery that was loaded from storage to its new entry in the session's in-flight
+   * window. It omits the deliveries that a session read from an `append` channel on its own,
+   * outside a consumer group.
    */
   readonly entries = new Map<SessionRow, WindowEntry>();
 
@@ -169,12 +171,11 @@ class ChannelRestoration {
   }
 
   /**
-   * Restores a session's read position in an append channel at startup. `rows` are the deliveries
-   * that were in flight.
+   * At startup, restores how far a session has read in an `append` channel (a message log).
    *
-   * The stored position may be out of date, so `rows` is used to correct it. Records are sent in
-   * order, so all records up to the last row were sent. The ones that are not in `rows` were also
-   * acknowledged.
+   * The stored read position may be out of date, so it is corrected with `rows`, the deliveries
+   * that were still unacknowledged. Messages are sent in order. So a message before the last of
+   * `rows` counts as acknowledged, unless it is in `rows` itself.
    */
   async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
     const position = await channel.store.position(sessionReader(session.clientId));
@@ -264,8 +265,9 @@ function adopt({ session, channel, group }: SessionRow, entry: WindowEntry): voi
 }
 
 /**
- * Drops a restored delivery whose record is deleted or already acknowledged. At QoS 2, a PUBREL is
- * still sent to free the packet identifier.
+ * Drops an in-flight delivery that was loaded at startup but will not be resent, because its
+ * message is deleted or already acknowledged. At QoS 2, a PUBREL is still sent so that the client
+ * frees the packet identifier.
  */
 function abandon(row: SessionRow, origin: RowOrigin = row): void {
   const { session } = row;

@@ -39,28 +39,31 @@ export type { DisconnectCause } from "./disconnects.ts";
 const NEVER_SECONDS = 0xffff_ffff;
 
 /**
- * Creates, resumes and takes over sessions for CONNECT packets, by these rules.
+ * Gives each CONNECT a new or resumed session, and closes the client's old connection.
  *
- * 1. The CONNECTs of one client id are served one at a time, in the order in which they were read.
- * 2. A CONNECT that would resume a session stores nothing if a newer CONNECT is waiting. Once the
- *   newer CONNECT has the session, the older one gets a CONNACK and then "Session taken over". If
- *   the newer CONNECT fails, the older one is served.
- * 3. The stored state of an ended session with the same client id is deleted first. If that fails,
- *   the CONNECT is refused.
- * 4. An existing session is resumed, with three exceptions: the CONNECT asks for a clean start, the
- *   session has expired, or retention has deleted its unread records. In these cases a new session
- *   replaces it.
- * 5. The new state is stored before the CONNACK is sent. Until then the old connection continues,
- *   and nothing is written for a session that is being replaced. Only on a full disk is a session
- *   resumed first and stored later, because delivering its messages frees space.
- * 6. The new connection gets the session when the CONNACK is written, and the old connection is
- *   closed with 0x8E (Session taken over). If the CONNACK cannot be written, the previous state is
- *   written back to the store.
- * 7. The old connection's Will is published, unless it has a delay and the session is resumed.
- * 8. No packet of the new connection is processed before the replaced session is deleted.
- * 9. A session belongs to the user who authenticated for it. Other users are refused with 0x85
- *   (Client Identifier not valid), unless the ACL file shares the client id or no longer allows it
- *   to the owner.
+ * Which session a CONNECT gets:
+ * - An existing session is resumed, unless the CONNECT asks for a clean start, the session has
+ *   expired, or retention has deleted messages that it had not read. Then a new session replaces
+ *   it.
+ * - A session belongs to the user who authenticated for it. Other users are refused with 0x85
+ *   (Client Identifier not valid). They are accepted only if the ACL file lets users share the
+ *   client id, or no longer lets the owner use it.
+ *
+ * The steps for one CONNECT:
+ * 1. If an ended session with this client id is still in storage, it is deleted. If that fails, the
+ *   CONNECT is refused.
+ * 2. The session is stored. Meanwhile the old connection stays open, but nothing is stored for a
+ *   session that is being replaced. On a full disk, a resumed session is stored later instead,
+ *   because delivering its messages frees space.
+ * 3. The CONNACK is written. If that fails, step 2 is undone.
+ * 4. The new connection gets the session, and the old one is closed with 0x8E (Session taken over).
+ *   The old Will is published, unless it has a delay and the session was resumed.
+ * 5. A replaced session is deleted. Only then are the new connection's packets processed.
+ *
+ * CONNECTs with the same client id are served one at a time, in the order of arrival. As a
+ * shortcut, a CONNECT that would resume a session is skipped if a newer one is waiting. If the
+ * newer one succeeds, the skipped one gets a CONNACK and then 0x8E. Otherwise it is served after
+ * all.
  */
 export class Sessions {
   readonly registry: SessionRegistry;
@@ -147,9 +150,9 @@ export class Sessions {
   }
 
   /**
-   * Publishes the Will of a CONNECT that lost its session to a newer CONNECT with the same client
-   * id. There is one exception, as in any session takeover: a delayed Will is discarded if the
-   * session was resumed.
+   * Publishes the Will of a CONNECT that was skipped because a newer CONNECT with the same client
+   * id took the session. If the Will has a delay and the session was resumed, the Will is discarded
+   * instead, as in any takeover.
    */
   #passedWill({ clientId, will, login }: ConnectRequest, sessionPresent: boolean): void {
     if (will === undefined || (sessionPresent && will.delay > 0)) return;
@@ -312,8 +315,9 @@ export class Sessions {
 
   /**
    * Creates and stores a new session for a CONNECT, replacing the session `old` if there is one.
-   * @param passed set if `old` cannot be resumed because retention deleted its unread records. It
-   *   lists the affected channels. The new session keeps the read positions in all other channels.
+   * @param passed the channels in which retention has deleted messages that `old` had not read. It
+   *   is given only if that loss is why `old` cannot be resumed. The new session then inherits the
+   *   read positions of `old` in all other channels.
    */
   async #begin(
     request: ConnectRequest,
@@ -393,7 +397,10 @@ export class Sessions {
     return ended;
   }
 
-  /** Restores the previous contents of the session store after the CONNACK could not be written. */
+  /**
+   * Undoes the storage writes of a CONNECT whose CONNACK could not be sent. The client's old
+   * session is written back, or the new session is deleted if no old one was stored.
+   */
   async #giveBack(
     session: Session,
     old: Session | undefined,
@@ -411,9 +418,10 @@ export class Sessions {
   }
 
   /**
-   * Stores a new session and deletes the client's old session, in one write. `ends` names the
-   * shared subscriptions that are deleted with the old session. `ends` is undefined if no old
-   * session is stored.
+   * Saves a new session in place of the client's old one, in one write. If the new session needs no
+   * storage, the old one is only deleted.
+   * @param ends the shared subscriptions to delete with the old session, or undefined if no old
+   *   session is stored
    */
   async #store(session: Session, level: 4 | 5, ends: readonly string[] | undefined): Promise<void> {
     if (session.durable) {

@@ -31,8 +31,8 @@ interface SweptChannel {
 interface AppendRetention {
   readonly channel: AppendChannel;
   /**
-   * The first offset written since the broker started. Records with lower offsets come from earlier
-   * runs.
+   * The offset of the first message that the channel stored since the broker started. Messages with
+   * lower offsets were stored before that start.
    */
   readonly firstOfRun: number;
   readonly periodMs: number | undefined;
@@ -40,8 +40,8 @@ interface AppendRetention {
 }
 
 /**
- * Enforces retention by deleting old records in the background, never on the publish path. Separate
- * timers drive the sweeps by size and by age.
+ * Deletes old messages in the background to enforce the retention limits, so that publishing never
+ * does this work. One timer enforces the size limits, and another the age limits.
  */
 export class Sweeps {
   readonly #appends: AppendRetention[] = [];
@@ -49,11 +49,12 @@ export class Sweeps {
   readonly #retainedPeriodMs: number | undefined;
   readonly #startedAt: number;
   /**
-   * The stores that still need one scan for timestamps in the future. Such a timestamp would stop
-   * retention from deleting the value on time.
+   * The stores of retained messages and `latest` channels that must still be scanned once for
+   * messages dated in the future. If the clock was wrong before the broker started, such messages
+   * would outlive their retention period.
    *
-   * These are the stores of latest channels and retained messages that held values at startup. Each
-   * has its retention period.
+   * Only stores that held messages at startup are listed. `periodMs` is the store's retention
+   * period.
    */
   readonly #inherited = new Map<
     LatestStore,

@@ -67,10 +67,10 @@ export class SessionTeardown {
   }
 
   /**
-   * Ends an old session that a new session has already overwritten in storage.
+   * Ends an old session after a new session with the same client id has overwritten it in storage.
    * @param channels the channels in which the old session's read position must be deleted
-   * @param rows the old session's messages from shared subscriptions that are already requeued in
-   *   storage
+   * @param rows the unacknowledged messages that storage has already moved from the old session
+   *   back to its shared subscriptions
    */
   replaced(
     session: Session,
@@ -105,9 +105,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Removes an ending session from all its shared subscriptions. Returns the names of those
-   * subscriptions, and the session's unacknowledged messages that must go to other members. The
-   * messages may also come from subscriptions that the session left earlier.
+   * Removes an ending session from all its shared subscriptions, and returns their names. Also
+   * returns the unacknowledged messages that the session got from any shared subscription, even one
+   * that it left earlier, so that other members can get them.
    */
   #leaveGroups(session: Session) {
     const groups: string[] = [];
@@ -170,9 +170,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Deletes a session from storage and requeues its unacknowledged messages from shared
-   * subscriptions. Returns the requeued messages. If storage is completely full, the session is
-   * still deleted but nothing is requeued.
+   * Deletes a session from storage. The same write gives its unacknowledged messages back to the
+   * shared subscriptions that sent them. Returns those messages. If storage has no space for that,
+   * only the session is deleted and the result is empty.
    */
   async #storeEnd(
     clientId: string,
@@ -192,9 +192,10 @@ export class SessionTeardown {
   }
 
   /**
-   * Updates the shared subscriptions in memory after a member's session has ended. Removes the
-   * member, and requeues or drops its unacknowledged messages. `rows` lists the messages that are
-   * already requeued in storage.
+   * Removes an ended session from its shared subscriptions in memory. Its unacknowledged messages
+   * go back to their subscription only if they are in `rows` and the subscription still has
+   * members. The others are dropped.
+   * @param rows the messages that have already been requeued in storage
    */
   #finishGroups(
     { session, groups, handed }: Retired,

@@ -14,8 +14,8 @@ const MAX_BYTES = 64 * 1024 * 1024;
 export interface RetriedWill {
   readonly clientId: string;
   /**
-   * Identifies the store that the Will is written to. While a store is failing, only one of its
-   * Wills is retried. The other Wills follow when that one succeeds.
+   * A key for the storage that this Will is written to, such as a channel name. Of the Wills with
+   * the same key, only one is retried until it succeeds. Then the others are retried.
    */
   readonly destination: string;
   readonly bytes: number;

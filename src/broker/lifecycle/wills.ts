@@ -74,8 +74,8 @@ export class Wills {
   }
 
   /**
-   * Called when a client reconnects and replaces its `old` session. Discards the old Will if the
-   * old connection ended only because the broker restarted.
+   * Called when a client reconnects and gets a new session in place of `old`. If the client was
+   * disconnected only by a broker restart, the Will of `old` is discarded instead of published.
    */
   returned(old: Session): void {
     if (old.will.cutByRestart) this.resumed(old, false);
@@ -117,9 +117,9 @@ export class Wills {
   }
 
   /**
-   * Publishes a Will independently of any session, if its client still has permission for the
-   * topic. Resolves after the first attempt. If storage is unavailable, the Will is retried until
-   * it is stored or its client reconnects.
+   * Publishes a Will, if its client still has permission for the topic. The client's session does
+   * not have to exist any more. Resolves after the first attempt. If storage is unavailable, the
+   * Will is retried until it is stored or its client reconnects.
    */
   async fire(
     clientId: string,
@@ -183,9 +183,8 @@ export class Wills {
   }
 
   /**
-   * Handles the previous Will when a client resumes its session. `takenOver` is true if the old
-   * connection was still open. The Will is published only after such a takeover, and only if it has
-   * no delay. In all other cases the Will is discarded.
+   * Publishes or discards the previous connection's Will when a client resumes its session. The
+   * Will is published only if it has no delay and that connection was still open (`takenOver`).
    */
   resumed(session: Session, takenOver: boolean): void {
     if (session.will.armed === undefined) return;

@@ -31,8 +31,9 @@ export class Withdrawals {
   ) {}
 
   /**
-   * Checks the permissions of every session, at startup and after a reload. Resolves when the
-   * resulting storage writes have finished.
+   * Ends whatever the current users and ACL no longer allow, in every session. It runs at startup
+   * and after the users or the ACL are reloaded. Resolves when the resulting storage writes have
+   * finished.
    */
   async review(): Promise<void> {
     const ended = new WithdrawalCounts();
@@ -96,9 +97,8 @@ export class Withdrawals {
 }
 
 /**
- * Returns true if the session blocks messages that other members of a shared subscription could
- * receive. These are its unacknowledged messages. They go to another member only when the session
- * ends.
+ * Returns true if the session has unacknowledged messages from a shared subscription that has other
+ * members. Those members cannot get the messages until this session ends.
  */
 function holdsUpGroup(session: Session): boolean {
   const handed = logReaders.of(session)?.window.handed() ?? [];

@@ -1,7 +1,8 @@
 /**
- * Adapts stored messages at startup after the channels' topic filters were changed in the
- * configuration. If a retained message's topic now belongs to a channel, the message is moved or
- * dropped. If a `latest` channel has values that no longer match its filter, a warning is logged.
+ * Checks at startup that stored messages still fit the topic filters of the configured channels.
+ * - A retained message whose topic now belongs to a channel is moved into that channel if its type
+ *   is `latest` (last value per topic). For other types, the message is deleted.
+ * - If a `latest` channel stores topics that its filter no longer matches, a warning is logged.
  */
 import {
   isAtBound,
@@ -15,26 +16,32 @@ import { isExpired, publishedHeaders } from "../session/delivery.ts";
 import type { Routes } from "../routes.ts";
 import type { Destination, LatestDestination } from "../destination.ts";
 
-/** The number of stored topics that are read in one batch during the check at startup. */
+/**
+ * The number of topics that are read in one batch when stored topics are compared with the
+ * channels' filters at startup.
+ */
 const PAGE = 4_096;
 
 /** The number of retained messages that are moved into a channel in one transaction. */
 const MOVED_AT_ONCE = 256;
 
-/** Counts the retained values that were moved into one channel, and those that were dropped. */
+/**
+ * Counts the retained messages whose topics now belong to one channel: those that were moved into
+ * the channel at startup, and those that were deleted instead.
+ */
 interface ClaimCounts {
   moved: number;
   dropped: number;
 }
 
 /**
- * Cleans up retained messages whose topics now belong to a channel. New publishes go to the
- * channel, so nothing would ever replace these messages. If the channel is of type `latest`, they
- * are moved into it. Otherwise they are dropped.
+ * Removes the retained messages whose topics a configuration change has assigned to a channel. New
+ * publishes go to the channel, so nothing would ever replace these messages. They are moved into
+ * the channel if its type is `latest` (last value per topic). Otherwise they are deleted.
  *
- * This runs at startup before sessions are restored, so that sessions receive the moved values.
+ * This runs at startup before sessions are restored, so that sessions receive the moved messages.
  * @throws StorageFailure if a channel has no space. The next start continues with the remaining
- *   values.
+ *   messages.
  */
 export async function settleClaims(
   context: Context,
@@ -90,9 +97,9 @@ async function takeOver(
 }
 
 /**
- * Moves the retained messages of `topics` into `channel`, or drops them if the channel cannot use
- * them. Each message is written to the channel before it is deleted, so a crash between the two
- * steps loses nothing.
+ * Removes the retained messages of `topics`, which now belong to `channel`. If the channel is of
+ * type `latest`, each message is first copied into it, unless the message has expired or the
+ * channel has a newer one. Copying comes first, so that a crash loses nothing.
  */
 async function take(
   context: Context,

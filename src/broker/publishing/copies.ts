@@ -10,40 +10,40 @@ import type { Refusal } from "../refusals/reason.ts";
 export interface Copies {
   readonly provider: Provider;
   /**
-   * The storage rows that write the copies. The list is empty if the copies are kept only in
-   * memory.
+   * The storage writes that save the message's copies, such as those for AMQP queues. The list is
+   * empty if the copies are kept only in memory.
    */
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
   /**
-   * True if the copies cannot be removed once they are stored, even if the publish then fails. A
-   * retry of a QoS 2 publish must therefore not write them again.
+   * True if these copies of the message stay stored even when another write of the same publish
+   * fails. When a QoS 2 publish is retried, such copies are skipped to avoid duplicates.
    */
   readonly permanent?: true;
   /**
-   * Called when the copies may be delivered, which is before the publisher gets its
-   * acknowledgement.
+   * Called when the publish is accepted, so that these copies of its message can now be delivered.
+   * The call comes before the publisher's acknowledgement.
    */
   accepted(): void;
   /**
-   * Called when the publish is refused.
-   * @param written true if the copies were stored anyway. That can happen when the failed write
-   *   went to another storage provider.
+   * Called when the publish that these copies were made for is refused.
+   * @param written true if the copies were stored anyway, because only a write to another storage
+   *   backend failed
    */
   refused(written: boolean): void;
 }
 
 /**
- * The storage write that completes an incoming QoS 2 publish after its PUBREL. It runs last, after
- * any writes of the message to other storage providers. After a crash between the writes, the
- * publish is still incomplete, and the client repeats its PUBREL.
+ * The storage write that marks an incoming QoS 2 publish as complete after its PUBREL. If the
+ * message also goes to other storage backends, this write comes last. So after a crash between the
+ * writes, the publish is still pending, and the client repeats its PUBREL.
  */
 export interface Release {
   readonly provider: Provider;
   readonly row: ReleaseRow;
   /**
-   * The storage providers that already have their copies of the message. They stored the copies
-   * during an earlier attempt that failed elsewhere. A retry does not write those copies again.
+   * The storage backends that a retry of this QoS 2 publish must not copy the message to. They
+   * already stored their copies, for example in SQL tables, in an earlier attempt that then failed.
    */
   readonly copiedTo: Provider[];
   /**
@@ -58,7 +58,7 @@ export const NO_COPIES: readonly Copies[] = Object.freeze([]);
 /** The protocol over which a publish arrived. */
 export type Protocol = "mqtt" | "amqp";
 
-/** A publish that the broker has not accepted yet. */
+/** A published message that is being checked, before the broker accepts or refuses it. */
 export interface OfferedMessage extends Pick<Message, "topic" | "payload" | "retain"> {
   readonly properties: Message["properties"] & { readonly userProperties?: Message["headers"] };
 }
@@ -85,9 +85,9 @@ export interface Copying {
    */
   takes?(topic: string, origin: Protocol): boolean;
   /**
-   * Returns this component's copies of a published message, or undefined if it wants no copy. The
-   * message has already passed all checks. Messages for a work queue are never passed to this
-   * method.
+   * Returns this component's copies of a published message, or undefined if it wants none. It is
+   * called only for messages that have passed all checks. It is not called for jobs in a `queue`
+   * channel, which go to exactly one worker.
    */
   copies(message: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined;
 }

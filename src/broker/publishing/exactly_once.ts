@@ -16,8 +16,8 @@ import { SessionSlot } from "../session/slot.ts";
 import type { Destination } from "../destination.ts";
 
 /**
- * The place where an incoming QoS 2 message is stored until its PUBREL arrives. It also names the
- * channel that gets the message afterwards.
+ * Says where an incoming QoS 2 message is stored until its PUBREL arrives, and which channel it is
+ * then published to.
  */
 export interface HoldPlace {
   readonly store: HoldStore & { readonly channel: string };
@@ -44,8 +44,8 @@ class Qos2Exchange {
    */
   holding: Promise<StorageFailure | undefined> | undefined;
   /**
-   * The pending result of handling the PUBREL. If the client repeats the PUBREL on a new
-   * connection, it gets the same result.
+   * The outcome of this publish's PUBREL, while that packet is still being processed. If the client
+   * repeats the PUBREL on a new connection, it gets the same outcome.
    */
   releasing: Promise<Released> | undefined;
   /**
@@ -54,8 +54,8 @@ class Qos2Exchange {
    */
   message: Message | undefined;
   /**
-   * The storage providers that already have their copies of the message, from a failed attempt to
-   * handle the PUBREL. A retry does not write those copies again.
+   * The storage backends that a repeated PUBREL must not copy this message to. They already stored
+   * their copies, for example in SQL tables, for an earlier PUBREL that then failed.
    */
   readonly copiedTo: Provider[] = [];
 
@@ -74,13 +74,16 @@ class Qos2Exchange {
 const MOST_REMEMBERED_BYTES = 8 * 1024 * 1024;
 
 /**
- * A session may have more unfinished QoS 2 publishes than `max_inflight_per_client`, as long as
- * their total size is below this many bytes. The broker is tolerant because MQTT 3.1.1 clients
- * cannot learn that limit.
+ * The limit in bytes on a session's unfinished QoS 2 publishes, once their number exceeds
+ * `max_inflight_per_client`. That number alone is not enforced, because MQTT 3.1.1 clients cannot
+ * learn it.
  */
 const MOST_HELD_BYTES = 64 * 1024 * 1024;
 
-/** The bytes that are counted for each QoS 2 exchange in addition to its message. */
+/**
+ * The estimated memory overhead in bytes of one unfinished QoS 2 publish. It is added to the
+ * message size when the session's limit is checked.
+ */
 const EXCHANGE_BYTES = 512;
 
 /** The unfinished inbound QoS 2 exchanges of one session. */

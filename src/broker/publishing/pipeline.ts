@@ -40,8 +40,8 @@ export interface PublishRequest {
 /** Receives the result once a publish is stored or refused. One object can serve many publishes. */
 export interface PublishCallback {
   /**
-   * True if the broker accepted the message earlier and the sender cannot send it again, as with a
-   * Will. Such a message is not refused when an AMQP queue is full.
+   * True if the broker has already promised to publish the message, as with a Will. Nobody could
+   * send it again, so it is not refused when an AMQP queue is full.
    */
   readonly promised?: true;
   /**
@@ -69,7 +69,10 @@ export interface Destinations {
   providerOf(store: { readonly channel: string }): Provider;
 }
 
-/** The broker's operations that a publish needs while it is being stored and acknowledged. */
+/**
+ * The functions that a publish in progress calls to write to storage and to report success or
+ * failure to its sender.
+ */
 export interface Pipeline {
   readonly destinations: Destinations;
   readonly values: ValueWrites;

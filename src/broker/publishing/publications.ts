@@ -36,9 +36,9 @@ function channelRow(channel: Destination, message: Message): ChannelRow {
 }
 
 /**
- * Returns the storage row that keeps a copy of a channel's message for shared subscription groups.
- * The copy is written to `broadcastLog`, which stores the messages for offline subscribers. Only
- * groups read the copy.
+ * Returns the storage write that saves an extra copy of a channel's message for shared
+ * subscriptions. The copy goes into `broadcastLog`, the log of messages for offline subscribers. It
+ * is marked so that ordinary subscribers skip it.
  */
 function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
   return {
@@ -51,8 +51,8 @@ function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
 
 /**
  * Tells a channel that a message has been stored at `offset`, so that the channel delivers it.
- * Offset 0 means that nothing was stored. That happens when the message deletes a topic that had no
- * value.
+ * Offset 0 means that nothing was stored, because the message asked to delete a topic's value and
+ * the topic had none.
  */
 function reportRecord(channel: Destination, offset: Offset, message: Message): void {
   if (offset > 0) channel.recorded(offset, message);
@@ -60,9 +60,11 @@ function reportRecord(channel: Destination, offset: Offset, message: Message): v
 }
 
 /**
- * Returns true if connected subscribers still get a message that could not be stored. That happens
- * only for a QoS 0 message on a full disk. It never happens for a queue channel, or for a retry of
- * a message that was already forwarded.
+ * Returns true if a message that could not be stored should still be sent to connected subscribers.
+ * All of these must hold:
+ * - The message has QoS 0, and the write failed because the disk is full.
+ * - The channel is not a work queue.
+ * - No earlier attempt has already sent the message.
  */
 function passesUnstored(
   channel: Destination,
@@ -101,8 +103,7 @@ export class ChannelPublication implements PublishEntry {
   }
 
   /**
-   * An estimate of the work of delivering this message to its subscribers. The storage provider
-   * reads the estimate when the write has finished.
+   * An estimate of the work of delivering this message. It grows with the number of subscribers.
    */
   get reach(): number {
     return channelReach(this.channel, this.rows[0].message);
@@ -137,26 +138,28 @@ interface ProviderRows {
 }
 
 /**
- * Stores a publish that may need several storage rows:
- * - the channel record or the retained message
- * - the copies for AMQP queues, SQL tables and bridges
- * - the row that keeps the message for persistent sessions and shared groups
+ * The base class for a publish that may need several storage writes:
  *
- * Rows for the same storage provider share a transaction. If a row cannot be stored, the publish is
- * refused.
+ * 1. The message in its channel, or as a retained message.
+ * 2. Copies for AMQP queues, SQL tables and bridges.
+ * 3. A copy for persistent sessions and shared subscriptions.
  *
- * There is one exception. When storage has reached its `max_bytes` limit, the last row of the list
- * is left out. The sessions and groups then lose the message. The exception does not apply to a
- * full disk.
+ * Writes to the same storage backend share a transaction. If any write fails, the publish is
+ * refused, with one exception. If the configured `max_bytes` limit leaves no space for write 3, the
+ * publish is accepted without it, and those subscribers lose the message. A full disk gets no such
+ * exception.
  */
 abstract class LoggedPublication {
   #pending = 0;
   #failure: StorageFailure | undefined;
-  /** The storage providers that have successfully written their part of this publish. */
+  /**
+   * The storage backends that have finished their writes for this publish. One publish can write to
+   * several backends.
+   */
   readonly #written: Provider[] = [];
   /**
-   * A function that submits the final write of a QoS 2 publish after its PUBREL. The function is
-   * called when all other storage providers have written their rows.
+   * Submits the storage write that marks a QoS 2 publish as complete after its PUBREL. It is called
+   * last, when the message's writes to all other storage backends have succeeded.
    */
   #last: (() => void) | undefined;
   #afterLast: (() => void) | undefined;
@@ -170,20 +173,21 @@ abstract class LoggedPublication {
   ) {}
 
   /**
-   * The copies for AMQP queues, ingest tables and bridges. The publish is refused if one cannot be
-   * stored.
+   * The copies of the message for AMQP queues, SQL tables and bridges. The publish is refused if
+   * one cannot be stored.
    */
   protected abstract readonly copies: readonly Copies[];
   /** The channel that the message's topic belongs to, or undefined for an ordinary topic. */
   protected abstract readonly destination: Destination | undefined;
   /**
-   * The storage row for the channel record or the retained message. The publish is refused if this
-   * row cannot be stored. Undefined for a message on an ordinary topic without the RETAIN flag.
+   * The storage write that saves the message in its channel or as a retained message. The publish
+   * is refused if this write fails. Undefined if the topic has no channel and the RETAIN flag is
+   * not set.
    */
   protected abstract readonly required: ChannelRow | undefined;
   /**
-   * The storage row that keeps the message for persistent sessions and shared groups, or undefined
-   * if none of them needs the message.
+   * The storage write that saves the message for persistent sessions and shared subscriptions, or
+   * undefined if none of them needs it.
    */
   protected abstract readonly logRow: LogRow | undefined;
   /**
@@ -199,8 +203,8 @@ abstract class LoggedPublication {
    */
   protected abstract answered(logged: boolean): void;
   /**
-   * Called when the message is not stored for persistent sessions and shared groups, because
-   * storage has reached its `max_bytes` limit.
+   * Called when persistent sessions and shared subscriptions lose this message, because storage is
+   * at its `max_bytes` limit and has no space for their copy.
    */
   protected abstract lost(): void;
   /**
@@ -236,9 +240,9 @@ abstract class LoggedPublication {
   }
 
   /**
-   * Registers the callback `then` to run when the last storage rows of this publish are submitted,
-   * or when the publish has failed. Returns false and registers nothing if all rows are already
-   * submitted.
+   * Registers `then` to run when this publish submits its last storage write, or fails before that.
+   * Only a QoS 2 publish delays its last write. If no write is delayed, returns false and never
+   * calls `then`.
    */
   protected onceSubmitted(then: () => void): boolean {
     if (this.#last === undefined) return false;
@@ -486,11 +490,11 @@ export class BroadcastPublication extends LoggedPublication {
 }
 
 /**
- * Stores and delivers a publish to a channel, together with any additional storage rows. Additional
- * rows may be needed in three cases:
- * - The message goes to a shared group with persistent members.
- * - The message is copied to another component, such as an AMQP queue.
- * - The message completes a QoS 2 exchange.
+ * Stores and delivers a publish that is written to a channel and may need further storage writes.
+ * These are needed if the message:
+ * - must be kept for a shared subscription with persistent members,
+ * - is copied elsewhere, such as to an AMQP queue, or
+ * - completes a QoS 2 exchange.
  */
 export class GroupedPublication extends LoggedPublication {
   protected readonly destination: Destination;

@@ -52,16 +52,15 @@ export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
  */
 export class Publisher implements Pipeline {
   /**
-   * A storage provider that was found overloaded during a publish, or undefined. The connection
-   * handler checks this field and pauses reading from the publisher (backpressure). The handler
-   * also clears the field.
+   * Set to a storage backend when a publish finds it overloaded. The connection handler then pauses
+   * reading from the publishing client (backpressure), and clears this field.
    */
   saturated: Provider | undefined;
   readonly values = new ValueWrites();
   /**
-   * The number of subscribers that recent publishes have matched. It measures the work that a
-   * publisher causes. The connection handler uses it to decide when to yield to other clients, and
-   * resets it. Publishes to channels are not counted.
+   * The number of subscribers that publishes on ordinary topics have matched since the last reset.
+   * The connection handler reads and resets it. If one client's publishes match many subscribers,
+   * the handler lets other clients run first.
    */
   reached = 0;
   /**
@@ -221,9 +220,10 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Stores and delivers a publish. QoS 2 publishes from MQTT clients are handled elsewhere.
+   * Checks, stores and delivers a publish. An MQTT client's QoS 2 publish uses `publishHeld`
+   * instead.
    * @param rules the publisher's ACL rules, or undefined to skip the ACL check
-   * @param copies the copies for AMQP queues, if the publish came from AMQP
+   * @param copies the message's copies for AMQP queues, if the publish came from AMQP
    */
   publish(
     request: PublishRequest,
@@ -303,9 +303,10 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Returns the shared subscription groups that must be given a new message on `topic`. The result
-   * is empty unless `channel` is of type `latest`. Groups read an `append` channel from storage
-   * themselves, and never read a `queue` channel.
+   * Returns the shared subscriptions to which a message on `topic` must be pushed when it is
+   * published to `channel`. Only `latest` channels (last value per topic) push messages this way,
+   * so the result is empty for other types. Shared subscriptions pull from an `append` channel, and
+   * cannot use a `queue` channel.
    */
   #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;

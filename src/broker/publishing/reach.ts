@@ -1,11 +1,11 @@
 /**
- * The estimated relative cost of sending a message to one connected subscriber. For comparison,
- * only queuing the message for a session costs 1.
+ * The weight of one connected subscriber in the estimate of how much work a publish causes. A
+ * subscriber for which the message is only queued has weight 1.
  */
 export const SENT_AT_ONCE = 4;
 
 /**
- * If a channel has fewer subscribers than this, the cost of delivering a message is taken as zero.
- * A better estimate is not worth the time for so few subscribers.
+ * The number of subscribers from which a channel starts to estimate the work of delivering each
+ * message. With fewer subscribers, the work is small and is counted as zero.
  */
 export const FEW_READERS = 64;

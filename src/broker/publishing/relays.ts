@@ -1,16 +1,18 @@
 /**
  * Detects messages that loop between bridged brokers, or that arrive twice by different routes.
  *
- * On a bridge connection, a message carries its id in the User Property `saguin-id`. It also
- * carries `saguin-via: <seal>;<qos>;<trail>[;<own>;<after>]`, with these parts:
- * - `seal` is a hash of the topic and payload. If an application copies the property into a reply,
- *   the hash does not match. The reply then counts as a new message.
+ * On a bridge connection, a message carries two User Properties. `saguin-id` is the message id.
+ * `saguin-via` has the form `<seal>;<qos>;<trail>[;<own>;<after>]`:
+ * - `seal` is a hash of the topic and payload. The property is ignored if the hash does not match,
+ *   as when an application copies it into a reply.
  * - `qos` is the QoS of the original publish.
  * - `trail` lists the brokers that the message has passed through, separated by commas.
- * - `own` and `after` are optional sequence numbers that keep each topic in order.
+ * - `own` is the message's sequence number, and `after` is that of the previous message on its
+ *   topic.
  *
- * A stored message keeps its trail in an "arrival mark", `<bridge>@<trail>`. The bridge name is
- * empty if the bridge is configured at the other broker.
+ * The trail is stored with the message as `<bridge>@<trail>`, which the code calls a "mark".
+ * `bridge` names the local bridge that received the message. It is empty if the other broker's
+ * bridge sent it.
  */
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
@@ -42,13 +44,14 @@ const VIA = new RegExp(
 );
 
 /**
- * The size of each of the two sets that remember recent bridged messages, to detect duplicates.
- * When the newer set is full, it replaces the older one. An entry takes about 100 bytes.
+ * The number of recent message ids in one generation of the cache that detects duplicates from
+ * bridges. Two generations are kept: when the newer one is full, the older one is discarded. An
+ * entry takes about 100 bytes.
  */
 const REMEMBERED = 32_768;
 /**
- * The maximum length of a message id that is used to detect duplicates. A longer id is forwarded
- * like any other User Property.
+ * The maximum length of a message id (the `saguin-id` User Property) for duplicate detection on
+ * bridges. A longer id is still forwarded, but is not used to detect duplicates.
  */
 const LONGEST_ID = 128;
 
@@ -83,8 +86,9 @@ export class Relays {
   #recent = new Set<string>();
   #older = new Set<string>();
   /**
-   * The messages from other brokers that are being stored right now. Each entry lists the callbacks
-   * that wait for the result. A duplicate that arrives meanwhile adds its callback to the list.
+   * The messages from other brokers that are being stored right now, each with the callbacks that
+   * wait for the write. A duplicate that arrives meanwhile is not stored. It waits for the same
+   * write and gets the same result.
    */
   readonly #storing = new TurnoverMap<string, Answer[]>();
   readonly #successions = new WeakMap<object, Succession>();
@@ -142,19 +146,18 @@ export class Relays {
   }
 
   /**
-   * Returns true if an outbound bridge may forward the message. To prevent loops, the result is
-   * false in two cases:
-   * - One of this broker's own bridges received the message.
-   * - The message has passed through this broker before.
+   * Returns true if an outbound bridge may forward the message. To prevent loops, it returns false
+   * if the message has been through this broker before, or came in through a bridge that is
+   * configured on this broker.
    */
   mayLeave({ bridge: mark }: Message): boolean {
     return mark === "" || (mark.startsWith("@") && !this.returned(mark));
   }
 
   /**
-   * Handles a message from another broker. Calls `store` unless the message is a duplicate or is
-   * looping. Always calls `answer` with the result. If the messages of one connection (`link`) have
-   * sequence numbers, they are stored in that order.
+   * Stores a message from another broker by calling `store`, unless the message is a duplicate or
+   * is looping. `answer` gets the result in either case. If the message has sequence numbers, it
+   * first waits for its predecessor on the same connection (`link`).
    */
   take(
     link: object,
@@ -194,8 +197,8 @@ export class Relays {
   }
 
   /**
-   * Remembers a bridged message that was stored before the last restart. If the other broker sends
-   * the message again, it is detected as a duplicate.
+   * Adds a bridged message from storage to the duplicate detection after a restart. If the other
+   * broker sends the message again, it is not stored twice.
    */
   recall(message: Message): void {
     const { bridge: mark, messageId } = message;
@@ -209,8 +212,9 @@ export class Relays {
 }
 
 /**
- * Builds the key that identifies duplicates of a message. The code uses `join()` to force a copy of
- * `id`. With `+`, the key could keep a much larger source string alive in memory.
+ * Returns the key for detecting duplicates of a message: a hash of its content, plus its id.
+ * `join()` is used instead of `+` because it copies `id`. Otherwise, if `id` is a slice of a large
+ * string, the key could keep that whole string in memory.
  */
 function keyOf(content: TopicAndPayload, id: string): string {
   return [digest(content), id].join(" ");

@@ -17,9 +17,9 @@ export interface SequenceNumbers {
 type RefusalCallback = (refusal: Refusal | undefined) => void;
 
 /**
- * The number of recent sequence numbers that are remembered as stored. Each bridged message names
- * the message that must be stored before it. If that number is no longer remembered, the message is
- * refused and the bridge resends it.
+ * How many sequence numbers of recently stored messages are remembered for each bridge connection.
+ * A bridged message is accepted only if its predecessor's number is among them. Otherwise it is
+ * refused, and the bridge resends it.
  */
 const KNOWN = 1_024;
 
@@ -36,9 +36,9 @@ const OUT_OF_TURN: Refusal = {
 export class Succession {
   readonly #stored = new Float64Array(KNOWN);
   /**
-   * The messages that are still being processed, by sequence number. Each value lists the callbacks
-   * of the later messages that wait for this one. The connection's in-flight limit bounds the size
-   * of the map.
+   * Maps the sequence number of each bridged message that is not stored or refused yet to the
+   * callbacks of the later messages that wait for it. The connection's in-flight limit bounds the
+   * size of the map.
    */
   readonly #open = new TurnoverMap<number, (() => void)[]>();
 

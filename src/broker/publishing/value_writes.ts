@@ -2,19 +2,26 @@ import type { StorageFailure } from "../../storage/contract.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /**
- * What to do with a topic's value after its write failed on full storage:
+ * The next step after a topic's retained or latest message could not be written because storage was
+ * full:
  * - "again": retry the write.
- * - "replaced": skip the write, because a newer value has been stored.
- * - a failure: report it to the publisher.
+ * - "replaced": skip the write, because a newer message on the topic has been stored.
+ * - a `StorageFailure`: give up, and report this failure to the publisher.
  */
 export type ValueWriteResult = "again" | "replaced" | StorageFailure;
 
-/** The storage writes of one topic's value (retained or latest) that have not finished yet. */
+/**
+ * Tracks the unfinished storage writes for one topic in the retained messages or in a `latest`
+ * channel.
+ */
 interface TopicWrites {
   readonly topic: string;
   /** The number of writes that have been submitted to storage and have not finished. */
   open: number;
-  /** The sequence number of the newest successful write of this topic's value. */
+  /**
+   * The sequence number of the newest successful write for this topic. An older write that failed
+   * is not retried, because it would overwrite the newer message.
+   */
   stored: number;
   waiting: { readonly turn: number; readonly decided: (verdict: ValueWriteResult) => void }[];
 }
@@ -23,18 +30,20 @@ export interface ValueWrite {
   readonly line: TopicWrites;
   readonly turn: number;
   /**
-   * True if earlier writes of the topic failed on full storage and now wait for this write. To save
-   * space, this write then leaves out the message's copy for offline subscribers.
+   * True if storage is full and earlier, failed writes for the same topic are waiting for this
+   * write's outcome. This write then saves space: it stores only the topic's new value, and no
+   * extra copy for offline subscribers.
    */
   readonly awaited: boolean;
 }
 
 /**
- * Prevents a retried write from overwriting a newer value of the same topic. This applies to
- * retained messages and `latest` channels.
+ * Prevents a retried write from overwriting a newer message on the same topic, in the retained
+ * messages or in a `latest` channel.
  *
- * When storage is full, a write is retried without the message's copy for offline subscribers. The
- * retry first waits for newer writes of the topic. It is skipped if one of them succeeds.
+ * Such a write normally also stores a copy for offline subscribers. If storage is too full for
+ * both, the write is retried without that copy. The retry first waits for newer writes to the
+ * topic, and is skipped if one of them succeeds.
  */
 export class ValueWrites {
   readonly #lines = new TurnoverMap<string, TopicWrites>();

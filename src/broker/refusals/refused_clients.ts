@@ -21,11 +21,14 @@ export interface RefusedClient {
  */
 export class RefusedClients {
   readonly #clients = new Map<string, RefusedClient>();
-  /** The ids of the clients that were refused exactly once. */
+  /**
+   * The ids of the clients that were refused exactly once. Only these can be evicted when the table
+   * of refused clients is full.
+   */
   readonly #once = new Set<string>();
   /**
-   * The number of times that a client was left out of the table, or removed from it, because the
-   * table was full.
+   * The number of refused clients that were left out or evicted because this table was full. A
+   * client can be counted more than once.
    */
   untracked = 0;
 

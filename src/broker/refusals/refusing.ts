@@ -16,8 +16,8 @@ import { cutToBytes } from "./refused_clients.ts";
 const LONGEST_TEXT_BYTES = 512;
 
 /**
- * The reason codes that do not count as refusals. With these codes the broker closes a connection,
- * but not because it rejects a request.
+ * The reason codes for closing a connection that are left out of the refusal statistics, because no
+ * request of the client was rejected.
  */
 const NO_REFUSALS: ReadonlySet<ReasonCode> = new Set([
   Reason.ServerShuttingDown,

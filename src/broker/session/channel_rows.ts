@@ -59,15 +59,15 @@ interface InFlightRow {
 }
 
 /**
- * Stores one row for each QoS 2 message that a channel is delivering to a persistent session, so
- * that the exchange survives a restart. The steps of one delivery are:
+ * Stores the state of the QoS 2 deliveries from channels to one persistent session, so that they
+ * survive a restart. Each delivery has one storage row, and goes through these steps:
  *
  * 1. Store the row as "sent", and send PUBLISH.
  * 2. On PUBREC, store the row as "received", and send PUBREL.
- * 3. On PUBCOMP, store the reader's position in the channel, and then remove the row.
+ * 3. On PUBCOMP, store how far the client has read the channel, and then remove the row.
  *
- * The position and the row may be in different storage providers, so a crash in step 3 can leave
- * the row behind. That only causes one extra PUBREL.
+ * The two writes in step 3 may go to different databases, so a crash can leave the row behind. That
+ * only causes one extra PUBREL.
  */
 export class ChannelRows {
   readonly #rows = new TurnoverMap<number, InFlightRow>();
@@ -145,11 +145,12 @@ export class ChannelRows {
   }
 
   /**
-   * Stops a stored delivery from affecting the reader's position in the channel. Normally the
-   * delivery is deleted from storage.
+   * Unlinks a stored in-flight delivery from its message, so that a restart does not use it to
+   * compute how far the client has read the channel.
    *
-   * An unfinished QoS 2 delivery stays stored without its offset, so that its packet identifier is
-   * not reused. The client would discard a new message with that identifier as a duplicate.
+   * Usually the delivery is simply deleted from storage. An unfinished QoS 2 delivery is kept
+   * without the message's offset, to reserve its packet identifier. If the identifier were reused,
+   * the client would discard the new message as a duplicate.
    */
   disown(entry: WindowEntry): void {
     const row = this.#rowOf(entry);

@@ -31,8 +31,9 @@ export function isExpired(message: Message, now: Nanoseconds): boolean {
 }
 
 /**
- * Returns the Message Expiry Interval to send with a channel record. An expired record is still
- * delivered, but without the interval.
+ * Returns the remaining Message Expiry Interval, in seconds, for a message that is delivered from a
+ * channel. Returns undefined if the message has no interval or has expired. Channels still deliver
+ * expired messages, but without this property.
  */
 export function channelExpiry(message: Message, clock: Clock): number | undefined {
   // Most records have no expiry, so avoid reading the clock for them.

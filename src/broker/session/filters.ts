@@ -14,8 +14,9 @@ export interface SubscriptionGrant {
   readonly retainAsPublished: boolean;
   readonly identifiers: readonly number[];
   /**
-   * True if a matching topic filter spans more than one channel. Each channel has its own offsets,
-   * so a delivery must then name its channel.
+   * True if one of the subscriptions that match the topic also covers other channels. The delivered
+   * message must then carry its channel's name, because an offset has meaning only within one
+   * channel.
    */
   readonly several: boolean;
 }
@@ -37,7 +38,10 @@ export interface TopicGrants {
   readonly own: SubscriptionGrant | undefined;
 }
 
-/** A shared empty array, so that equal deliveries can be recognized by comparing references. */
+/**
+ * The empty list of Subscription Identifiers. All deliveries without identifiers share this array,
+ * so that `===` is enough to compare their lists.
+ */
 const NO_IDENTIFIERS: readonly number[] = [];
 
 const NO_SUBSCRIPTIONS: ReadonlyMap<string, StoredSubscription> = new Map();
@@ -55,21 +59,22 @@ const CACHED_TOPICS = 1_024;
 const CACHED_WHILE_OFFLINE = 16;
 
 /**
- * With up to this many filters, a topic is compared with each filter in turn. With more, a
- * subscription tree is used.
+ * The largest number of topic filters in a session that are matched by a linear scan. A session
+ * with more filters builds a subscription tree.
  */
 const SCANNED_FILTERS = 32;
 
 /** Holds one session's subscriptions, and computes their combined options for a topic. */
 export class SessionFilters {
   /**
-   * The number of subscriptions that use partitions. Partitions split a filter's topics into groups
-   * by hash, so that a subscription can receive only some of the topics.
+   * The number of the session's subscriptions that are partitioned. Such a subscription splits the
+   * matching topics into partitions by hash, and receives only the partitions that it chose.
    */
   partitioned = 0;
   /**
-   * The number of partitions that the session's subscriptions have chosen, in total. Partitions
-   * split a filter's topics into groups by hash.
+   * The total number of partitions ("slices") that the session's subscriptions receive. A
+   * subscription can split its matching topics into partitions by hash, and choose which of them to
+   * receive.
    */
   slices = 0;
   /**
@@ -86,10 +91,11 @@ export class SessionFilters {
   #several: Set<string> | undefined;
   #grants: Map<string, TopicGrants> | undefined;
   /**
-   * An index that finds the session's filters that match a topic. It is built only when there are
-   * too many filters to compare one by one.
+   * An index that finds the session's topic filters that match a topic. It is built only when there
+   * are too many filters to compare one by one.
    *
-   * It also holds `$share/` and queue filters, which never match a topic here.
+   * Filters of shared and queue subscriptions are indexed too. They keep their `$` prefix, so no
+   * message's topic matches them.
    */
   #tree: SubscriptionTree<string, string> | undefined;
 
@@ -169,9 +175,9 @@ export class SessionFilters {
   }
 
   /**
-   * Returns true if `topic` must be hidden from the client's subscriptions. The ACL file can let a
-   * client subscribe to a broad filter, such as `#`, but read only some of its topics. In that
-   * mode, the other topics are hidden.
+   * Returns true if the client must not get messages on `topic`, even though a subscription
+   * matches. This happens only if the ACL lets the client subscribe to a broad filter, such as `#`,
+   * while it may read only some of the matching topics.
    */
   #narrowedAway(topic: string): boolean {
     const { access } = this.session;
@@ -179,8 +185,8 @@ export class SessionFilters {
   }
 
   /**
-   * Returns the subscriptions whose filter matches `topic`. A partitioned subscription is included
-   * only if the topic's hash falls in one of its partitions.
+   * Returns the subscriptions whose filter matches `topic`. A subscription can ask for only a share
+   * of its topics, selected by topic hash. It is then included only if `topic` is in that share.
    */
   #matching(topic: string): StoredSubscription[] {
     const matching: StoredSubscription[] = [];

@@ -54,7 +54,10 @@ export class Lifetime {
    * or deliveries are stored for such a session.
    */
   willStored = false;
-  /** True if the session store holds a record of this session. */
+  /**
+   * True if the session is stored as a persistent session. If only its Will is stored, `willStored`
+   * is set instead.
+   */
   stored = false;
   /**
    * True while this session is being replaced by a new session with the same client id. That lasts
@@ -76,8 +79,9 @@ export class Lifetime {
    */
   ready: Promise<boolean> = NOTHING_LEFT;
   /**
-   * The read positions that this session took over from the client's previous session, by channel
-   * name. A position that points to a deleted record is not taken over.
+   * The read positions, by channel name, that this session took over from the client's previous
+   * session. It is set when that session could not be resumed, because retention had deleted unread
+   * messages in some channels. Only the other channels are listed.
    */
   inherited: ReadonlyMap<string, Offset> | undefined;
 }

@@ -17,8 +17,8 @@ export interface Delivery {
    */
   readonly labels: Headers;
   /**
-   * The values that replace the publisher's Response Topic and Correlation Data when a queue job is
-   * sent to a worker.
+   * The Response Topic and Correlation Data that a worker uses to report the result of a job from a
+   * work queue. They are sent in place of the publisher's values.
    */
   readonly reply?: { readonly responseTopic: string; readonly correlationData: Uint8Array };
   /**
@@ -57,7 +57,10 @@ export interface ClientLink {
   deliver(delivery: Delivery, packetId: number, dup: boolean): boolean;
   /** Returns true if the delivery fits the client's Maximum Packet Size. Sends nothing. */
   takes(delivery: Delivery): boolean;
-  /** Sends a PUBREL. The caller passes `code` if the broker does not know the packet identifier. */
+  /**
+   * Sends a PUBREL. `code` is its reason code, and is given only to answer a PUBREC with an unknown
+   * packet identifier.
+   */
   release(packetId: number, code?: ReasonCode): void;
   /** Sends DISCONNECT where the protocol has one, then closes. */
   end(closeReason: CloseReason): void;

@@ -25,8 +25,8 @@ export interface DeliverySource extends WindowSource {
 }
 
 /**
- * The maximum number of messages that one sender may send in a row. A session has several senders,
- * such as one for each channel that it reads, and they take turns.
+ * The maximum number of messages that one message source sends to a client before the next source
+ * gets a turn. For example, each channel that the client reads is one source.
  */
 export const QUANTUM = 64;
 
@@ -65,8 +65,8 @@ export class Outbox implements Taker {
   #resends: WindowEntry[] = [];
   #pumping: DeliverySource | undefined;
   /**
-   * True if the current sender had to stop because the in-flight window or the socket buffer was
-   * full. That sender runs again only when there is space.
+   * True if the message source whose turn it is had to stop, because the in-flight window or the
+   * socket buffer was full. Its next turn then waits until there is space.
    */
   #roomRefused = false;
 
@@ -85,8 +85,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * The protocol level of the client's last connection: 4 is MQTT 3.1.1, and 5 is MQTT 5. It is
-   * used to avoid sending messages that an MQTT 3.1.1 client cannot read.
+   * The protocol level of the client's last connection: 4 is MQTT 3.1.1, and 5 is MQTT 5. It keeps
+   * its value while the client is offline.
    */
   get level(): 4 | 5 {
     return this.#level;
@@ -160,7 +160,7 @@ export class Outbox implements Taker {
     this.#waiting?.delete(source);
   }
 
-  /** Gives the sender `source` another turn later, because it still has messages to send. */
+  /** Gives `source` another turn to send to the client later, because it still has messages. */
   wait(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
     if (source !== this.#pumping && this.canSend()) this.#schedulePump();
@@ -482,10 +482,11 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Cancels the deliveries of the sender `source` that still wait to be resent. It is called when
-   * the client moves to another read position.
+   * Cancels the unacknowledged deliveries from `source` that have not been sent on the current
+   * connection. It is called when the client seeks to another position in a channel, which makes
+   * them obsolete.
    *
-   * If the client may already have a QoS 2 delivery, a PUBREL is sent to free its packet
+   * For a QoS 2 delivery that the client may have got earlier, a PUBREL is sent to free its packet
    * identifier.
    */
   dropUnsent(source: WindowSource): void {

@@ -77,16 +77,17 @@ export class Session {
   }
 
   /**
-   * The number of subscriptions that use partitions. Partitions split a filter's topics into groups
-   * by hash, so that a subscription can receive only some of the topics.
+   * The number of the session's subscriptions that are partitioned. Such a subscription splits the
+   * matching topics into partitions by hash, and receives only the partitions that it chose.
    */
   get partitioned(): number {
     return this.#filters.partitioned;
   }
 
   /**
-   * The number of partitions that the session's subscriptions have chosen, in total. Partitions
-   * split a filter's topics into groups by hash.
+   * The total number of partitions ("slices") that the session's subscriptions receive. A
+   * subscription can split its matching topics into partitions by hash, and choose which of them to
+   * receive.
    */
   get slices(): number {
     return this.#filters.slices;

@@ -8,9 +8,9 @@ import type { Delivery } from "./link.ts";
  */
 export interface WindowSource {
   /**
-   * True if this sender's messages must never be skipped. It matters when a client reconnects with
-   * a Maximum Packet Size that is too small for an unacknowledged message. If true, the connection
-   * is closed. If false, the message is dropped.
+   * Decides what happens to an unacknowledged message from this source if the client reconnects
+   * with a Maximum Packet Size that is too small for it. If true, the connection is closed and the
+   * message is kept. Otherwise the message is dropped.
    */
   readonly neverSkips?: boolean;
   /**
@@ -62,15 +62,15 @@ export interface WindowEntry {
    */
   dup: boolean;
   /**
-   * The object that supplied the delivery, such as a channel reader. It changes only at startup,
-   * when a consumer group takes over a restored delivery.
+   * The object that supplied the delivery and is told of its acknowledgement, such as a channel
+   * reader. It is reassigned only at startup, to link a restored delivery to its consumer group.
    */
   source: WindowSource;
   readonly offset: Offset;
   /**
-   * A number that identifies outdated deliveries. A channel reader changes its own number whenever
-   * it jumps to another position. This field is the reader's number at the time of sending. If the
-   * two differ, the acknowledgement does not advance the read position.
+   * The channel reader's epoch at the time this message was sent. A reader starts a new epoch
+   * whenever it jumps to another position in the channel. An acknowledgement from an older epoch
+   * does not advance the read position.
    */
   epoch: number;
   delivery: Delivery;
@@ -127,8 +127,8 @@ export function restoredEntry(
  */
 const FEWEST_PLACES = 8;
 /**
- * The maximum length of an empty array of in-flight deliveries that a session keeps for reuse. A
- * longer array is freed when it becomes empty.
+ * The largest capacity at which a session's array of in-flight deliveries is kept for reuse once it
+ * is empty. A larger array is freed.
  */
 const KEPT_PLACES = 256;
 
@@ -241,9 +241,9 @@ export class Window {
   }
 
   /**
-   * Doubles the array of in-flight deliveries, when two deliveries would need the same slot. The
-   * slot is chosen by the low bits of the packet identifier. So the array never needs more than
-   * 65,536 slots.
+   * Doubles the size of the array of in-flight deliveries. The array is indexed by the low bits of
+   * the packet identifier, so a larger array has fewer collisions. At 65,536 slots, every
+   * identifier has its own slot.
    */
   #grow(): void {
     const old = this.#places;
@@ -288,8 +288,8 @@ export class Window {
   }
 
   /**
-   * Counts a delivery towards the in-flight limits again. It had stopped counting while the ACL
-   * forbade the client to read it. Does nothing if the delivery already counts.
+   * Undoes `withhold`: a delivery that was held back because the ACL forbade it counts towards the
+   * in-flight limits again. Does nothing if the delivery is not held back.
    */
   readmit(entry: WindowEntry): void {
     if (entry.state !== "withheld") return;
