@@ -28,19 +28,20 @@ const READ_BYTES = 64 * 1024;
 const OVERDUE_READ_JOBS = 32;
 
 /**
- * The state of a job that cannot be delivered now. There are three cases:
+ * The state of a job (a queue message) that is unavailable to other workers. There are three cases:
  *
- * - A worker has the job.
- * - The job has no delivery attempts left (state `spent`).
- * - The job is being removed (state `moving`).
+ * - A worker has the job (`delivering` or `leased`).
+ * - The job has no delivery attempts left (`spent`).
+ * - The job is being removed (`moving`).
  */
 interface LeaseState {
   readonly epoch: number;
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
   /**
-   * The time when this delivery was counted as an attempt, or 0n if it was not counted yet. A job's
-   * final attempt is not stored immediately. It is stored when the job is dead-lettered.
+   * The time when this delivery was added to the job's number of attempts, or 0n if it was not
+   * added yet. It is kept here because a job's final attempt may be stored only later, when the job
+   * is dead-lettered.
    */
   countedAt: Nanoseconds;
   /** Resolves when the job's current write has finished, whether it succeeded or failed. */
@@ -56,13 +57,13 @@ interface Ahead {
   /** The index of the next prefetched job to consider for delivery. */
   at: number;
   /**
-   * The next offset to consider for delivery. The queue has no job between this offset and the next
-   * prefetched job.
+   * The queue offset at which the unused part of this prefetch buffer begins. The buffer's next job
+   * is the first job at or after this offset.
    */
   from: Offset;
   /**
-   * The offsets of jobs whose delivery ended after the prefetch began. The prefetched copies of
-   * these jobs may be out of date.
+   * The offsets of jobs that were completed, removed or requeued after this buffer began to be read
+   * from storage. The buffer's copies of these jobs may be out of date.
    */
   readonly ended: Set<Offset>;
 }
@@ -114,13 +115,14 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   /** Runs the searches for the next job to deliver one at a time. */
   readonly #scans = new Serial();
   /**
-   * The number of jobs whose deletion is being written. The stored job count may or may not still
-   * include them.
+   * The number of jobs that are being deleted from storage right now. Until a deletion finishes, it
+   * is unknown whether the queue depth still counts that job.
    */
   #leaving = 0;
   /**
-   * Detects outdated results of reads from storage. Each running or buffered read has one set of
-   * offsets. When a job's delivery ends, its offset is added to every set.
+   * For each read of jobs from storage, the offsets of the jobs that were completed, removed or
+   * requeued since that read began. The read's copies of those jobs may be out of date and must not
+   * be delivered.
    */
   #reads = new Set<Set<Offset>>();
   /**
@@ -227,7 +229,10 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     this.#ahead = undefined;
   }
 
-  /** Chooses the first available job in `read` for delivery. Returns undefined if there is none. */
+  /**
+   * Chooses the next job to deliver from the buffer of prefetched jobs `read`. Returns undefined if
+   * none of them is available, or if the buffer is out of date.
+   */
   #chooseOf(read: Ahead, now: number): Offer | undefined {
     while (read.at < read.jobs.length) {
       const job = read.jobs[read.at];
@@ -313,11 +318,12 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Requeues a job. The job becomes available again after its retry delay, which starts at
-   * `gapFrom`. For a job that was never sent, `gapFrom` is -Infinity, so there is no delay.
+   * Ends a delivery that the worker did not complete, and requeues the job. The job is available
+   * again after its retry delay, counted from the time `gapFrom`. Pass -Infinity for no delay, as
+   * for a job that was never sent.
    *
-   * This method does not store a job's final attempt. That attempt is stored when the job is
-   * dead-lettered. If dead-lettering fails, the stored number of attempts stays unchanged.
+   * A job with no attempts left is not requeued, and nothing is written. Its final attempt is
+   * stored when it is dead-lettered, and only if that succeeds.
    */
   async release(
     lease: Lease,
@@ -412,8 +418,10 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Removes a job from the queue by running the callback `write`. If a worker has the job, `lease`
-   * must identify that delivery. If it does not, nothing is written and the result is undefined.
+   * Removes a job from the queue by running the storage callback `write`.
+   * @param lease the job's current delivery. It is required if a worker has the job.
+   * @return the result of `write`, or undefined without writing if `lease` is outdated or is
+   *   required but missing
    */
   async #takeOut<T>(
     offset: Offset,
@@ -453,8 +461,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Returns the state of the delivery `lease`, or undefined if that delivery has ended. A write for
-   * the job may still be in progress.
+   * Returns the state of the job delivery that `lease` identifies, or undefined if that delivery
+   * has ended. It does not wait for a running storage write, which could still change the state.
    */
   #current(lease: Lease): LeaseState | undefined {
     const out = this.#out.get(lease.offset);

@@ -43,22 +43,22 @@ export function groupReader(group: string): string {
 }
 
 /**
- * The name of a marker that is stored among a channel's read positions. New shared subscriptions
- * may not start before the marker's offset. A real subscription cannot have this name, because the
- * name has no topic filter.
+ * The name of a special read position that sets the earliest offset at which new shared
+ * subscriptions can start in a channel. No real subscription has this name, because it contains no
+ * topic filter.
  *
- * The marker is written during an upgrade from the oldest storage format. That format stored no
- * positions for shared subscriptions of clean sessions. The marker keeps them from receiving old
- * messages again.
+ * The position is written during an upgrade from the oldest storage format. That format did not
+ * record how far the shared subscriptions of clean sessions had read. Without this position, they
+ * would receive old messages again.
  */
 export const GROUP_START = "group:$start";
 
 /**
- * Returns a marker for the end of a channel, to be stored among its read positions. New shared
- * subscriptions cannot start before the marker, so they do not get old messages again. The marker
- * is needed only in an upgrade from the oldest storage format.
+ * Returns a special read position that makes new shared subscriptions start at the current end of a
+ * channel. It is stored during an upgrade from the oldest storage format, so that old messages are
+ * not delivered again.
  *
- * The result is empty unless the channel is an `append` channel with messages.
+ * The list is empty unless the channel is a message log (`append`) that has messages.
  */
 export function groupStartMark(
   { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },
@@ -85,9 +85,9 @@ export function clientOfReader(reader: string): string | undefined {
 }
 
 /**
- * Adds each session's read position to the broadcast log (the stored messages for offline
- * sessions). Snapshots and databases store these positions with the log, and not with the sessions.
- * Any other channel is returned unchanged.
+ * Prepares a channel for saving. If it is the internal log of messages for offline sessions, the
+ * result also has each session's read position, because those are saved with that log. Any other
+ * channel is returned unchanged.
  */
 export function withSessionCursors<Channel extends ChannelImage>(
   channel: Channel,
@@ -105,8 +105,8 @@ export function withSessionCursors<Channel extends ChannelImage>(
 }
 
 /**
- * Returns the broadcast log (the stored messages for offline sessions) without the sessions' read
- * positions. Any other channel is returned unchanged.
+ * Removes the sessions' read positions from `channel`, if it is the internal log of messages for
+ * offline sessions. Any other channel is returned unchanged.
  */
 export function withoutSessionCursors<Channel extends ChannelImage>(channel: Channel): Channel {
   if (channel.name !== BROADCAST_LOG) return channel;

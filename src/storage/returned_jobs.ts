@@ -17,8 +17,8 @@ export interface ReturnedJob {
 interface ReturnedJobSlot extends ReturnedJob {
   due: boolean;
   /**
-   * The index of this job in the heap array that holds it. That is the heap of ready jobs if `due`
-   * is true, and otherwise the heap of waiting jobs.
+   * This job's position in the array of the binary heap that holds it. There are two heaps: one for
+   * jobs whose retry delay has ended (`due` is true), and one for jobs that still wait.
    */
   index: number;
 }

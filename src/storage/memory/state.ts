@@ -18,16 +18,18 @@ export interface ChannelSnapshot {
    */
   readonly packed?: PackedRecords;
   /**
-   * The stored messages of an `append` or `latest` channel. For `append`, they are in offset order.
-   * For `latest`, they include markers for deleted topics, and are in offset order only when loaded
-   * from a snapshot.
+   * The channel's stored messages. A queue leaves this list empty.
+   *
+   * - A message log (`append` channel) lists them in offset order.
+   * - A last-value store (`latest` channel) also lists markers for deleted topics. Its list is in
+   *   offset order only when loaded from a snapshot.
    */
   readonly records: readonly StoredRecord[];
   /** The jobs of a queue in offset order. */
   readonly jobs: readonly Job[];
   /**
-   * The read positions of the consumers of an `append` channel. Positions in the broadcast log (the
-   * stored messages for offline sessions) are kept with each session instead.
+   * The offset that each consumer has reached in a message log (an `append` channel). The broker's
+   * internal log for offline sessions is an exception: its offsets are kept with each session.
    */
   readonly positions: readonly Position[];
   readonly holds: readonly Hold[];

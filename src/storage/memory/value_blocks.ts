@@ -7,7 +7,10 @@ import type { StoredRecord } from "../record.ts";
  * blocks in the order in which they were added.
  */
 export class ValueBlock {
-  /** The values of the block. A removed value leaves its slot undefined. */
+  /**
+   * The block's slots. Each slot holds the latest message of one topic, or undefined if that topic
+   * was removed.
+   */
   readonly places: (StoredRecord | undefined)[] = [];
   live = 0;
   summary = new ValueSummary();
@@ -22,8 +25,8 @@ export class ValueBlock {
   }
 
   /**
-   * Rebuilds the block's summary, which scans use to skip the block. The new summary no longer
-   * covers removed or replaced values.
+   * Rebuilds the summary of the topics, offsets and times in this block. Scans use the summary to
+   * skip blocks without a match. Rebuilding removes the traces of deleted and replaced messages.
    */
   summarize(): void {
     this.summary = new ValueSummary();
@@ -45,9 +48,11 @@ export class ValueBlock {
 }
 
 /**
- * Holds the latest message of each topic, indexed by topic and grouped into blocks. Each block has
- * a summary, so that a scan can skip blocks without matches. A replaced value keeps its slot. A
- * topic that is removed and set again gets a new slot at the end.
+ * Holds the latest message of each topic. The messages are grouped into blocks, so that a scan can
+ * skip a whole block that has no match.
+ *
+ * Each topic has a fixed slot in a block, and a newer message reuses that slot. A topic that is
+ * removed and set again gets a new slot at the end.
  */
 export class ValueBlocks {
   readonly #places = new Map<string, number>();
@@ -83,8 +88,9 @@ export class ValueBlocks {
   }
 
   /**
-   * Returns the blocks that a scan has to read. The callback `may` gets each block's summary, and
-   * returns false to skip the block.
+   * Returns the blocks of messages that a scan has to read.
+   * @param may given a summary of a block's topics, offsets and times, returns true if the block
+   *   might hold a match
    */
   blocks(may: (summary: ValueSummary) => boolean): ValueBlock[] {
     const blocks: ValueBlock[] = [];
@@ -93,9 +99,10 @@ export class ValueBlocks {
   }
 
   /**
-   * Yields the stored values, block by block. The callback `may` gets each block's summary, and
-   * returns false to skip the block. Topics added during the iteration are skipped, so the
-   * iteration always ends.
+   * Yields the latest message of each topic, block by block. Topics added during the iteration are
+   * skipped, so the iteration always ends.
+   * @param may given a summary of a block's topics, offsets and times, returns false to skip the
+   *   block
    */
   *values(may: (summary: ValueSummary) => boolean = () => true): Generator<StoredRecord> {
     const end = this.#end;

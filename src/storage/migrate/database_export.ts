@@ -80,8 +80,9 @@ export class DatabaseExport implements StorageExport {
   readonly names: readonly string[];
   readonly #channels = new Map<string, SourceChannel>();
   /**
-   * The database from which channel offsets and read positions are read. If the file has an older
-   * schema, this is an upgraded in-memory copy of those tables.
+   * The database from which the tables `channels` and `positions` are read, always in the current
+   * schema version. Normally this is the exported file itself. For an older file, it is an upgraded
+   * in-memory copy of the two tables.
    */
   readonly #current: DatabaseSync;
 
@@ -139,9 +140,9 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Reads the sessions and shared subscription groups. If the database has an older schema, a copy
-   * of their tables is upgraded first. The channel tables are upgraded separately, so a damaged
-   * session does not prevent the export of channels.
+   * Reads the sessions and shared subscription groups. If the database has an older schema, they
+   * are read from an upgraded in-memory copy of their tables. That copy is made only here, so that
+   * a damaged session does not prevent the export of channels.
    */
   #sessions(): Pick<StorageImage, "sessions" | "groups"> {
     if (this.#current === this.database) return storedSessions(this.database);
@@ -180,8 +181,8 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Returns the names of channels that have data but no row in the `channels` table. The next and
-   * lowest offsets of such a channel are lost, so it cannot be exported.
+   * Returns the names of channels that have data but no row in the `channels` table. Such a channel
+   * cannot be exported, because the missing row held its oldest and next offset.
    */
   strays(): string[] {
     const strays = new Set<string>();
@@ -196,8 +197,9 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Describes the rows that are not migrated because in-memory storage cannot hold them, with a
-   * count per table. They are in the AMQP tables, the ingest tables and the operator's own tables.
+   * Lists the data that a migration to in-memory storage leaves out, with one text per table, such
+   * as "3 rows of readings". In-memory storage cannot hold AMQP data, ingest tables (messages
+   * stored as SQL rows) or tables that the operator created.
    */
   leftBehind(): string[] {
     if (this.#count("sqlite_schema") === 0) return [];

@@ -212,7 +212,10 @@ class NewDatabase {
     syncDirectory(dirname(this.path));
   }
 
-  /** Closes and removes the database. An empty file would block the next migration attempt. */
+  /**
+   * Closes and deletes the unfinished database file. A migration refuses to overwrite a file, so
+   * even an empty one would block the next attempt.
+   */
   discard(): void {
     this.database.close();
     removeDatabase(this.path);

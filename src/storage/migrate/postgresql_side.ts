@@ -48,8 +48,8 @@ export async function asOwner(
 }
 
 /**
- * Rebuilds the configuration of a rollup (a table of aggregates) and of the table that it
- * aggregates. It uses the definition and column types stored in the database.
+ * Converts the stored JSON definition of a rollup (a table of aggregates) back into configuration
+ * objects. Returns the rollup's source table and the rollup.
  */
 export function storedRollup(
   name: string,

@@ -21,8 +21,8 @@ export class SnapshotImport implements StorageImport {
   readonly #writer: SnapshotWriter;
   #begun = false;
   /**
-   * The files written so far, used to detect file names that differ only in case. The key is the
-   * file name in lower case, and the value is the file's first channel.
+   * The files written so far, used to detect file names that differ only in case. Maps each
+   * lower-case file name to the name of the first channel in that file.
    */
   readonly #written = new Map<string, string>();
 
@@ -57,9 +57,8 @@ export class SnapshotImport implements StorageImport {
   }
 
   /**
-   * Finishes the import. If no snapshot was written, it removes the manifest (the list of snapshot
-   * files), which would block the next attempt. Nothing needs flushing, because each file was
-   * flushed when it was written.
+   * Finishes the import. If no snapshot file was written, it deletes the manifest (the list of
+   * snapshot files). A leftover manifest would make the next migration refuse the directory.
    */
   finish(): Promise<void> {
     if (this.#written.size === 0) this.#remove(MANIFEST_FILE);

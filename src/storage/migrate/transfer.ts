@@ -78,8 +78,8 @@ export async function transfer(
 }
 
 /**
- * Returns true if a unit of exported data, such as a channel, need not be copied. That is the case
- * if a broker would start in the same state without it.
+ * Returns true if the exported data is empty, so that the migration can skip it. Empty means that a
+ * broker would start in the same state without this data.
  */
 function isUnused({ channels, sessions, groups }: StorageImage): boolean {
   return sessions.length + groups.length === 0 && channels.every((channel) => {
@@ -100,8 +100,8 @@ function measure(channel: ChannelImage) {
 }
 
 /**
- * Wraps the message lists of `image` (a unit of exported data), so that iterating over them
- * regularly calls `show` with the progress.
+ * Returns the exported data `image` with progress reporting added. While its messages are iterated,
+ * `show` is regularly called with a text such as "1000 of 5000 entries".
  */
 function withProgress(image: StorageImage, show: (text: string) => void): StorageImage {
   const total = image.channels.reduce((sum, channel) => sum + entriesOf(channel), 0);

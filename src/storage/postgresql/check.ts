@@ -283,8 +283,9 @@ async function checkChannel(
 }
 
 /**
- * Checks that each of the given messages is in its channel's index of topics and times. The newest
- * messages may not be indexed yet, which is not an error.
+ * Reports each of the given messages that is missing from its channel's search index (by topic and
+ * time). Messages newer than the end of the stored index are not reported, because indexing lags
+ * behind.
  */
 async function checkSegments(
   runner: Runner,

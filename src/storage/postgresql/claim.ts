@@ -17,9 +17,9 @@ export const TRY_LOCK = `pg_try_advisory_lock(${Lock.Owner}, ${THIS_SCHEMA}::int
 export interface LockWaitOptions {
   readonly signal?: AbortSignal;
   /**
-   * True if the PostgreSQL server has just come back from an outage. The outage released the active
-   * broker's lock. This broker then waits one lease period, so that the active broker can take its
-   * lock back first.
+   * True if the PostgreSQL server has just come back from an outage. This broker then waits one
+   * lease period before it tries to lock the schema. The wait lets the broker that held the lock
+   * before the outage take it back first.
    */
   readonly afterOutage?: boolean;
   /**

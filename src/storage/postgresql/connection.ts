@@ -130,7 +130,9 @@ export class PostgresqlConnection implements Runner {
 
   /**
    * Runs the statements in one round trip. Without an explicit BEGIN they form one transaction.
-   * @throws ConnectionLost, or the server's error, after which nothing of the transaction is stored
+   * @throws ConnectionLost if the connection fails
+   * @throws PostgresError if PostgreSQL rejects a statement. Nothing of the transaction is then
+   *   stored.
    */
   async run(statements: readonly Statement[]): Promise<Rows[]> {
     if (this.#lost !== undefined) throw this.#lost;

@@ -16,8 +16,8 @@ import { rowsOf, type Runner } from "./statement.ts";
 const LONGEST_PAUSE_MS = 500;
 
 /**
- * How long to wait for a response from the server during startup. Startup has its own timeout
- * because creating the tables can be slow. After startup, the timeout equals the lease time.
+ * How long to wait for a response from PostgreSQL during startup, when creating the tables can be
+ * slow. After startup, the timeout is the configured duration of the broker's lease on the schema.
  */
 const SILENCE_AT_START_MS = 10_000;
 
@@ -117,10 +117,10 @@ export class Ownership {
   }
 
   /**
-   * Opens another connection to the primary server, and retries for the configured wait time.
-   * @param since the time at which the wait began. If a server outage began earlier, the wait is
-   *   counted from the outage. `Infinity` means to retry for as long as this broker owns the
-   *   schema.
+   * Opens another connection to the primary PostgreSQL server. It retries until the timeout
+   * `waitMs` has passed.
+   * @param since the time from which the timeout counts, unless a server outage began earlier. Pass
+   *   `Infinity` to retry for as long as this broker owns the schema.
    */
   async connect(options: ConnectionOptions, since: number): Promise<PostgresqlConnection> {
     for (;; await sleep(LOOK_EVERY_MS)) {

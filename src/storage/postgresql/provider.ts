@@ -33,9 +33,9 @@ import { countUsage, USED } from "./usage.ts";
 import { PostgresqlWriter } from "./writes/writer.ts";
 
 /**
- * The size limits of one transaction: the number of publishes (`entries`) and the number of other
- * writes. Large batches are worthwhile, because each transaction costs a network round trip and
- * usually a disk flush.
+ * The most publishes (`entries`) and the most other writes (`writes`) that are batched into one
+ * transaction. Large batches are worthwhile, because each transaction costs a network round trip
+ * and usually a disk flush.
  */
 const GROUP_SIZES = { entries: 1024, writes: 64 };
 
@@ -93,8 +93,8 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   #bytesOnDisk = 0;
   #measuring: Timer | undefined;
   /**
-   * True while the server's response to the running transaction is overdue. The response is overdue
-   * after the configured wait time.
+   * True while the running transaction has waited longer than the timeout `waitMs` for a response
+   * from PostgreSQL.
    */
   #stalled = false;
   /**
@@ -251,8 +251,9 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /**
-   * Returns an adapter that connects the queue of pending writes to `writer`. If a transaction gets
-   * no response within the configured wait time, the writes still in the queue are refused.
+   * Returns the object through which the queue of pending writes sends each batch to `writer`. If
+   * PostgreSQL does not answer a batch within the timeout `waitMs`, the writes still in the queue
+   * fail.
    */
   #writeLink(writer: PostgresqlWriter, transactions: PostgresqlTransactions): Link<WriteRequest> {
     const { timers, waitMs } = this.options;

@@ -7,7 +7,10 @@ import { rowsOf, type Runner, type Statement } from "./statement.ts";
 
 export const SCHEMA_VERSION = 1;
 
-/** The first key of each advisory lock. The second key is the OID of the schema. */
+/**
+ * The ids of the PostgreSQL advisory locks that the broker uses. PostgreSQL identifies a lock by
+ * two integers. The broker passes one of these ids and the OID of its schema.
+ */
 export const Lock = { Creation: 0x73616700, Owner: 0x73616701, Writer: 0x73616702 } as const;
 
 /**

@@ -63,7 +63,10 @@ export function demand(
   return [`SELECT CASE WHEN ${condition} THEN 0 ELSE ${raise} END`, ...values, sentence];
 }
 
-/** Returns one array for each field of the items, which is the form that SQL's `unnest` takes. */
+/**
+ * Converts rows to columns for SQL's `unnest`. For each name in `fields`, it returns an array of
+ * that field's values in `items`.
+ */
 export function columnsOf<T>(items: readonly T[], ...fields: (keyof T)[]): Scalar[][] {
   return fields.map((field) => items.map((item) => item[field] as Scalar));
 }
@@ -80,14 +83,12 @@ export function unnest(first: number, types: readonly string[]): string {
 }
 
 /**
- * Returns an SQL condition that finds rows of `table` by a list of keys, with one index lookup per
- * key.
- *
- * A plain `= ANY` could be much slower on the second column of a primary key. A plan made for an
- * empty table would scan all rows of the channel.
- * @param test the SQL that matches one key. It refers to the key's parts by the names `one` and
- *   `two`.
- * @param arrays one SQL array for each part of the key
+ * Returns an SQL condition that selects the rows of `table` whose keys are in a list. It forces one
+ * index lookup per key. With a plain `= ANY`, PostgreSQL could scan all rows of a channel, if it
+ * planned the query while the table was empty.
+ * @param test the SQL condition that matches one key. A key has up to two columns, whose values are
+ *   named `one` and `two`.
+ * @param arrays the list of keys, as one SQL array per key column
  */
 export function keyed(table: string, test: string, ...arrays: string[]): string {
   const names = ["one", "two"].slice(0, arrays.length);

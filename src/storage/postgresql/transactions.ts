@@ -59,7 +59,8 @@ export class PostgresqlTransactions implements Runner {
 
   /**
    * Runs `writes` and then `reads` as one transaction in one round trip, and returns the rows of
-   * `reads`. If the transaction commits but the response is lost, `reads` run again.
+   * `reads`. If the transaction commits but its response is lost, only `reads` are repeated, to get
+   * those rows.
    */
   send(writes: readonly Statement[], reads: readonly Statement[]): Promise<Rows[]> {
     return this.#attempt(async (connection) => {
@@ -107,11 +108,11 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs `work` on the writing connection. If the connection is lost, reconnects and retries for
-   * the configured wait time.
+   * Runs the callback `work` on the connection that is used for writes. If the connection is lost,
+   * it reconnects and retries until the timeout `waitMs` has passed.
    *
-   * An error normally means that nothing was stored. The exception is when this broker has lost
-   * ownership of the schema. The outcome is then unknown.
+   * If this method throws, nothing was stored, unless this broker has lost ownership of the schema.
+   * In that case the write may or may not have been stored.
    */
   async #attempt<T>(work: (connection: PostgresqlConnection) => Promise<T>): Promise<T> {
     const { ownership } = this;
@@ -148,11 +149,11 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs statements that end in a commit. If replication is required, throws when the commit may
-   * not have reached the standby server.
+   * Runs statements that end in a commit, and checks that the commit was replicated if the
+   * configuration requires that.
    *
-   * PostgreSQL reports success even if its wait for the standby was cancelled, and only adds a
-   * warning. Any warning therefore counts as a failure.
+   * PostgreSQL reports success, with only a warning, if its wait for the standby server was
+   * cancelled. So when replication is required, any warning makes this method throw.
    */
   async #durably(
     connection: PostgresqlConnection,

@@ -34,9 +34,9 @@ export interface DecodedSession {
 
 /**
  * Decodes the body of a snapshot file that holds channels. Payloads are not copied, but share the
- * memory of `body`. If the callback `packed` returns true for an `append` channel, that channel's
- * records stay encoded.
- *
+ * memory of `body`.
+ * @param packed given the name of a message log (an `append` channel), returns true to keep its
+ *   records as encoded bytes, which saves memory
  * @throws SnapshotFault if the body is damaged
  */
 export function decodeChannels(

@@ -43,9 +43,9 @@ export interface LoadedSnapshot {
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
   /**
-   * The number of unfinished QoS 2 publishes that were dropped during loading. They are dropped if
-   * their snapshot is older than the last shutdown. The clients may have reused those packet ids
-   * since then.
+   * The number of QoS 2 publishes awaiting PUBREL that were dropped because their snapshot file is
+   * older than the last shutdown. Their clients might have reused the packet ids since that file
+   * was written.
    */
   readonly abandonedHolds: number;
   /** The time of the last shutdown, or 0n if there are no snapshots. */

@@ -66,15 +66,16 @@ export interface LoadedLog {
 }
 
 /**
- * Combines the loaded sessions with their read positions. The positions come from another file, the
- * log of the sessions' pending messages. A session without a position has ended, and is dropped.
+ * Gives each loaded session its read position in `log`, the stored log of messages for persistent
+ * sessions. A session without a position has ended, and is dropped.
  *
- * An unacknowledged delivery from that log is dropped in two cases:
+ * A session's unacknowledged delivery of a message from `log` is dropped in two cases:
  *
  * - The log no longer has the message.
- * - The message is before the session's position, and did not come through a shared subscription.
+ * - The session has already read past the message, and did not get it through a shared
+ *   subscription.
  *
- * Deliveries from a channel are always kept.
+ * Unacknowledged deliveries from any other channel are kept.
  *
  * @throws SnapshotFault if a session has more unacknowledged deliveries than its Receive Maximum,
  *   or a delivery is past the end of the log

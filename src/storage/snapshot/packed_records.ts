@@ -25,14 +25,14 @@ interface RecordChunk {
 }
 
 /**
- * Holds the records of a message log in memory as encoded bytes, and decodes them on demand. The
- * bytes take a third of the memory of objects. They have the snapshot file's format, so startup
- * does not create millions of objects.
+ * Holds the records of a message log in memory as encoded bytes, and decodes them on demand. This
+ * takes a third of the memory that objects would. The encoding is that of the snapshot file, so
+ * startup need not decode the records.
  *
- * The records are kept in chunks, which are removed from the front. After startup, all chunks point
- * into one buffer that holds the loaded file. That buffer cannot be freed while any chunk points
- * into it. So for each removed chunk, one chunk from the end is copied out of the buffer. The
- * buffer is therefore freed when half of the chunks are gone.
+ * The records are grouped into chunks, and the oldest chunk is removed first. After startup, all
+ * chunks share the buffer of the loaded file, which cannot be freed while any of them uses it. To
+ * free it sooner, each removal of a chunk also copies one of the newest chunks into its own buffer.
+ * The file's buffer is then unused once half of the chunks are removed.
  */
 export class PackedRecords {
   #pieces: RecordChunk[];

@@ -57,8 +57,9 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the manifest, which lists the snapshot files of this shutdown. If `files` includes the
-   * sessions' message log, the sessions file is listed too.
+   * Writes the manifest, which lists the snapshot files of this shutdown. The sessions file is
+   * always saved together with the file of the sessions' pending messages. If `files` has the
+   * latter, the manifest lists both.
    */
   manifest(files: readonly ChannelsFile[]): Promise<void> {
     const entries = files.map(manifestEntry);
@@ -134,9 +135,9 @@ function manifestEntry({ file, stores }: ChannelsFile): ManifestEntry {
 }
 
 /**
- * Prepares a channel for writing to a snapshot. The values of a `latest` channel are sorted by
- * offset. The broadcast log (the stored messages for offline sessions) gets each session's read
- * position.
+ * Returns a channel in the form in which it is written to a snapshot file. A last-value store
+ * (`latest` channel) has its messages sorted by offset. The internal log of messages for offline
+ * sessions has the sessions' read positions added.
  */
 function asStored(channel: ChannelSnapshot, { sessions }: ProviderState): ChannelSnapshot {
   if (channel.kind !== "latest") return withSessionCursors(channel, sessions);

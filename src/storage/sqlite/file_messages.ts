@@ -81,8 +81,9 @@ export interface Opened extends OpenedContents {
   readonly pageSize: number;
   readonly pages: number;
   /**
-   * The size limit `max_bytes` as two page counts. Publishes are refused at `publish` pages, and
-   * all other writes at `total` pages. Undefined if the database has no size limit.
+   * The database's size limits in pages, derived from the setting `max_bytes`, or undefined if
+   * there is no limit. Publishes are refused when the database reaches `publish` pages. Other
+   * writes are allowed up to `total` pages.
    */
   readonly ceiling: { readonly publish: number; readonly total: number } | undefined;
 }

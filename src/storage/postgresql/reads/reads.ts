@@ -193,9 +193,9 @@ export class PostgresqlReads {
   }
 
   /**
-   * Executes several reads of one channel, each with its own topic filters. All messages are
-   * fetched in one round trip. One call does limited work, so the last reads in the list may be
-   * left out.
+   * Serves a list of read requests for one channel. Each request gets the messages that match its
+   * topic filters, and all messages are fetched in one round trip. When the work limit
+   * `WORK_A_READ` is reached, the remaining requests are left out of the result.
    */
   async #matching(
     runner: Runner,

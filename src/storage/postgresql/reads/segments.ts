@@ -16,8 +16,8 @@ const CACHED_BYTES = 16 * 1024 * 1024;
  */
 const AT_ONCE = 32;
 /**
- * Limits the index searches of one read with topic filters, so that the read does not block the
- * event loop. The searches are counted as index segments times topic filters.
+ * The most index lookups that one read of messages may make, so that it does not block the event
+ * loop. Checking one topic filter against one segment of the topic index counts as one lookup.
  */
 export const WORK_A_READ = 1024;
 
@@ -46,8 +46,8 @@ export class PostgresqlSegments {
   readonly #growing = new Map<number, Growing[]>();
 
   /**
-   * @param unsealed shows how much of each channel's message index is stored. The index is stored
-   *   in numbered segments, and each entry is the number of the first missing segment.
+   * @param unsealed for each channel, the number of the first index segment that is not yet stored
+   *   in the database. A segment indexes the messages in a fixed range of offsets.
    */
   constructor(
     private readonly states: readonly ChannelState[],
@@ -234,8 +234,8 @@ export class PostgresqlSegments {
 }
 
 /**
- * Returns true if a channel's messages are indexed by topic and time. Only `append` channels are
- * indexed. The broker's internal log for persistent sessions is an exception, because it is read
+ * Returns true if a channel's messages are indexed by topic and time. All message logs (`append`
+ * channels) are indexed, except the broker's internal log for persistent sessions. That log is read
  * only by offset.
  */
 function isSegmented({ kind, channel }: ChannelState): boolean {
@@ -243,8 +243,9 @@ function isSegmented({ kind, channel }: ChannelState): boolean {
 }
 
 /**
- * Extends a segment of the message index up to the offset `end`, by reading the missing messages.
- * @return the newest timestamp among the added messages
+ * Reads a channel's messages from the end of the index segment `segment` up to the offset `end`,
+ * and adds their topics to the segment.
+ * @return the newest timestamp among those messages
  */
 async function fill(
   runner: Runner,

@@ -23,8 +23,8 @@ export class ValueAges {
   readonly #summaries = new Map<number, { readonly summary: ValueSummary; whole: boolean }>();
 
   /**
-   * Updates a channel's cached oldest timestamps and earliest expiry time with the values that were
-   * just committed.
+   * Records the timestamps and expiry times of newly committed messages. The cache keeps the
+   * earliest times for each channel, to tell when the next message can expire.
    */
   add(store: number, rows: readonly Pick<Unpacker, "timestamp" | "payload" | "props">[]): void {
     const known = this.#summaries.get(store);

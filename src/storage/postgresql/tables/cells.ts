@@ -15,8 +15,9 @@ import { utf8Length } from "../../record.ts";
 import { columnValue, foundAt } from "../../tables/column_values.ts";
 
 /**
- * The SQL type of each column type. INTEGER is `numeric`, so that it keeps fractions and very large
- * numbers exactly.
+ * Maps each column type in the broker's configuration to a PostgreSQL type. INTEGER maps to
+ * `numeric`, because a payload can supply a fraction or a very large number, which must be kept
+ * exactly.
  */
 export const SQL_TYPES: Readonly<Record<ColumnType, string>> = {
   TEXT: "text",
@@ -26,9 +27,9 @@ export const SQL_TYPES: Readonly<Record<ColumnType, string>> = {
 };
 
 /**
- * The longest text stored in an indexed column, in bytes. PostgreSQL refuses index entries above
- * about 2,700 bytes. For a longer text the column is NULL, and the text stays in the stored JSON
- * payload.
+ * The maximum length in bytes of a text in an indexed column. A longer text is stored as NULL, but
+ * remains in the row's JSON payload. PostgreSQL refuses index entries above about 2,700 bytes, and
+ * one entry can hold several columns.
  */
 export const LONGEST_INDEXED = 512;
 

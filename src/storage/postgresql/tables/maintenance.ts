@@ -14,8 +14,8 @@ import { cellMaker, LONGEST_INDEXED, SQL_TYPES } from "./cells.ts";
 import { changesOf, createIndex, indexName, storedIndexes } from "./schema.ts";
 
 /**
- * Up to this many rows, a table's new columns and indexes are completed at startup. For a larger
- * table this is done in the background.
+ * The largest table, in rows, for which startup waits until newly configured columns are filled and
+ * indexes are built. For a larger table, that work runs in the background.
  */
 const ROWS_AT_START = 10_000;
 const ROWS_A_PIECE = 500;

@@ -207,9 +207,9 @@ async function changesOfColumns(
 }
 
 /**
- * Returns true if a column's stored `definition` still matches its configuration, `column`. The
- * definition is normally stored as JSON. In a table migrated from SQLite, the definition is
- * SQLite's CREATE TABLE statement.
+ * Returns true if the `definition` stored in the database matches the configured `column`. The
+ * definition is either the column's configuration as JSON or, after a migration from SQLite, a
+ * CREATE TABLE statement.
  */
 function defines(definition: string, column: Column): boolean {
   return definition === JSON.stringify(column) || definition.includes(sqliteDefinition(column));

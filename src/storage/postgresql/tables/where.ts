@@ -11,8 +11,9 @@ export class PostgresqlWhere {
   constructor(readonly values: Scalar[] = []) {}
 
   /**
-   * Adds a parameter and returns its placeholder. A number that a `bigint` might not hold is cast
-   * to `numeric`. Other values take the type of their column.
+   * Adds a query parameter and returns its placeholder, such as `$3`. A fraction or a very large
+   * number is cast to `numeric`, because it may not fit PostgreSQL's `bigint`. PostgreSQL infers
+   * the type of all other values.
    */
   bind(value: Scalar): string {
     const odd = typeof value === "number"

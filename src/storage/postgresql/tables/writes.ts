@@ -22,9 +22,9 @@ const TRIM_ROWS = 1000;
  */
 export class TableWrites {
   /**
-   * The highest row id of each table, recorded at each jump of the system clock. The key numbers
-   * the periods between jumps. The ids show which rows were written before a jump and need their
-   * timestamps corrected.
+   * Tells which rows were written before a jump of the system clock, so that their timestamps can
+   * be corrected. Maps the sequence number of each jump to the highest row id that each table had
+   * then.
    */
   readonly #beforeEpoch = new Map<bigint, number[]>();
   readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
@@ -88,9 +88,9 @@ export class TableWrites {
   }
 
   /**
-   * Returns each table's highest row id at the start of `epoch`. An epoch is the period between two
-   * jumps of the system clock. The ids show which rows need their timestamps corrected after a
-   * jump.
+   * Returns the highest row id that each table had when the system clock jumped. Rows up to that id
+   * need their timestamps corrected.
+   * @param epoch the sequence number of the clock jump
    */
   async #before(epoch: bigint): Promise<number[]> {
     if (!this.#beforeEpoch.has(epoch)) {

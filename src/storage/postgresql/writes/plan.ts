@@ -8,7 +8,10 @@ export interface Plan {
   readonly statements: readonly Statement[];
   /** Computes the write's return value from the results of its statements. */
   value?(results: Rows[]): unknown;
-  /** The indexes of the channels whose counters (offsets and size) this write changes. */
+  /**
+   * The channels whose offsets or size this write changes. Each is given by its position in the
+   * list of channels.
+   */
   readonly stores?: readonly number[];
 }
 

@@ -227,11 +227,10 @@ export async function planPublishes(
 }
 
 /**
- * Adds to `statements` the SQL that stores the latest value of each topic. If a topic has several
- * messages in `rows`, only the last is written.
- *
- * Returns the messages that are assigned an offset. An empty message deletes the topic's value, and
- * is assigned no offset if there is nothing to delete.
+ * Adds to `statements` the SQL that stores the latest message of each topic in `rows`. A message
+ * with an empty payload deletes the topic's stored message.
+ * @return the messages that need a new offset. A deletion is left out if its topic has no stored
+ *   message, or if it clears a retained message.
  */
 async function planValues(
   channel: string,

@@ -19,10 +19,10 @@ const noSession = (client: string) =>
 
 /**
  * Returns the statements that load all stored sessions at startup. They first delete inconsistent
- * rows that a crash or a move from other storage left behind.
- *
- * Sessions that were connected count as offline since `now`. If `diskFull` is true, that time is not
- * stored, because an UPDATE needs space. A further restart then counts from its own time.
+ * rows left by a crash or a migration.
+ * @param now the disconnect time for sessions that were still connected when the broker stopped
+ * @param diskFull if true, that disconnect time is not stored, because an UPDATE needs space. The
+ *   next startup then assigns a new disconnect time.
  */
 export function planLoad(now: bigint, diskFull: boolean): Plan {
   return {

@@ -9,9 +9,9 @@ import type { Plan } from "./plan.ts";
 const PAGES_A_PIECE = 64;
 
 /**
- * A special page number that marks the final batch of a timestamp correction. Timestamps are
- * corrected after a clock jump, a few table pages per batch. Rows can move to other pages during
- * that work, so the final batch scans the whole table.
+ * A special page number that means "scan the whole table". After a clock jump, stored timestamps
+ * are corrected a few table pages at a time. Rows can move between pages meanwhile, so a final full
+ * scan corrects the rows that were missed.
  */
 const LAST_PIECE = -1;
 

@@ -32,8 +32,9 @@ import { planWrite } from "./writes.ts";
 const ROOM_FOR_WRITES = 64 * 1024;
 
 /**
- * Selects the counters (next offset, oldest offset, size and number of entries) of some channels.
- * `$1` holds the channels' indexes and `$2` their names.
+ * SQL that reads the next offset, oldest offset, size and message count of the channels named in
+ * `$2`. `$1` holds a number for each of those names, which is returned to identify the channel's
+ * row.
  */
 export const COUNTERS_SQL =
   `SELECT ($1::int[])[array_position($2::text[], name)], next, floor, bytes, entries
@@ -68,8 +69,8 @@ export class PostgresqlWriter {
   #evicted: Offset[] | undefined;
 
   /**
-   * @param used the stored bytes that count against the storage size limit, as of the last
-   *   transaction
+   * @param used the number of bytes in use after the last transaction. It is compared with the
+   *   storage size limit.
    */
   constructor(private readonly deps: WriterDependencies, public used: number) {}
 
@@ -190,8 +191,10 @@ export class PostgresqlWriter {
   }
 
   /**
-   * Returns a statement that fails the transaction if storage exceeds its size limit. Returns an
-   * empty list if there is no limit. A transaction that does not increase the usage always passes.
+   * Returns a statement that fails the transaction if it has increased the storage usage beyond the
+   * size limit. The list is empty if no limit is configured.
+   * @param reserve true if the transaction may use the space that is reserved for writes other than
+   *   publishes
    */
   #bound(reserve: boolean, more = 0): Statement[] {
     const { maxBytes, reserveBytes } = this.deps;

@@ -13,8 +13,9 @@ const COPY_AFTER_BYTES = 16 * MIB;
  */
 const RESET_AFTER_BYTES = 64 * MIB;
 /**
- * Writes are paused during a checkpoint if the write-ahead log grows this far beyond its normal
- * limit of 64 MiB. Such growth means that the disk cannot keep up with the writes.
+ * How many bytes the write-ahead log may grow past its restart threshold (normally 64 MiB) while a
+ * checkpoint runs. Beyond that, the disk is not keeping up, so writes are paused until the
+ * checkpoint ends.
  */
 const HOLD_AFTER_BYTES = 48 * MIB;
 /**
@@ -23,9 +24,9 @@ const HOLD_AFTER_BYTES = 48 * MIB;
  */
 const RETRY_AFTER_BYTES = 16 * MIB;
 /**
- * The maximum number of bytes that the writer thread may checkpoint itself, because no write can
- * run meanwhile. If the write-ahead log has more left to copy, the background thread runs another
- * checkpoint first.
+ * How much of the write-ahead log may be left for the writer thread to checkpoint before it
+ * restarts the log. The amount is small because that checkpoint blocks all writes. If more is left,
+ * another background checkpoint runs first, up to `MOST_PASSES` in total.
  */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;
@@ -84,8 +85,8 @@ export class CheckpointScheduler {
   }
 
   /**
-   * Resets the sizes that trigger the next checkpoint and the next restart. Called after the
-   * write-ahead log has restarted.
+   * Resets the log sizes at which the next checkpoint and the next log restart are due. Called when
+   * SQLite has begun to write the write-ahead log from its beginning again.
    */
   #started(): void {
     this.#copiedAtFrames = 0;
