@@ -8,15 +8,16 @@ import {
 import { Fifo } from "../platform/fifo.ts";
 
 /**
- * The maximum number of recent records that a channel caches for consumers that are nearly caught
- * up.
+ * The number of newest messages that a channel (a stored message log) caches in memory. Consumers
+ * that are nearly caught up read them from there.
  */
 export const TAIL_RECORDS = 256;
 const TAIL_BYTES = 1024 * 1024;
 
 /**
- * Caches a channel's newest records without gaps, so that a consumer that is only slightly behind
- * needs no disk read. The cache stays empty while the channel has no consumers.
+ * An in-memory cache of the newest messages of a channel (a stored message log). A consumer that is
+ * only slightly behind then needs no disk read. The cached offsets are consecutive. Nothing is
+ * cached while the channel has no consumers.
  */
 export class Tail {
   readonly #records = new Fifo<StoredRecord>();

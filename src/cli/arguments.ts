@@ -159,8 +159,9 @@ function behindPasswd(argv: readonly string[]): readonly string[] {
 }
 
 /**
- * Reorders flags so that one flag is not mistaken for the value of another. For example,
- * `--check-config --output FILE` becomes `--output --check-config FILE`.
+ * Moves a flag that takes no value ahead of a preceding flag that expects one. Otherwise the parser
+ * would read the second flag as that value. For example, `--check-config --output FILE` becomes
+ * `--output --check-config FILE`.
  */
 function switchesFirst(args: string[]): string[] {
   const flagAt = (i: number) => FLAGS.find(({ name }) => args[i] === `--${name}`);

@@ -5,8 +5,8 @@ export interface Flag {
   /** The flag's arguments as the help text shows them. It is empty if the flag takes none. */
   readonly operands: string;
   /**
-   * True if the flag is a command, and false if it is an option of a command. A command line has
-   * exactly one command.
+   * True if the flag selects what the program does, as `--check-config` does. False if it only
+   * modifies such a command, as `--output` does. A command line has exactly one command.
    */
   readonly command: boolean;
   /** The commands that accept this flag, if the flag is an option and not itself a command. */

@@ -26,11 +26,10 @@ export interface Input {
    */
   lines(): AsyncIterable<string>;
   /**
-   * Asks for passwords: shows each prompt and reads one line without echo. Echo stays off between
-   * the prompts. Returns undefined if the user cancels.
+   * Reads one password for each prompt, without echo. Returns undefined if the user cancels.
    *
-   * If standard input is not a terminal, no prompts are shown. A piped password need not be
-   * repeated, so one line of input is enough.
+   * If standard input is not a terminal, the prompts are not shown. The result can then have fewer
+   * lines than prompts, so that a script need not confirm a password by sending it twice.
    */
   secrets(prompts: readonly string[]): Promise<readonly string[] | undefined>;
 }

@@ -43,11 +43,11 @@ export interface Dependencies {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   readonly input: Input;
-  /** Starts a worker thread. It is absent in tests that use no real files. */
+  /** Starts a worker thread. Tests that use no real files leave this function out. */
   readonly spawn?: (name: string) => Worker;
   /**
-   * Returns a warning for each configured directory that does not exist. It is absent in tests that
-   * use no real files.
+   * Returns a warning for each configured directory that does not exist. Tests that use no real
+   * files leave this function out.
    */
   readonly missingFolders?: typeof missingFolders;
   readonly options: LoadOptions;
@@ -56,7 +56,10 @@ export interface Dependencies {
 const DONE = 0;
 const REFUSED = 1;
 
-/** Returns the dependencies that use the real standard streams and the real file system. */
+/**
+ * Returns the I/O functions that the commands use in production: the process's standard streams and
+ * the real file system. Tests pass substitutes instead.
+ */
 export function realDependencies(
   start: Dependencies["start"],
   emptyDatabaseBytes: number,
@@ -163,8 +166,9 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
 }
 
 /**
- * Runs `--check-config`, which prints the errors or a summary. With `output`, it prints the full
- * configuration to standard output and the summary to standard error.
+ * Runs `--check-config`, which prints the configuration's errors, or a summary if it is valid. If
+ * `output` is true (`--output`), the full configuration goes to standard output and the summary to
+ * standard error.
  */
 function checkConfig(file: string, output: boolean, on: Dependencies): number {
   const loaded = load(file, on);

@@ -83,8 +83,9 @@ const REFUSED = 1;
  */
 const NEW_FILE_MODE = 0o600;
 /**
- * The mode of a new password file if root creates it in a setgid directory. The group may read the
- * file. The Debian package uses such a directory to give the broker's group access.
+ * The mode of a new password file that the file's group must be able to read. It is used when root
+ * creates the file in a setgid directory. The Debian package sets up such a directory, so that the
+ * broker's group can read the file.
  */
 const SERVICE_FILE_MODE = 0o640;
 const SET_GROUP_ID = 0o2000;

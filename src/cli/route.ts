@@ -1,6 +1,7 @@
 /**
- * Implements `--route`, which shows the channel that stores a topic, or the channels that a filter
- * reads from.
+ * Implements `--route`, which shows where the configuration sends a topic. For a topic, it prints
+ * the channel (configured message store) that stores it. For a topic filter, it prints the channels
+ * that a subscriber would read.
  */
 import { BridgeRoutes, type Crossing } from "../bridge/describe.ts";
 import { plain } from "../config/finding.ts";
@@ -32,8 +33,10 @@ export interface RouteStreams {
 }
 
 /**
- * One output line of `--route`. It pairs a topic or filter with a matching channel. `channel` and
- * `why` are null if no channel matches.
+ * One output line of `--route`: a topic or filter (`subject`), and a channel (configured message
+ * store) that it matches. For a topic, `why` is the channel's filter that matched. For a filter,
+ * `why` says what a subscriber gets, such as `replayed`. `channel` and `why` are null if no channel
+ * matches.
  */
 interface RouteLine {
   readonly subject: string;
@@ -67,9 +70,9 @@ export class RouteTable {
   }
 
   /**
-   * Returns the `--route` output for a topic or filter. A topic gives one row, with the channel
-   * that stores it. A filter gives one row for each channel that it can match, sorted by channel
-   * name.
+   * Returns the `--route` output rows, which show the channels (configured message stores) that a
+   * topic or filter matches. A topic gives one row. A filter gives one row for each matching
+   * channel, sorted by name.
    */
   rows(subject: string): RouteLine[] {
     if (/[+#]/.test(subject)) return this.#filterRows(subject);
@@ -91,8 +94,8 @@ export class RouteTable {
   }
 
   /**
-   * Returns the SQL tables into which a message on `topic` is copied. Messages of queue channels
-   * and dead-letter channels are never copied.
+   * Returns the SQL tables into which the broker copies a message published to `topic`. Messages of
+   * work queues and their dead-letter channels are never copied.
    */
   tables(topic: string): readonly string[] {
     if (this.#ingest.isEmpty || /[+#]/.test(topic)) return [];

@@ -9,8 +9,8 @@ import { parsePeer, type PeerAddress } from "./peer.ts";
 import type { Block } from "./settings.ts";
 
 /**
- * The name under which bridges keep their own state in storage. Each storage provider has one store
- * of this name.
+ * The name of the store in which bridges save their internal state. Every storage provider
+ * (configured storage backend) has its own store with this name.
  */
 export const BRIDGE_NOTES = "$saguin/bridges";
 
@@ -34,16 +34,16 @@ export interface BridgeRule {
   readonly direction: "in" | "out" | "both";
   readonly filter: string;
   /**
-   * The template for the topic that a forwarded message gets at the receiving broker. It is
-   * undefined for a rule that forwards in both directions.
+   * The template that rewrites a message's topic when the bridge forwards it. Undefined if the rule
+   * forwards in both directions.
    */
   readonly topic: string | undefined;
   /**
-   * The name and size limit of the buffer for messages that wait to be sent to the remote broker.
-   * Undefined if the rule has no buffer.
+   * The stored buffer for messages that wait to be sent to the remote broker: its name and its size
+   * limit. Undefined if the bridge rule has no buffer.
    *
-   * The buffer is only for topics that no channel stores. It uses the same storage provider as the
-   * sessions.
+   * The buffer is kept in the same storage as the sessions. Messages that a channel (a configured
+   * message store) already holds do not use it.
    */
   readonly keep: { readonly store: string; readonly bytes: number } | undefined;
 }

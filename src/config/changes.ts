@@ -31,8 +31,9 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
 }
 
 /**
- * A placeholder value for a list item, such as a channel or a listener. Configurations are compared
- * as flat maps from path to value. In such a map, the placeholder comes before the item's own keys.
+ * Marks that a list item, such as a listener, exists. Two configurations are compared as flat maps
+ * from key path to text. An item has no text of its own, so its path maps to this marker. The
+ * item's keys follow it in the map.
  */
 const ITEM = "\0";
 

@@ -41,8 +41,9 @@ export interface Configuration extends Fields<"broker"> {
   readonly ingest: IngestConfiguration | undefined;
   readonly bridges: readonly BridgeConfiguration[];
   /**
-   * All channels, sorted by name in UTF-16 code unit order. A queue channel is followed directly by
-   * its dead-letter channel. The order does not affect which channel stores a topic.
+   * All channels (configured message stores), sorted by name in UTF-16 code unit order. As an
+   * exception, each work queue is followed directly by its dead-letter channel. The order has no
+   * effect on routing.
    */
   readonly channels: readonly ChannelConfiguration[];
 }
@@ -85,8 +86,9 @@ interface ListenerBase {
    */
   readonly ignoresProvedName?: boolean;
   /**
-   * Where the configuration file sets `allow_anonymous: true` for this listener: the file position
-   * and the key's path. Undefined if the user did not write that setting.
+   * The file position and path of the `allow_anonymous: true` setting that applies to this
+   * listener. An error message points there if the setting conflicts with the ACL file. Undefined
+   * if the user did not write the setting.
    */
   readonly anonymousKey?: { readonly place: Place; readonly path: string };
 }
@@ -188,7 +190,10 @@ export interface IngestRoute {
    */
   readonly filter: string;
   readonly table: string;
-  /** The payload format. It is absent for JSON, which needs no conversion. */
+  /**
+   * The format of the MQTT payloads that are copied into the SQL table. If absent, the payloads are
+   * JSON.
+   */
   readonly payload?: "text" | "binary" | "cbor" | "sparkplug";
 }
 
@@ -209,8 +214,8 @@ export type ProviderConfiguration =
   | PostgresqlProviderConfiguration;
 
 /**
- * The settings that every storage provider of the given type has. They include the provider's name
- * and its position in the configuration file.
+ * The settings that all storage providers (configured storage backends) of one type have, plus the
+ * provider's name and its position in the configuration file. `Type` is a value such as `"sqlite"`.
  */
 type ProviderBase<Type extends string> = Fields<"broker.storage.providers.*", Type> & {
   readonly name: string;
@@ -285,8 +290,8 @@ interface ChannelConfigurationBase {
   /** The name of the storage provider that holds the channel's messages. */
   readonly storage: string;
   /**
-   * Where the channel's name appears in the configuration file. A dead-letter channel is created
-   * automatically, so it has the position of its queue.
+   * The position of the channel's name in the configuration file, for error messages. A dead-letter
+   * channel is not written in the file, so it uses the position of the queue that it belongs to.
    */
   readonly place: Place;
 }
@@ -301,14 +306,20 @@ export interface AppendChannelConfiguration extends ChannelConfigurationBase {
   readonly retentionPeriodMs: number | undefined;
   readonly retentionBytes: number | undefined;
   readonly maxBytes: number | undefined;
-  /** For a dead-letter channel, the name of its queue. It is undefined for other channels. */
+  /**
+   * If this channel holds the dead letters (failed or expired messages) of a queue, the name of
+   * that queue. Otherwise undefined.
+   */
   readonly deadLetterOf: string | undefined;
 }
 
 export interface LatestChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "latest";
   readonly retentionPeriodMs: number | undefined;
-  /** How long the channel remembers that a topic's value was deleted. Undefined means forever. */
+  /**
+   * How long a last-value channel remembers that a topic's stored message was deleted. It uses this
+   * to tell subscribers that were offline at the time. Undefined means forever.
+   */
   readonly deletionRetentionPeriodMs: number | undefined;
 }
 
@@ -331,8 +342,8 @@ export interface QueueChannelConfiguration extends ChannelConfigurationBase {
 }
 
 /**
- * The delay before a queue delivers a failed job again. The delay is zero, or it grows linearly or
- * exponentially with each attempt. The storage layer's `Backoff` type has the same shape.
+ * The delay before a work queue redelivers a message that a consumer failed to process. The delay
+ * is zero, or it grows linearly or exponentially with each attempt.
  */
 export type BackoffConfiguration =
   | { readonly kind: "none" }

@@ -124,7 +124,7 @@ export function readDocument(
 
 /**
  * Matches the YAML parser's error for an unquoted brace inside a value, as in `{filter: a/{b,c}}`.
- * Any later syntax error in the file is only a consequence of that brace.
+ * Syntax errors after this one are not reported, because the same brace causes them.
  */
 const BRACKET_IN_TEXT = /^Unexpected flow-(map|seq)-start/;
 

@@ -1,11 +1,9 @@
 /**
- * Derives the fields of the broker's configuration object, and their types, from the configuration
- * schema.
+ * Builds the broker's typed configuration object from the schema of configuration keys.
  *
- * Each key with a single value becomes a field. The field has the key's name in camel case, with
- * `Ms` added for a duration: `write_timeout` becomes `writeTimeoutMs`. The key's schema row can set
- * another name with `field`. With `field: false`, no field is derived, and other code converts the
- * key.
+ * Each key with a single value becomes a field with the key's name in camel case. A duration gets
+ * the suffix `Ms`: `write_timeout` becomes `writeTimeoutMs`. The `field` property of a key's
+ * definition overrides the name. With `field: false`, this module skips the key.
  */
 import type { Block } from "./settings.ts";
 import type { Key, Kind } from "./table/key.ts";
@@ -44,17 +42,18 @@ function readNumber(block: Block, name: string): number | undefined {
 type PlainKind = keyof typeof READERS;
 
 /**
- * The TypeScript type of one configuration section, such as `Fields<"broker.limits">`. In some
- * sections, the allowed keys depend on the `type` key. `Type` is then that key's value, such as
- * `"sqlite"`.
+ * The TypeScript type of one configuration section, such as `Fields<"broker.limits">`. Some
+ * sections have a `type` key that decides which other keys are allowed. For those, pass its value
+ * as `Type`, as in `Fields<"channels.*", "queue">`.
  */
 export type Fields<Path extends string, Type extends string = never> = {
   readonly [Row in KeyRow as FieldName<Row, Path, Type>]: KeyValue<Row> | Unset<Row, Type>;
 };
 
 /**
- * Converts the name of a configuration key to its camel-case field name. `Row` is the key's
- * definition. The result is `never` if the section at `Path` has no field for the key.
+ * Computes the field name for a configuration key: `write_timeout` gives `writeTimeoutMs`. `Row` is
+ * the key's definition in the schema. The result is `never` if the key is not a field of the
+ * section at `Path`.
  */
 type FieldName<Row extends Key, Path extends string, Type extends string> = Row extends
   { path: `${Path}.${infer Name}`; kind: { of: PlainKind } }
@@ -80,8 +79,9 @@ type KeyValue<Row extends Key> = Row["kind"] extends { words: readonly (infer Wo
   : NonNullable<ReturnType<(typeof READERS)[Row["kind"]["of"] & PlainKind]>>;
 
 /**
- * This type is `undefined` if a configuration key can have no value, and `never` otherwise. A key
- * can have no value if it accepts `none` or can be absent.
+ * Adds `undefined` to the type of a configuration field that can be unset. It resolves to
+ * `undefined` if the key accepts `none`, or is optional and has no default. Otherwise it resolves
+ * to `never`, which adds nothing to a union.
  */
 type Unset<Row extends Key, Type extends string> = Row["kind"] extends { none: string } ? undefined
   : Row extends { required: true } | { default: string | { of: unknown } } ? never

@@ -45,8 +45,8 @@ export class Findings {
   }
 
   /**
-   * Adds an error about a setting that has no effect and does no harm. `--check-config` fails on
-   * such an error, but the broker still starts.
+   * Records a configuration error that does not prevent startup, because the faulty setting simply
+   * has no effect. `--check-config` still fails on it.
    */
   addHarmless(place: Place, key: string, message: string, value: string): void {
     this.add(place, key, message, value);
@@ -58,8 +58,9 @@ export class Findings {
   }
 
   /**
-   * Keeps the text of a YAML file, so that the error report can search it for typos. A typo that is
-   * found replaces the misleading errors that it caused.
+   * Remembers the text of a YAML file, so that the error report can search it for common typos. If
+   * the report finds any, it lists the typos instead of the file's other errors, which would be
+   * misleading.
    */
   read(file: string, text: string): void {
     this.#texts.set(file, text);
@@ -129,7 +130,10 @@ export function plain(text: string): string {
   return visible(text);
 }
 
-/** Formats a position as `file:line`, for an error message that refers to a second position. */
+/**
+ * Formats a position as `file:line`. Error messages use it to point to a related setting elsewhere
+ * in the configuration.
+ */
 export function at(place: Place): string {
   return `${plain(place.file)}:${place.line}`;
 }

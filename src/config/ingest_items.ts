@@ -1,8 +1,9 @@
 /**
- * Parses the `columns`, `levels` and `index` keys, which define an SQL table for ingested messages.
+ * Parses the configuration keys `columns`, `levels` and `index`. They define an SQL table into
+ * which MQTT messages are copied.
  *
- * The result for each key is a list of strings, because settings cannot hold nested values. Each
- * string is one line of YAML, with nested values written as JSON.
+ * A parsed setting cannot hold nested values, so each key becomes a list of strings. Each string is
+ * one entry, such as `temp: REAL`. Anything nested in an entry is encoded as JSON.
  */
 import type { DocumentNode, MapNode } from "./document.ts";
 import { COLUMN_TYPES, type ColumnType, type DocumentPath } from "./ingest_table.ts";
@@ -35,10 +36,11 @@ function isType(text: string): boolean {
 }
 
 /**
- * Parses a path to a value in a JSON payload, such as `sensors[0].temperature`.
+ * Parses a path to a value in a JSON payload, such as `sensors[0].temperature`, into its keys and
+ * array indexes. Returns undefined if the path is invalid.
  *
- * A payload that is an array is stored as `{"payload": [...]}`. A path that starts with an array
- * index therefore gets the prefix `payload`.
+ * The broker wraps a payload that is an array as `{"payload": [...]}`. To match, the path `[0].a`
+ * is read as `payload[0].a`.
  */
 export function pathOf(text: string): DocumentPath | undefined {
   if (/[\\\p{Cc}]/u.test(text)) return undefined;
@@ -99,16 +101,17 @@ export function readIndexes(node: DocumentNode, refuse: RefuseItem): string[] | 
 }
 
 /**
- * Decodes one item of a `columns`, `levels` or `index` setting. JSON text is parsed, and a plain
- * name is returned unchanged.
+ * Decodes a name or value in the definition of an SQL table (the `columns`, `levels` or `index`
+ * setting). Text that starts with `"`, `[` or `{` is parsed as JSON. Other text is returned
+ * unchanged.
  */
 export function itemOf<T>(text: string): T | string {
   return /^["[{]/.test(text) ? JSON.parse(text) : text;
 }
 
 /**
- * Converts the `name: value` strings of a parsed `columns` or `levels` setting into pairs of name
- * and value.
+ * Splits `name: value` strings, such as `temp: REAL`, into decoded pairs. The strings are the
+ * column definitions of an SQL table, from its `columns` or `levels` setting.
  */
 export function pairsOf<T>(texts: readonly string[]): [name: string, value: T | string][] {
   return texts.map((text) => {

@@ -6,7 +6,10 @@ import { columnIndex, columnName } from "./ingest_names.ts";
 
 export const COLUMN_TYPES = ["TEXT", "REAL", "INTEGER", "TIMESTAMP"] as const;
 
-/** The type of an ingest column. A TIMESTAMP is stored as whole milliseconds since 1970. */
+/**
+ * The type of a column in an SQL table into which messages are copied. A TIMESTAMP is stored as
+ * whole milliseconds since 1970.
+ */
 export type ColumnType = typeof COLUMN_TYPES[number];
 
 /** The object keys and array indexes that lead to a value in a JSON document. */
@@ -17,7 +20,7 @@ export type ColumnSource =
   /** The column takes its value from this level of the topic. The first level is 1. */
   | { readonly level: number };
 
-/** The definition of an ingest table. Its names have passed validation. */
+/** The validated definition of an SQL table into which MQTT messages are copied. */
 export interface IngestTable {
   readonly name: string;
   /**
@@ -45,8 +48,8 @@ export interface Rollup {
   readonly every: string;
   readonly timeZone: string;
   /**
-   * The source table's column that decides the time bucket of a row. `by` lists the columns to
-   * group by, and `values` lists the columns to aggregate.
+   * The timestamp column of the source table. Its value decides in which time bucket a row is
+   * aggregated.
    */
   readonly time: string;
   readonly by: readonly string[];
@@ -97,10 +100,9 @@ export function timeColumnOf(table: IngestTable): string {
 }
 
 /**
- * Returns the indexes to create for a table.
- *
- * The `unique` columns need an index to detect duplicate rows. That index is added unless a
- * configured index already starts with those columns.
+ * Returns the indexes to create for an SQL table: the configured ones, plus one to detect duplicate
+ * rows if the table sets `unique`. The extra index is left out if a configured index already starts
+ * with the `unique` columns.
  */
 export function indexesOf({ name, index, unique }: IngestTable): TableIndex[] {
   const lists: (readonly string[])[] = index.map((keys) => [keys].flat().map(columnName));

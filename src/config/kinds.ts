@@ -28,8 +28,8 @@ import type { Key, Kind, KindOf } from "./table/key.ts";
 import { headed, quote, yamlText } from "./yaml_text.ts";
 
 /**
- * The functions that parse, describe and print one kind of configuration value, such as a size.
- * Nested sections have no parse function here, because `walk.ts` reads them.
+ * The functions that parse, describe and print one kind of configuration value, such as a size or a
+ * duration.
  */
 interface Treatment<K extends Kind> {
   /** Describes a valid value, for use in an error message. */
@@ -44,8 +44,8 @@ interface Treatment<K extends Kind> {
    */
   readItems?(kind: K, node: DocumentNode, refuse: RefuseItem): string[] | undefined;
   /**
-   * Formats a setting as YAML lines for `--check-config --output`. Without this function, the
-   * setting's text is printed, in quotes if YAML needs them.
+   * Formats a setting as YAML lines for `--check-config --output`. This function is optional. By
+   * default, the setting is printed as the user wrote it, in quotes if YAML needs them.
    */
   yaml?(name: string, setting: Setting): string[];
   /**

@@ -31,8 +31,8 @@ export type Loading =
  * Reads and validates a configuration file. Returns the configuration or an error report. It never
  * throws because of the file's content, and opens no socket and no storage.
  *
- * @param openFiles if true, an error report also lists unreadable password files and other
- *   referenced files. Those files are opened only if the configuration already has errors
+ * @param openFiles makes the error report for an invalid configuration more complete. If true, the
+ *   report also lists the referenced files, such as password files, that cannot be read.
  */
 export function loadConfiguration(
   path: string,

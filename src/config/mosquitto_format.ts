@@ -72,8 +72,9 @@ const OTHER_SPELLINGS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Returns the standard spelling of a mosquitto.conf key. All unknown plugin options get the same
- * name, `plugin_opt_`.
+ * Returns the standard spelling of a mosquitto.conf key, for looking it up in the table of known
+ * keys. A plugin can define any option, so all unknown plugin options map to the single name
+ * `plugin_opt_`.
  */
 export function keyName(written: string): string {
   const name = OTHER_SPELLINGS.get(written) ?? written.replace(/^auth_opt_/, "plugin_opt_");

@@ -9,8 +9,8 @@ import { readDuration, readSize, writeDuration, writeSize } from "./units.ts";
 export type ParsedValue = { readonly value: SettingValue } | { readonly fault: string };
 
 /**
- * The duration that an error message suggests as an example. If the configuration key does not
- * allow it, the nearest allowed value is suggested.
+ * The example duration in the error message for a malformed duration. It is clamped to the range
+ * that the configuration key allows.
  */
 const EXAMPLE_MS = 90_000;
 const EXAMPLE_BYTES = 64 * 1024 ** 2;
@@ -131,8 +131,9 @@ export function range(kind: KindOf<"count" | "size" | "duration">): string {
 }
 
 /**
- * Returns true if a numeric configuration key has no practical maximum. Its maximum is then the
- * largest safe JavaScript integer, or the longest MQTT interval.
+ * Returns true if a numeric configuration key has no practical upper limit, so that messages should
+ * say only "at least N". Such a key's `max` is the largest safe JavaScript integer, or the longest
+ * MQTT interval (about 136 years).
  */
 export function isOpen(kind: KindOf<"count" | "size" | "duration">): boolean {
   return kind.max === Number.MAX_SAFE_INTEGER ||

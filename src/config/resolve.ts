@@ -170,9 +170,9 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
 }
 
 /**
- * Returns a listener's password file and whether it allows anonymous clients. A listener with its
- * own password file inherits nothing from `broker.mqtt`. If `allow_anonymous` is not written,
- * anonymous clients are allowed only when there is no password file.
+ * Returns an MQTT listener's password file, and whether it allows anonymous clients. Both default
+ * to the settings in `broker.mqtt`, unless the listener has its own password file. If
+ * `allow_anonymous` is not set, anonymous clients are allowed only when there is no password file.
  */
 function credentials(
   listener: Block | undefined,

@@ -58,8 +58,8 @@ export class Block {
   ) {}
 
   /**
-   * Marks a key as invalid. The key then has no value, but later checks must not report it as
-   * missing.
+   * Marks a configuration key as having an invalid value. Later checks see no value for the key,
+   * and use this mark to avoid also reporting it as missing.
    */
   refuse(key: string): void {
     this.#refused.add(key);
@@ -70,8 +70,8 @@ export class Block {
   }
 
   /**
-   * True if this section has an invalid key. Checks then do not report a missing key, because the
-   * user may only have misspelled it.
+   * True if an error was reported for a key in this configuration section. Later checks then skip
+   * their "missing key" errors, because the faulty key could be a misspelling of the missing one.
    */
   get blamed(): boolean {
     return this.#refused.size > 0;
@@ -125,8 +125,9 @@ export class Block {
   }
 
   /**
-   * Returns the nested section under `key`, and throws if there is none. Do not use it for optional
-   * sections. Other sections always exist, because they are filled with defaults.
+   * Returns the nested configuration section under `key`. Use it only for sections that always
+   * exist, because the loader fills them with defaults when the file omits them. It throws for an
+   * optional section that is absent.
    */
   block(key: string): Block {
     const block = this.blocks.get(key);

@@ -26,17 +26,24 @@ export interface BacklogOwner extends Taker {
   readonly name: string;
   readonly kept: boolean;
   /**
-   * Returns the client id of any group member with a persistent session. Storage can write a
-   * group's state only as part of a session update, so the write needs such an id.
+   * Returns the client id of any member of the shared subscription that has a persistent session.
+   * The id is needed to save the group's read position, because storage writes that position only
+   * as part of a session update.
    */
   carrier(): string | undefined;
-  /** Called when the backlog may have a message ready to deliver. */
+  /**
+   * Tells the shared subscription group to try to deliver, because one of its queued messages may
+   * now be ready.
+   */
   pump(): void;
   /** Called when a message was dropped because the backlog exceeded its size limit. */
   overflowed(): void;
 }
 
-/** The next message of a shared group's backlog, loaded and ready to be assigned to a member. */
+/**
+ * The next queued message of a shared subscription, loaded from storage and ready to be sent to a
+ * subscriber.
+ */
 export interface DueDelivery {
   readonly owed: Owed;
   readonly message: Message;
@@ -51,8 +58,9 @@ export interface DueDelivery {
  * The queue of stored messages that wait for a member of a shared subscription group. Requeued
  * messages are delivered first.
  *
- * The class also computes the group's read position. That position must not pass a message until
- * storage has recorded which member got it.
+ * The class also computes the group's read position, which is the message offset where delivery
+ * resumes after a restart. The position moves past an unfinished message only after storage lists
+ * that message as in flight or requeued.
  */
 export class Backlog implements Flushable, Borrower {
   readonly #owed = new OwedList();
@@ -63,8 +71,8 @@ export class Backlog implements Flushable, Borrower {
    */
   readonly #rows = new Set<Offset>();
   /**
-   * The messages that were given to members with persistent sessions, by offset. An entry is
-   * removed when storage has recorded the assignment.
+   * Tracks the messages that were assigned to a member with a persistent session, until the
+   * assignment is in storage. Maps each message's offset to that member's in-flight window.
    */
   readonly #handed = new Map<Offset, LogWindow>();
   /**
@@ -127,9 +135,9 @@ export class Backlog implements Flushable, Borrower {
   // ----------------------------------------------------------------------------------------- adding
 
   /**
-   * Appends a stored message to the group's queue. If the queue exceeds its size limit, the oldest
-   * messages are dropped. During a burst, the queue may exceed the limit as long as a member keeps
-   * reading.
+   * Appends a stored message to the shared subscription's queue. If the queue exceeds its size
+   * limit, the oldest messages are dropped. The exception is a burst of publishes: the queue can
+   * then stay over the limit while a subscriber keeps reading.
    */
   owe(owed: Owed, since = this.context.clock.monotonic()): void {
     this.#owed.push(owed);
@@ -149,8 +157,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Schedules the removal of the message at `offset` from the group's stored list of requeued
-   * messages. Does nothing if the message has been requeued again in the meantime.
+   * Schedules the deletion of an outdated storage entry that marks the message at `offset` as
+   * requeued. Does nothing if the message has been requeued again, because the entry is then still
+   * needed.
    */
   rowStale(offset: Offset): void {
     if (this.#rows.has(offset)) return;
@@ -240,9 +249,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message from the queue, because it was assigned to a member with a persistent
-   * session.
-   * @param window the member's in-flight messages; this object writes the assignment to storage
+   * Removes the next message from the shared subscription's queue, because it was assigned to a
+   * member with a persistent session.
+   * @param window that member's in-flight window, which will write the assignment to storage
    */
   handedTo(window: LogWindow, due: DueDelivery): void {
     this.#shift();
@@ -252,9 +261,10 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message from the queue, because it is sent at QoS 0 or to a non-persistent
-   * session. In both cases, storage does not record which member got the message.
-   * @param keeps true to remember the message, so that it can be requeued (QoS 1)
+   * Removes the next message from the shared subscription's queue when it is sent at QoS 0 or to a
+   * non-persistent session. Storage does not record who got such a message.
+   * @param keeps true for a QoS 1 delivery, which is remembered until it is acknowledged so that it
+   *   can be requeued
    */
   lentTo(due: DueDelivery, keeps: boolean): void {
     this.#shift();
@@ -271,9 +281,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Called when the group's read position `cursor` has been stored. Schedules another write if the
-   * position can now advance further. That can happen when the sessions of several members were
-   * stored at the same time.
+   * Notes that `cursor` was saved as the shared subscription's read position. If that position is
+   * already out of date, schedules another write. This can happen when several members save their
+   * sessions at the same time.
    */
   cursorStored(cursor: Offset): void {
     this.cursor = Math.max(this.cursor, cursor);
@@ -316,10 +326,11 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Returns the highest read position that can safely be stored for the group. A restart continues
-   * from that position. An unfinished message below it would be lost, unless storage lists the
-   * message as in flight or requeued.
-   * @param window the in-flight messages of a member that are stored in the same write, if any
+   * Returns the offset from which the shared subscription must resume after a restart, so that no
+   * message is lost. This is the oldest unfinished message that storage does not already list as in
+   * flight or requeued.
+   * @param window a member's in-flight messages that are about to be saved together with the
+   *   result; they count as already listed
    */
   cursorWith(window: LogWindow | undefined): Offset {
     let cursor = this.#owed.firstOffset ?? this.broadcastLog.end;
@@ -336,9 +347,10 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Writes the group's read position to storage. Non-persistent members may still have
-   * unacknowledged messages below the new position. These messages are first stored as requeued, so
-   * that a restart delivers them again.
+   * Saves the offset from which the shared subscription resumes after a restart.
+   *
+   * A restart would skip older messages that non-persistent members have not acknowledged yet. To
+   * prevent that loss, those messages are first marked as requeued in storage.
    */
   flush(priority: Priority): Promise<void> {
     return this.#writes.run(async () => {
@@ -413,8 +425,8 @@ export class Backlog implements Flushable, Borrower {
   // --------------------------------------------------------------------------------- start and end
 
   /**
-   * Drops and counts all messages that wait for the group. Called when the group has no member with
-   * a persistent session left.
+   * Drops all queued messages of the shared subscription, and counts them in the metrics. Called
+   * when its last member with a persistent session has left.
    */
   clear(): void {
     while (this.length > 0) {

@@ -39,14 +39,17 @@ const ORDERED = ":ordered";
  * queue or an append channel (a stored message log).
  */
 export interface Feed {
-  /** True if a message is waiting for a member with free capacity. */
+  /** True if this message source has a message that waits until a subscriber has room for it. */
   readonly waiting: boolean;
   /**
    * Prepares this message source for a round of deliveries. Returns false if the source has nothing
    * to deliver.
    */
   prepare(): boolean;
-  /** Delivers or drops the next waiting message. Returns false if no message can be handled now. */
+  /**
+   * Delivers the next waiting message, or drops it if it is undeliverable. Returns false if there
+   * is no message, or if it must keep waiting.
+   */
   step(): boolean;
 }
 
@@ -66,9 +69,15 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
    */
   kept = false;
   readonly members: Members;
-  /** An optional callback that is called whenever a member joins or leaves. */
+  /**
+   * Called whenever a session joins or leaves the shared subscription group. It is used to start or
+   * cancel the expiry timer of a group without members.
+   */
   membersChanged: (() => void) | undefined;
-  /** The group's message sources, in the order in which they are served. */
+  /**
+   * The queues and message logs from which the shared subscription takes its messages, in
+   * round-robin order.
+   */
   #feeds: Feed[];
   #channels = 0;
   #pumpAsked = false;
@@ -82,8 +91,10 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   readonly #live: LiveBacklog;
   readonly #logFeed: Feed;
   /**
-   * Messages in the group's stored queue below this offset date from before the last restart. They
-   * are delivered before all other messages, because they may be copies of older channel records.
+   * The offset that separates messages queued before the last broker restart from newer ones. The
+   * shared subscription delivers the older messages before it reads from any other source. This
+   * keeps the order, because they can be copies of early messages from a channel (a configured
+   * message store).
    */
   logFirstBelow: Offset = 0;
   /** The number of deliveries that have been assigned to members so far. */
@@ -121,8 +132,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * The number of messages that wait for the group, in storage and in memory, and the age in
-   * seconds of the oldest one. Records of append channels are not included.
+   * How far the shared subscription is behind: the number of queued messages, and the age in
+   * seconds of the oldest. Both the stored and the in-memory queue count. Unread messages in append
+   * channels (stored message logs) do not.
    */
   get lag(): { readonly records: number; readonly seconds: number } {
     const { clock } = this.context;
@@ -133,7 +145,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     };
   }
 
-  /** True if the group has a read position in at least one append channel. */
+  /**
+   * True if the shared subscription reads from at least one append channel (a stored message log).
+   */
   get readsChannels(): boolean {
     return this.#channels > 0;
   }
@@ -231,9 +245,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Delivers `message` to one connected member without storing it for the group. The message waits
-   * in memory until a member has capacity. `ofChannel` is true if the message's topic belongs to a
-   * channel.
+   * Delivers `message` to one connected member of the shared subscription, without writing it to
+   * storage. The message waits in memory until a member has room.
+   * @param ofChannel true if the topic belongs to a channel (a configured message store)
    */
   offer(message: Message, ofChannel: boolean): void {
     const offered = { message, bytes: recordSize(message), ofChannel };
@@ -243,8 +257,10 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Sends an in-memory message to a member, or drops it if it has expired or no member can accept
-   * it. Returns false if it must wait for a member with capacity.
+   * Tries to send an in-memory message to one member of the shared subscription. Returns false if
+   * the message must wait because all suitable members are busy. Returns true if it was sent or
+   * dropped. It is dropped if it has expired, or if no connected member is allowed and able to
+   * receive it.
    */
   #place({ message, bytes, ofChannel }: LiveEntry): boolean {
     if (isExpired(message, this.context.clock.wall())) return true;
@@ -289,9 +305,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Delivers one batch of messages, taking them round-robin from the sources in `due`. Sources with
-   * nothing more to deliver are removed from `due`. For fairness, the first source becomes the last
-   * one for the next batch.
+   * Delivers one batch of messages, round-robin from the message sources in `due`. A source that
+   * has nothing more to deliver is removed from `due`. For fairness, the source that went first
+   * goes last in the next batch.
    */
   #takeTurns(due: Feed[]): void {
     const [first] = due;
@@ -481,9 +497,11 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------- the end of a member
 
   /**
-   * Handles the unacknowledged deliveries of a member whose non-persistent session has ended. Each
-   * message is either requeued for other members or dropped. The call may come long after the
-   * member left the group.
+   * Requeues the unacknowledged messages of a member whose non-persistent session has ended, so
+   * that other members get them. The call can come long after the member unsubscribed.
+   *
+   * A QoS 2 message that was already sent is never requeued. A stored message is dropped if no
+   * member with a persistent session is left.
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
     const returned: LiveEntry[] = [];

@@ -3,8 +3,9 @@ import type { HandingGroup } from "../broadcast/handing.ts";
 import type { LogWindow } from "../broadcast/log_window.ts";
 
 /**
- * A message from a shared subscription that was still in flight when its session ended. If the
- * message is requeued, one storage write records the requeue and deletes the session.
+ * A shared-subscription message that was still in flight when the subscriber's session ended. If it
+ * is requeued for other subscribers, that happens in the same storage write that deletes the
+ * session.
  */
 export interface Returning {
   readonly group: HandingGroup;

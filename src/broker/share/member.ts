@@ -19,8 +19,9 @@ interface MemberGroup {
 const NO_IDENTIFIERS: readonly number[] = [];
 
 /**
- * One session's membership in a shared subscription group. The object holds the subscription
- * options. It also handles the acknowledgements of deliveries that need not survive a restart.
+ * One session's membership in a shared subscription group, with its subscription options. For
+ * deliveries that are tracked only in memory, it also passes the client's acknowledgements on to
+ * the group.
  */
 export class Member implements DeliverySource {
   subscription: StoredSubscription;
@@ -100,8 +101,8 @@ export class Member implements DeliverySource {
   }
 
   /**
-   * Removes the member from its shared subscription group, so that it gets no more messages. The
-   * caller must handle the member's unacknowledged deliveries afterwards.
+   * Removes the member from its shared subscription group, so that it gets no more messages. This
+   * does not requeue the member's unacknowledged messages; the caller must do that.
    */
   leave(): void {
     this.group.leave(this.session);

@@ -29,8 +29,9 @@ export class Members {
    */
   #next = 0;
   /**
-   * A cache of the member that serves each partition of the topics. The cache is cleared when a
-   * member joins, leaves, connects or disconnects.
+   * Caches which member receives each partition (hash bucket of topics). Only shared subscriptions
+   * that keep each topic in order use it. It is cleared when a member joins, leaves, connects or
+   * disconnects.
    */
   #owners: (Member | undefined)[] = [];
 
@@ -71,11 +72,12 @@ export class Members {
   }
 
   /**
-   * Returns the member that gets the next message, or undefined if the message must wait.
-   * @param index the partition of the message's topic, used only if the group keeps each topic in
-   *   order
-   * @param suits returns true if a member can accept this message at all
-   * @param hasRoom returns true if a member has capacity for the message now
+   * Chooses the member of a shared subscription that gets the next message. Returns undefined if no
+   * member can take it now.
+   * @param index the hash bucket of the message's topic; used only if the group sends all messages
+   *   of a topic to the same member
+   * @param suits returns true if a member is allowed and able to receive this message
+   * @param hasRoom returns true if a member has room for the message now
    */
   choose(
     index: number,

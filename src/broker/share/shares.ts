@@ -8,8 +8,8 @@ import type { Session } from "../session/session.ts";
 import { ShareGroup } from "./group.ts";
 
 /**
- * The maximum number of topics whose matching groups are cached. The cache is cleared when a group
- * gains a member or loses its last one.
+ * The maximum number of entries in the cache that maps a topic to its matching shared
+ * subscriptions. A full cache is cleared.
  */
 const CACHED_TOPICS = 8_192;
 
@@ -107,8 +107,9 @@ export class Shares {
   }
 
   /**
-   * Records that the shared groups in `images` now have a read position in storage. The subscribing
-   * session must join these groups in the same event-loop turn.
+   * Marks the shared subscription groups in `images` as stored, and sets their initial read
+   * positions. Call it after the groups have been written to storage. If a SUBSCRIBE created them,
+   * its session must join them in the same event-loop turn.
    */
   founded(images: readonly GroupImage[]): void {
     for (const { name, cursor } of images) {
@@ -151,7 +152,8 @@ export class Shares {
   }
 
   /**
-   * Removes a session from a group. A group without members is deleted once it has no stored state.
+   * Removes a session from the shared subscription group `name`. The group is then deleted if it
+   * has neither members nor stored state.
    */
   leave(session: Session, name: string): void {
     const group = this.#groups.get(name);
@@ -193,8 +195,9 @@ export class Shares {
   }
 
   /**
-   * Returns the shared group `name`, so that a delivery restored at startup can be completed. If
-   * the group no longer exists, returns a temporary group that gets no new messages.
+   * Returns the shared subscription group `name`, for an in-flight message that is restored at
+   * startup. If the group no longer exists, returns a stand-in group so that the delivery can still
+   * finish. Returns undefined if `name` is not a valid `$share/` filter.
    */
   heir(name: string): ShareGroup | undefined {
     if (sharedInner(name) === undefined) return undefined;

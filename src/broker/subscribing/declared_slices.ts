@@ -1,5 +1,8 @@
 interface SliceDeclarations {
-  /** The number of partitions into which each client divides the filter's topics, by client id. */
+  /**
+   * Maps a client id to the partition count that the client asked for. Clients share the work on
+   * one filter by hashing its topics into that many partitions.
+   */
   readonly counts: Map<string, number>;
   /**
    * True if a warning has been logged that the clients use different partition counts for this
@@ -38,8 +41,8 @@ export class DeclaredSlices {
   }
 
   /**
-   * Forgets a client's partition count for `filter`, after the client has unsubscribed or has
-   * subscribed again without partitions.
+   * Forgets into how many partitions (hash buckets) a client splits the topics of `filter`. Called
+   * when the client unsubscribes, or subscribes again to all of the filter's topics.
    */
   withdraw(filter: string, clientId: string): void {
     const declared = this.#filters.get(filter);

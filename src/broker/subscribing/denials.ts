@@ -22,9 +22,9 @@ const QOS2: Refusal = {
 };
 
 /**
- * Returns a refusal if a CONNECT's Will uses a feature that the ACL denies to the client. The
- * features are Wills, retained messages and QoS 2. The retain flag is not checked if `route` shows
- * that the Will's topic belongs to a channel.
+ * Returns a refusal if the ACL forbids the Will in a client's CONNECT. The ACL can deny a client
+ * all Wills, retained messages or QoS 2. A ban on retained messages applies only to ordinary
+ * topics, not to those of a channel (a configured message store).
  */
 export function deniedWill(
   rules: ClientRules,

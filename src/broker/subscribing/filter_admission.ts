@@ -43,9 +43,9 @@ export class FilterAdmission {
   ) {}
 
   /**
-   * Validates the User Properties of a SUBSCRIBE. Returns a refusal, or the partitions that the
-   * `saguin-filter` property selects. Partitions split topics into groups by hash, so that a client
-   * can receive only some of the topics.
+   * Validates the User Properties of a SUBSCRIBE, and returns a refusal if they are invalid.
+   * Otherwise returns the partitions that the client asked for with the `saguin-filter` property. A
+   * partition is a hash bucket of topics; the client receives only the topics in its partitions.
    */
   packet(
     userProperties: Headers | undefined,
@@ -84,8 +84,10 @@ export class FilterAdmission {
   }
 
   /**
-   * Validates one topic filter. `inside` is true if the filter is part of a shared subscription,
-   * after `$share/<name>/`. Such a filter is never treated as a subscription to a queue.
+   * Validates a topic filter that has no `$share/` prefix, and returns its granted QoS or a
+   * refusal.
+   * @param inside true if the caller removed a `$share/<name>/` prefix. The filter then cannot
+   *   subscribe to a work queue (`$saguin/queue/<name>`).
    */
   #plain(
     session: Session,
@@ -187,9 +189,9 @@ export class FilterAdmission {
   }
 
   /**
-   * Checks a stored subscription against the current configuration at startup. Returns undefined if
-   * the subscription is still allowed, or a refusal, which ends the session. The limits on topic
-   * levels and on the number of filters are not checked again.
+   * Checks at startup whether the current configuration still allows a stored subscription. Returns
+   * undefined if it does. Otherwise returns a refusal, and the caller ends the session. The limits
+   * on topic levels and on the number of filters are not checked again.
    */
   refusalNow(session: Session, { filter, qos, noLocal }: StoredSubscription): Refusal | undefined {
     const inner = sharedInner(filter);

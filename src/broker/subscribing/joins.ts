@@ -25,9 +25,9 @@ export interface Grantable {
 }
 
 /**
- * Registers a session with everything that its topic filters match: channels, queues, shared
- * subscriptions and ordinary topics. It also removes these registrations. This class checks no
- * permissions and stores nothing.
+ * Makes granted subscriptions take effect, and undoes that on unsubscribe. It registers the session
+ * with each source of messages that a filter matches: ordinary topics, shared subscriptions and
+ * channels (configured message stores). It checks no permissions and writes nothing to storage.
  */
 export class Joins {
   readonly #slices = new DeclaredSlices();
@@ -121,8 +121,9 @@ export class Joins {
   }
 
   /**
-   * Removes a subscription, and stops the session reading the channels that none of its remaining
-   * filters match. Returns false if the session did not have the subscription.
+   * Removes a subscription from a session. The session also stops reading each channel (configured
+   * message store) that it no longer has a matching filter for. Returns false if there was no such
+   * subscription.
    */
   forget(session: Session, filter: string): boolean {
     if (!session.unsubscribe(filter)) return false;
@@ -167,8 +168,8 @@ export class Joins {
   }
 
   /**
-   * Registers a session as a reader of every channel that its topic filters match. It is called on
-   * the client's first connection after a broker restart.
+   * Resumes a restored session's reading of the channels (configured message stores) that its topic
+   * filters match. Called on the client's first connection after a broker restart.
    */
   joinAll(session: Session): void {
     for (const { filter } of session.subscriptions.values()) {
@@ -184,8 +185,9 @@ export class Joins {
   }
 
   /**
-   * Unregisters an ended session from topic routing, and from the queue channels and latest
-   * (last-value) channels that it reads.
+   * Stops routing messages to a session that has ended. The session is unregistered from ordinary
+   * topics, work queues and last-value stores. The caller must remove it from its shared
+   * subscriptions.
    */
   leaveAll(session: Session): void {
     for (const filter of session.subscriptions.keys()) {

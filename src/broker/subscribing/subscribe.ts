@@ -46,10 +46,11 @@ const NO_GRANT: Refusal = {
 };
 
 /**
- * The maximum number of partitions that one session's subscriptions may select in total. Partitions
- * split a filter's topics into groups by hash.
+ * The maximum number of partitions that one session can select, summed over its subscriptions. A
+ * partition is a hash bucket of topics. A subscriber selects some of them to receive only part of a
+ * filter's topics.
  *
- * Each filter stores its own list of partitions. Without this limit, one SUBSCRIBE with many
+ * Each subscription stores its own list of partitions. Without this limit, one SUBSCRIBE with many
  * filters could store millions of entries.
  */
 const MOST_SLICES = 100_000;
@@ -59,11 +60,11 @@ const TOO_MANY_SLICES: Refusal = {
 };
 
 /**
- * The maximum number of filters that are accepted from one SUBSCRIBE packet. If
- * `limits.max_subscriptions` is higher, that setting applies instead.
+ * The maximum number of filters that are accepted from one SUBSCRIBE packet.
+ * `limits.max_subscriptions` replaces this number if it is higher.
  *
- * The setting alone is not enough, because it counts only different filters. A 1 MB packet could
- * repeat one filter 150,000 times.
+ * A limit per packet is needed because `limits.max_subscriptions` counts only distinct filters. A 1
+ * MB packet could repeat one filter 150,000 times.
  */
 const MOST_AT_ONCE = 10_000;
 
@@ -174,9 +175,9 @@ export class Subscriptions {
   }
 
   /**
-   * Warns if a shared subscription matches only topics that belong to a queue channel. Such a
-   * subscription is granted but never receives a message, so the log must explain why. One
-   * SUBSCRIBE causes at most one warning.
+   * Logs a warning if a shared subscription can never receive a message, because all its topics
+   * belong to a work queue. Messages of a work queue go only to subscribers of
+   * `$saguin/queue/<name>`. One SUBSCRIBE causes at most one warning.
    */
   #warnOfQueue(session: Session, shared: readonly string[]): void {
     for (const filter of shared) {
@@ -263,7 +264,8 @@ export class Subscriptions {
   }
 
   /**
-   * Loads the session's stored positions in the append channels that it is about to start reading.
+   * Loads the session's saved read position for each append channel (stored message log) that the
+   * granted filters newly match. The position is undefined if none was saved.
    */
   async #positions(
     session: Session,
@@ -292,9 +294,9 @@ export class Subscriptions {
   }
 
   /**
-   * Stores where a persistent session starts to read each newly subscribed channel, before the
-   * SUBACK is sent. Without a stored position, a restart would choose the start position again and
-   * could skip records.
+   * Saves the offset at which a persistent session starts to read each newly subscribed append
+   * channel (stored message log). This happens before the SUBACK. Otherwise a restart could choose
+   * a later start and skip messages.
    */
   async #storeStarts(
     session: Session,
@@ -388,8 +390,10 @@ export class Subscriptions {
   }
 
   /**
-   * Stores an UNSUBSCRIBE: deletes the filters in `gone` from the stored session, and deletes the
-   * shared subscriptions named in `end`. Resolves to false if the write fails.
+   * Writes an UNSUBSCRIBE to storage. Resolves to false if the write fails.
+   * @param gone the filters to delete from the stored session
+   * @param end the shared subscription groups to delete, because this session was their last
+   *   persistent member
    */
   async #saveWithout(
     session: Session,

@@ -27,8 +27,9 @@ function checkStorage(amqp: Block, providers: readonly Block[], findings: Findin
 }
 
 /**
- * Checks the AMQP listeners that have no password file. If other machines can reach such a
- * listener, it must set `allow_anonymous: true` explicitly.
+ * Prevents an AMQP listener from being left open by accident. A listener without a password file
+ * must set `allow_anonymous: true` if other machines can reach it. Without a password file,
+ * `allow_anonymous: false` is an error too, because no client could connect.
  */
 function checkAnonymous(amqp: Block, mqtt: Block | undefined, findings: Findings): void {
   const shared = mqtt?.text("password_file") !== undefined ||

@@ -20,8 +20,9 @@ export function checkBridges(settings: Settings, findings: Findings): void {
 
 class BridgeChecks {
   /**
-   * The bridges checked so far, by the remote broker's address and the client id. Two bridges with
-   * the same pair would take over each other's MQTT session.
+   * Detects two bridges that connect to the same remote broker with the same client id. They would
+   * take over each other's MQTT session. Maps each pair of address and client id to the bridge that
+   * uses it.
    */
   readonly #sessions = new Map<string, Block>();
 

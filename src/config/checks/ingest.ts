@@ -101,8 +101,8 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
 }
 
 /**
- * Fills in the `retention_period` of an ingest route that does not set one. The value comes from
- * another route that writes to the same SQL table.
+ * Gives an ingest route (a rule that copies messages into an SQL table) a `retention_period` if it
+ * sets none. The value comes from another route that writes to the same table.
  */
 function fillRetention(route: Block, tables: ReadonlyMap<string, DeclaredTable>): void {
   const retention = tables.get(route.text("table")?.toLowerCase() ?? "")?.said.get(
@@ -157,8 +157,8 @@ interface DeclaredTable {
   readonly place: Place;
   readonly routes: Block[];
   /**
-   * The table's settings (such as `columns` or `index`) by configuration key. Each comes from the
-   * first ingest route that sets it.
+   * The SQL table's settings, such as `columns` or `index`, by configuration key. Several
+   * configured routes can write to one table. Each setting comes from the first route that sets it.
    */
   readonly said: Map<string, Setting | undefined>;
 }
@@ -189,8 +189,9 @@ function addRoute(
 }
 
 /**
- * Merges one setting of two ingest routes that write to the same table. Returns the first value
- * that the user wrote. Reports an error if the two routes set different values.
+ * Merges the values that two routes give for the same setting of one SQL table. Returns `earlier`
+ * if it is set, and otherwise `setting` unless that is only a default. Reports an error if the user
+ * wrote two different values.
  */
 function agreed(
   earlier: Setting | undefined,

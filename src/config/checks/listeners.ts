@@ -179,8 +179,9 @@ function checkAnonymous(
 }
 
 /**
- * Checks that a configured ACL file can have an effect. Some MQTT listener must authenticate users,
- * or must explicitly allow anonymous clients.
+ * Reports an error if `acl_file` is set but no MQTT listener authenticates users, because the ACL
+ * grants permissions by user name. There is no error if the configuration explicitly sets
+ * `allow_anonymous: true`.
  */
 function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings: Findings): void {
   const acl = mqtt.settings.get("acl_file");

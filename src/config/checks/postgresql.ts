@@ -15,8 +15,9 @@ const LONGEST_KEYS = {
 };
 
 /**
- * The maximum length of a table or column name in the ingest configuration. PostgreSQL allows 63
- * bytes. The rest is reserved for suffixes that the broker appends, for example to name a view.
+ * The maximum length of a user-defined SQL table or column name with PostgreSQL storage. PostgreSQL
+ * allows 63 bytes. The broker reserves 9 of them for suffixes that it appends, for example to name
+ * a view.
  */
 const LONGEST_NAME = 54;
 const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;

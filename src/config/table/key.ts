@@ -1,7 +1,7 @@
 /**
- * Defines the rows of the configuration schema. Each row describes one configuration key.
+ * Defines the types of the configuration schema, a table with one row for each configuration key.
  *
- * Much is derived from the rows: parsing, error messages, defaults, the typed configuration object,
+ * The schema drives parsing, error messages, defaults, the typed configuration object,
  * `--check-config --output`, the manual's configuration page and many tests.
  */
 
@@ -58,19 +58,21 @@ export type Kind =
   /** A network address in the form `host:port`. */
   | { readonly of: "address" }
   /**
-   * An MQTT topic filter. Which wildcards and `{a,b}` alternatives are allowed is checked later, by
-   * the code for the channel, bridge or ingest route.
+   * A configuration value that is an MQTT topic filter. Its wildcards and `{a,b}` alternatives are
+   * validated later, because the rules depend on where the filter is used.
    */
   | { readonly of: "filter" }
-  /** The name of a storage provider. */
+  /**
+   * A configuration value that names one of the storage backends under `broker.storage.providers`.
+   */
   | { readonly of: "provider" }
   /** File or socket permissions, written as octal digits in quotes. */
   | { readonly of: "mode" }
   /** A list of strings. */
   | { readonly of: "texts"; readonly fault?: (text: string) => string | undefined }
   /**
-   * The column definitions of an SQL table for ingested messages. Two related kinds follow:
-   * `levels` defines columns that hold topic levels, and `indexes` defines indexes.
+   * A configuration value that defines the columns of an SQL table into which MQTT messages are
+   * copied.
    */
   | { readonly of: "columns" }
   | { readonly of: "levels" }
@@ -84,7 +86,7 @@ export type Kind =
   | { readonly of: "listeners" }
   /**
    * A YAML mapping whose keys are names that the user chooses, such as channel names. If `include`
-   * is set, a list with `!include` items is also accepted.
+   * is set, the user can also write a list whose `!include` items load entries from other files.
    */
   | { readonly of: "named"; readonly noun: string; readonly include?: true }
   /**
@@ -98,7 +100,10 @@ export type Kind =
 
 export type KindOf<Of extends Kind["of"]> = Extract<Kind, { of: Of }>;
 
-/** A default that depends on other settings, or that the manual describes in words. */
+/**
+ * The default of a configuration key, when it is not a fixed value. It has a description for the
+ * manual, and optionally a function that computes it from other settings.
+ */
 export interface Derived {
   /**
    * The description of the default for the manual, such as `100KiB, or max_message_size if that is
@@ -106,17 +111,21 @@ export interface Derived {
    */
   readonly says: string;
   /**
-   * Computes a default from other settings, as text such as `1MiB`. Returns undefined if a setting
-   * that it needs is missing or invalid. Without this function, the key gets no default value.
-   * @param near returns the value of another key in the same section
-   * @param root returns the value of any key, by its full path
+   * Computes the key's default from other settings, as text such as `1MiB`. Returns undefined if
+   * one of those settings is missing or invalid. If this function is omitted, the key has no
+   * default value.
+   * @param near looks up another key in the same section
+   * @param root looks up any key by its full path
    * @param name the name of the enclosing section, such as a channel's name
    */
   readonly of?: (
     near: (key: string) => SettingValue | undefined,
     root: (path: string) => SettingValue | undefined,
     name: string,
-    /** Returns the text of a key by its full path, but only if the user wrote that key. */
+    /**
+     * Looks up the text that the user wrote for a configuration key, by its full path. Returns
+     * undefined if the key is not in the file, even if it has a default.
+     */
     written: (path: string) => string | undefined,
   ) => string | undefined;
 }
@@ -149,8 +158,8 @@ export interface Key {
    */
   readonly only?: readonly string[];
   /**
-   * The reason for the key's restrictions. An error message prints it between the error and the
-   * suggested fix.
+   * Explains why the configuration key accepts only certain values. The error message for an
+   * invalid value includes this text, before the suggested fix.
    */
   readonly why?: string;
   /**
@@ -163,8 +172,8 @@ export interface Key {
 }
 
 /**
- * A key that users often put in a configuration section that does not allow it. The key has its own
- * error message, which is more helpful than "unknown key".
+ * A key that users often write in the wrong configuration section. It gets a specific error message
+ * instead of "unknown key".
  */
 export interface RefusedKey {
   readonly path: string;
