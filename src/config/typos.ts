@@ -1,6 +1,6 @@
 /**
- * Finds typing and pasting mistakes that change how YAML parses a file, and so cause misleading
- * errors. Only a file that already has errors is searched.
+ * A typing or pasting mistake in a YAML file. Such a mistake can cause misleading configuration
+ * errors, so the mistake is reported in their place.
  */
 
 export interface Typo {
@@ -49,8 +49,8 @@ const TYPOS: readonly (readonly [RegExp, (found: string) => string])[] = [
 ];
 
 /**
- * Matches quoted strings, simple inline lists and comments. They may contain any text, so they are
- * not searched for typos.
+ * Matches the parts of a YAML line that can hold any text: quoted strings, simple inline lists and
+ * comments. The search for typos skips these parts.
  */
 const FREE_TEXT = /"[^"]*"|'[^']*'|\[[^[\]{]*\]|(?<=^| )#[^\r]*/g;
 

@@ -24,8 +24,8 @@ const SIZES: readonly (readonly [unit: string, bytes: number])[] = [
 ];
 
 /**
- * The longest duration that any key accepts. It is MQTT's maximum of 2^32 - 1 seconds, or about 136
- * years. In nanoseconds it still fits in a signed 64-bit column.
+ * The longest duration that any configuration key accepts: 2^32 - 1 seconds (about 136 years), as
+ * in MQTT. Converted to nanoseconds, this duration still fits in a signed 64-bit database column.
  */
 export const LONGEST_DURATION_MS = 0xffff_ffff * SECOND;
 
@@ -34,8 +34,8 @@ export type DurationReading =
   | { readonly fault: "form" | "unit" | "range" };
 
 /**
- * Parses a whole number followed by one unit, such as `90m`. `1h30m` is not accepted. A number
- * without a unit gives the error `unit`.
+ * Parses a duration: a whole number followed by one unit, such as `90m`. A combination such as
+ * `1h30m` is invalid, and so is a number without a unit.
  */
 export function readDuration(text: string): DurationReading {
   const match = /^(\d+)(ms|s|m|h|d)?$/.exec(text);

@@ -30,8 +30,8 @@ export interface LoadOptions {
 }
 
 /**
- * The default options for loading a configuration. The size of an empty SQLite database is only a
- * placeholder; the command-line program passes the real size.
+ * The default options for loading a configuration. `emptyDatabaseBytes`, the size of an empty
+ * SQLite database, is an estimate here. The command-line program passes the exact size.
  */
 export const DEFAULT_LOAD_OPTIONS: LoadOptions = {
   readFile: (path) => readNamedFile(path),
@@ -77,7 +77,8 @@ class Walker {
   ) {}
 
   /**
-   * Fills `block` from the entries of its mapping, and then adds the defaults of the missing keys.
+   * Reads the entries of one YAML mapping into `block`, the settings of one configuration section.
+   * Keys that the user left out get their defaults.
    */
   fill(block: Block, schema: SchemaNode, entries: readonly MapEntry[]): void {
     const written = new Map(entries.map((entry) => [entry.key, entry]));
@@ -246,8 +247,9 @@ class Walker {
   }
 
   /**
-   * Reads sections that the user names, such as channels. They are written as a mapping from name
-   * to settings. Some keys also accept a list of such mappings and `!include` items.
+   * Reads configuration sections whose names the user chooses, such as the bridges. The YAML form
+   * is a mapping from each name to its settings. Some keys also accept a list whose items are such
+   * mappings or `!include` files.
    */
   #named(
     kind: KindOf<"named">,
@@ -442,8 +444,8 @@ function below(block: Block, key: string): string {
 
 /**
  * Returns a listener's configuration path for error messages, such as
- * `broker.mqtt.listen.tcp[name]`. A listener without a name gets no brackets. Neither does one that
- * is named after its transport, such as `tcp`.
+ * `broker.mqtt.listen.tcp[name]`. The `[name]` part is left out if the listener has no name, or if
+ * the name only repeats the transport (here `tcp`).
  */
 function listenerPath(path: string, listener: DocumentNode, otherwise: string | undefined): string {
   const entry = listener.form === "map"

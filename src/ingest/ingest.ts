@@ -16,8 +16,9 @@ import { IngestMaintenance } from "./maintenance.ts";
 
 interface TableRoute {
   /**
-   * The position of this route in the configured list `ingest.routes`. If several routes send a
-   * message to one table, the first route's payload format is used.
+   * The position of this route in `ingest.routes`, the configured list that maps topic filters to
+   * SQL tables. If a message matches several routes to the same table, the earliest route decides
+   * how the payload is decoded.
    */
   readonly order: number;
   readonly table: number;
@@ -150,8 +151,8 @@ class IngestedCopies implements Copies {
   }
 
   /**
-   * Called when the broker refuses the publish. Rows that were already committed to a separate
-   * database are not removed, so a retry by the publisher can store them again.
+   * Does nothing. If the broker refuses a publish, the SQL rows that were already committed for it
+   * in a separate database stay there. A retry by the publisher can then create duplicate rows.
    */
   refused(): void {}
 }

@@ -17,9 +17,9 @@ import { KeptRollup } from "./rollup.ts";
 const ROLLUP_EVERY_MS = 2_000;
 
 /**
- * The maximum number of consecutive times that the periodic update of a rollup (a table of
- * aggregates) is skipped. The update is skipped while queries read the rollup. It would have to
- * wait for those queries, and new queries would wait behind it.
+ * Limits how long queries can postpone the update of a rollup (a table of aggregates). The periodic
+ * update is skipped while a query reads the rollup, because a waiting update would block new
+ * queries. After this many skips in a row, the update runs anyway.
  */
 const MOST_TURNS_PASSED = 15;
 
@@ -63,11 +63,11 @@ export class IngestMaintenance {
   }
 
   /**
-   * Adds a table's new rows to its rollups (tables of aggregates), so that expired rows are counted
-   * before they are deleted. Returns true if the deletion may go ahead.
+   * Prepares for deleting a table's expired rows, by first counting all new rows in the table's
+   * rollups (tables of aggregates).
    *
-   * A failed update prevents the deletion, unless storage is full. Deleting is then the way to free
-   * space.
+   * Returns true if the deletion may go ahead. That is the case if every rollup was updated, or
+   * failed only because storage is full. Full storage needs the deletion to free space.
    */
   async mayTrim(table: number): Promise<boolean> {
     return (await this.#rollUp(table)).every((error) =>
@@ -76,8 +76,11 @@ export class IngestMaintenance {
   }
 
   /**
-   * Deletes the rows that match `choice`, in small transactions. The rows are first removed from
-   * the table's aggregates, because the aggregates can only be corrected while the rows exist.
+   * Deletes the rows of a SQL table that match the filter `choice`, in small transactions. The
+   * table's rollups (tables of aggregates) are corrected first, because the correction needs to
+   * read those rows.
+   * @return the number of deleted rows (`rows`), and of rollup rows that were changed or deleted
+   *   (`figures`)
    */
   erase(table: number, choice: RowChoice): Promise<{ rows: number; figures: number }> {
     const { name } = this.store.tables[table];

@@ -21,8 +21,9 @@ import { Groups, Tally } from "./tally.ts";
 const LONGEST_MS = 20_000;
 
 /**
- * The maximum number of data points in one query result. Each value counts as one point, and so do
- * the aggregates of one column in one time interval. A long text counts as several points.
+ * The size limit of one query result, in data points. A point is one column's value in one row, or
+ * one column's aggregates in one time interval. A text counts as one more point for every 128
+ * characters.
  */
 const MOST_POINTS = 200_000;
 const MOST_POINTS_OF_ALL = 600_000;
@@ -138,8 +139,8 @@ class Inquiry implements Disposable {
    * Returns undefined if the rollup cannot be used, for example if its intervals do not line up
    * with those of the query.
    *
-   * The rollup supplies only the intervals that lie fully inside the query's time range. The rest
-   * is computed from the original rows. So are the rows that the rollup does not include yet.
+   * Two parts of the result are still computed from the original table: the partial intervals at
+   * both ends of the time range, and the rows inserted since the rollup's last update.
    */
   async #fromRollup(
     buckets: Buckets,

@@ -20,8 +20,9 @@ export interface TableQuery {
   readonly by: readonly string[];
   readonly values: readonly string[];
   /**
-   * If true, a query for the latest values returns each column's newest non-NULL value. If false,
-   * the query returns the newest row as it is.
+   * Selects what a query for the latest values returns. If true, it returns the newest non-NULL
+   * value of each column, possibly from different rows. If false, it returns the newest row,
+   * including its NULLs.
    */
   readonly skipsNull: boolean;
   /**
@@ -39,7 +40,10 @@ export interface QueryResult {
    * precomputed aggregates.
    */
   readonly source: string;
-  /** The names of the columns that follow the time in each row. */
+  /**
+   * The column names of the query result. Each result row starts with a timestamp, which is not
+   * listed here.
+   */
   readonly columns: readonly string[];
   readonly rows: Iterable<readonly [time: number, ...cells: Cell[]]>;
 }

@@ -9,9 +9,9 @@ export const ROWS_A_WRITE = 250;
 export const EVERY_ROW: RowChoice = { among: new Map(), conditions: [] };
 
 /**
- * Deletes the rows that match `choice`, one batch at a time, and returns the number deleted. Rows
- * that are inserted during the deletion are kept. A device that keeps publishing therefore does not
- * lose its new rows or keep the deletion running.
+ * Deletes the rows that match the filter `choice` in batches, and returns the number deleted. Rows
+ * inserted after the deletion began are kept. Otherwise a device that keeps publishing would lose
+ * its new rows, and the deletion might never end.
  */
 export async function removeChosen(
   store: IngestStore,

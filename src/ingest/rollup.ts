@@ -15,13 +15,14 @@ import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "./removal.ts";
 import { Tally } from "./tally.ts";
 
 /**
- * Maintains one rollup: a table of aggregates per time interval, computed from a source table.
+ * Keeps one rollup up to date. A rollup is a table of aggregates per time interval, computed from a
+ * source table.
  *
- * Source rows are added in id order. The last added id is stored in the same transaction as the
- * aggregates. Each row is therefore counted exactly once, even if it arrives late or the broker
- * crashes.
+ * Source rows are aggregated in id order. The id of the last aggregated row is stored in the same
+ * transaction as the aggregates. This counts each row exactly once, even if it arrives late or the
+ * broker crashes.
  *
- * The caller must run only one writing method at a time.
+ * Methods that change the rollup must not be called concurrently.
  */
 export class KeptRollup {
   readonly buckets: Buckets;
@@ -184,8 +185,8 @@ export class KeptRollup {
   }
 
   /**
-   * Computes the aggregates of the source rows that match `choice`. Rows that have not been added
-   * to the rollup yet are left out.
+   * Computes the share that the source rows matching `choice` have in the rollup (a table of
+   * aggregates). Rows inserted since the rollup's last update have no share yet, and are skipped.
    */
   async #tally(
     choice: RowChoice & Pick<IngestScan, "except">,

@@ -14,8 +14,8 @@ export class TableCounts {
   /** The number of accepted publishes that were stored in the table. */
   rows = 0;
   /**
-   * For each column, the number of values that did not fit its type. The key `doc` counts payloads
-   * that could not be decoded.
+   * Maps each column name to the number of values that did not fit the column's type. The special
+   * entry `doc` counts whole payloads that could not be decoded.
    */
   readonly misfits = new Map<string, number>();
   readonly #typed: readonly Column[];

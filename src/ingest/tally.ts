@@ -35,9 +35,14 @@ export class Groups<T> {
  */
 type Kept = Figures & { firstId?: number; lastId?: number };
 
-/** Accumulates aggregates by group and time bucket. */
+/**
+ * Accumulates the aggregates of table rows in memory, separately for each GROUP BY group and time
+ * interval (bucket).
+ */
 export class Tally {
-  /** The total number of buckets in all groups. */
+  /**
+   * The number of time intervals (buckets) that have aggregates, summed over all GROUP BY groups.
+   */
   size = 0;
   readonly groups = new Groups(() => new Map<number, (Kept | undefined)[]>());
 

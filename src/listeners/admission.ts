@@ -39,8 +39,9 @@ export class Admission {
   }
 
   /**
-   * Registers a new socket. If `limits.max_connections` is reached, the socket joins a short
-   * waiting list. Returns undefined if the socket must be closed at once.
+   * Counts a new socket against `limits.max_connections`, and returns the entry that tracks the
+   * socket. If the limit is reached, the socket joins a short waiting list. If that list is full
+   * too, or the broker is stopping, returns undefined, and the caller must close the socket.
    */
   enter(): AdmissionSlot | undefined {
     if (this.#stopped) return undefined;
@@ -125,8 +126,8 @@ export class AdmissionSlot {
   }
 
   /**
-   * Removes the socket from the waiting list of the connection limit, so that its client is
-   * refused. The socket counts as an extra socket beyond the limit until it closes.
+   * Gives up waiting for room under `limits.max_connections`, so the client will be refused. Until
+   * the socket closes, it still counts as one of the few sockets allowed above that limit.
    */
   stopWaiting(): void {
     if (this.state !== "waiting") return;
@@ -180,8 +181,8 @@ export class ConnectRate {
   }
 
   /**
-   * Returns the milliseconds to wait before accepting the next connection. A result of 0 allows one
-   * connection now, and counts it against the rate limit.
+   * Asks whether `limits.max_connect_rate` allows another connection now. If so, counts the
+   * connection and returns 0. Otherwise returns the milliseconds to wait.
    */
   next(): number {
     if (this.perSecond === undefined) return 0;

@@ -39,8 +39,8 @@ export interface LayerContext {
   /** The listener's name, for logs. */
   readonly listener: string;
   /**
-   * Called just before a refusal is sent to the client. The connection then stops counting towards
-   * `limits.max_connections`.
+   * Called just before a handshake sends a refusal to the client, so that the connection stops
+   * counting towards `limits.max_connections`.
    */
   readonly closing?: () => void;
   /**

@@ -5,20 +5,21 @@ import { askedFragmentBytes, HandshakeCutter, missingOfRecord } from "./tls_frag
 import { handshakeTurns } from "./turns.ts";
 
 /**
- * The initial size of the read buffer, which is all that an idle TLS connection holds. The size
- * grows after a read fills the buffer.
+ * The initial size of a TLS connection's read buffer. It is small so that idle connections use
+ * little memory. The buffer grows when a read fills it.
  */
 const SMALLEST_BYTES = 512;
 const LARGEST_BYTES = 16 * 1024;
 
 /**
- * Adapts the broker's byte stream to the Duplex stream that node:tls needs.
+ * Wraps a socket in a Node.js Duplex stream, so that node:tls can run TLS over it.
  *
- * The adapter reads from the socket only while the broker wants decrypted bytes. Deno's TLS applies
- * no backpressure itself: it keeps reading even when nobody consumes the result (70 MB were
- * measured for one client).
+ * The wrapper adds backpressure: it reads from the socket only while the broker wants decrypted
+ * bytes. Deno's TLS alone keeps reading even when nobody consumes the result (70 MB were measured
+ * for one client).
  *
- * During the handshake, each read is passed to TLS in its own event-loop turn.
+ * During the handshake, each block of received bytes is passed to TLS in a separate event-loop
+ * turn.
  */
 export class LinkDuplex extends Duplex {
   #size = SMALLEST_BYTES;
@@ -29,8 +30,8 @@ export class LinkDuplex extends Duplex {
   #first: Buffer | undefined;
   #cutter: HandshakeCutter | undefined;
   /**
-   * The maximum plaintext size of a TLS record that the client asked for, or undefined if it asked
-   * for none.
+   * The client's limit on the plaintext bytes in one TLS record (maximum fragment length, RFC
+   * 6066). Undefined if the client requested no limit.
    */
   fragmentBytes: number | undefined;
   /**
@@ -44,8 +45,9 @@ export class LinkDuplex extends Duplex {
   }
 
   /**
-   * Turns reading from the socket on or off, for backpressure. The first assignment also marks the
-   * TLS handshake as finished. Until then, reading is always on.
+   * Pauses (false) or resumes (true) reading from the socket, for backpressure. Set this only after
+   * the TLS handshake, because the first assignment marks the handshake as finished. During the
+   * handshake, reading is never paused.
    */
   set demand(wanted: boolean) {
     this.#shakingHands = false;

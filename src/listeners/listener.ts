@@ -15,11 +15,10 @@ import type { ClientTrust } from "./client_trust.ts";
 const BACKLOG = 16_384;
 
 /**
- * The shortest time for which the listener stops accepting when `limits.max_connect_rate` is
- * exceeded.
+ * The minimum pause in accepting connections when `limits.max_connect_rate` is exceeded.
  *
- * Connections are then accepted in batches, which can share storage commits and reads. The average
- * rate stays the same.
+ * The pause makes the listener accept waiting clients in batches, at the same average rate. The
+ * clients of a batch can share database reads and commits.
  */
 const SHORTEST_WAIT_MS = 100;
 
@@ -240,8 +239,8 @@ export class Listener {
   }
 
   /**
-   * Stops accepting connections. A listener that never started accepting also removes the files
-   * that it created. It is safe to call more than once.
+   * Stops accepting connections. If `accept` was never called, as after a failed startup, a Unix
+   * socket's newly created lock file is removed too. It is safe to call more than once.
    */
   close(): void {
     if (this.#closed || this.#listener === undefined) return;

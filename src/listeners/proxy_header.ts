@@ -31,7 +31,10 @@ const ADDRESS_BYTES = [0, 12, 36, 216];
 /** The highest valid transport code: 0 is unspecified, 1 is stream and 2 is datagram. */
 const LAST_TRANSPORT = 0x2;
 
-/** The TLV (type-length-value) types that are parsed. All other types are skipped. */
+/**
+ * The type codes of the optional PROXY header entries (TLVs) that the broker reads. Entries of
+ * other types are skipped.
+ */
 const TYPE_SSL = 0x20;
 const SUBTYPE_SSL_CN = 0x22;
 
@@ -54,8 +57,8 @@ export interface ProxyTls {
 
 export interface ProxyHeader {
   /**
-   * The client's `address:port`. It is undefined for the proxy's own connections and for an
-   * unspecified address family.
+   * The client's `address:port`. Undefined if the PROXY header has no address, or if the proxy
+   * connected on its own behalf, as for a health check.
    */
   readonly source: string | undefined;
   readonly tls: ProxyTls | undefined;

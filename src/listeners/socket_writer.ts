@@ -7,11 +7,14 @@ import type { ByteLink } from "./byte_link.ts";
  */
 export interface WriteEvents {
   /**
-   * The maximum number of bytes in one socket write. If this is unset, blocks from the output
-   * buffer are not split.
+   * The maximum number of bytes in one socket write. Larger output is split into several writes.
+   * There is no limit if this is unset.
    */
   readonly maxWriteBytes?: number;
-  /** Called before output is taken from the buffer. This is the last chance to add to the next write. */
+  /**
+   * Called just before the writer takes the next bytes from the connection's output buffer. The
+   * callback can still append bytes for that socket write.
+   */
   beforeTake?(): void;
   /** Called just before each write to the socket. */
   beforeWrite(): void;

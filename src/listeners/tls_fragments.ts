@@ -1,7 +1,7 @@
 /**
- * Supports the TLS extension with which small devices ask for short records (maximum fragment
- * length, RFC 6066). Deno ignores the extension, so this module keeps the records short itself. The
- * extension is not confirmed to the client, because changing the ServerHello would break the
+ * Keeps outgoing TLS records short for small devices that request this (the maximum fragment length
+ * extension, RFC 6066). Deno ignores the request, so this module splits the records. The client
+ * gets no confirmation of its request, because editing Deno's ServerHello would break the
  * handshake.
  */
 import { Buffer } from "node:buffer";

@@ -42,19 +42,19 @@ export interface Secured {
 export interface NotSecured {
   readonly refused: string;
   /**
-   * The MQTT reason code for the metric of refused connections. Undefined if the connection was
-   * lost and not refused.
+   * The MQTT reason code under which this failed TLS handshake is counted in the metric of refused
+   * connections. Undefined if the connection was simply lost.
    */
   readonly code: ReasonCode | undefined;
 }
 
 /**
- * Terminates TLS for one listener. Both Deno and the broker check a client's certificate. The
- * broker trusts only the CAs in `client_ca_file`.
+ * Terminates TLS for one listener. Deno checks a client's certificate first. The broker then checks
+ * it again, and trusts only the CAs in `client_ca_file`.
  *
- * Resumed TLS sessions need extra care. Deno accepts a session ticket from any listener in the
- * process, and does not verify the certificate again. This class accepts such a session only if it
- * has verified the certificate against its own current CAs.
+ * When a client resumes a TLS session, Deno skips its check, even if the session began on another
+ * listener. So this class accepts a resumed session only if the client's certificate was verified
+ * against this listener's current CAs.
  */
 export class TlsTerminator {
   readonly #server: Server;
@@ -127,9 +127,10 @@ export class TlsTerminator {
   }
 
   /**
-   * Checks the client's certificate after the TLS handshake.
-   * @param trust the CAs that were trusted when the handshake began. The current CAs are checked
-   *   too, because a configuration reload may have changed them
+   * Checks the client's certificate after the TLS handshake. A configuration reload can change the
+   * trusted CAs during a handshake, so both the earlier and the current CAs must accept the
+   * certificate.
+   * @param trust the CAs that were trusted when the handshake began
    */
   #admit(
     socket: TLSSocket,

@@ -8,8 +8,9 @@ import { freeName, type MosquittoImport, readText, type Remark } from "./move.ts
 const LEFT_OUT = "the bridge is left out";
 
 /**
- * The size of the disk buffer for the outgoing messages of a disconnected bridge. A translated
- * bridge rule gets this buffer only if mosquitto also queued such messages.
+ * The size of the disk buffer that keeps a bridge's outgoing messages while the bridge is
+ * disconnected. A bridge topic imported from mosquitto gets this buffer if its QoS is above 0 and
+ * the bridge used a persistent local session.
  */
 const KEEP = "64MiB";
 
@@ -45,9 +46,9 @@ export function translateBridges(
 }
 
 /**
- * Returns true if `clientId` belongs to the local session of a mosquitto bridge. mosquitto queues
- * the bridge's outgoing messages in that session. The default id contains a host name, which is not
- * compared.
+ * Returns true if `clientId` is the id with which this mosquitto bridge connects to its own broker.
+ * That client's session holds the bridge's queued outgoing messages. The default id is
+ * `local.<host>.<bridge name>`, and any host is accepted here.
  */
 export function isLocalId(bridge: Section, clientId: string): boolean {
   const own = bridge.get("local_clientid")?.value;
@@ -161,8 +162,9 @@ interface BridgeTopicRule {
 }
 
 /**
- * Translates a bridge's `topic PATTERN [DIRECTION [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]` line into
- * rules. In such a line, `""` stands for an empty word.
+ * Translates one `topic` line of a mosquitto bridge into saguin bridge rules. The line's form is
+ * `topic PATTERN [DIRECTION [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`, where `""` stands for an empty
+ * value.
  */
 function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): BridgeTopicRule[] {
   const leftOut = (why: string) => move.note(line, `is left out: ${why}`) ?? [];

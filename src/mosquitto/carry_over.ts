@@ -29,8 +29,8 @@ export interface ImportedState {
 }
 
 /**
- * Returns the retained messages and sessions that can be imported and have not expired. Returns
- * undefined if there is no readable database.
+ * Reads mosquitto.db and returns the unexpired retained messages and sessions that saguin can
+ * import. Returns undefined if there is no readable mosquitto.db.
  */
 export function readCarried(
   { broker, bridges }: Installation,
@@ -153,9 +153,9 @@ function channelOf(name: string, kind: StoreKind, messages: readonly Message[]):
 }
 
 /**
- * Returns the user that owns a session imported from mosquitto. Returns undefined if the listener's
- * password file does not have that user. The session then has no owner, and the first client with
- * its client id gets it.
+ * Returns the user who owns a session imported from mosquitto. The session's user name is looked up
+ * in the password file of the listener that the client last used. If the name is not found, returns
+ * undefined, and the first client that connects with the session's client id gets the session.
  */
 function loginOf(
   { user, port }: SavedSession,

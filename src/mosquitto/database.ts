@@ -21,8 +21,8 @@ const VERSION_AT = MAGIC.length + 4;
 const Chunk = { Message: 2, Delivery: 3, Retained: 4, Subscription: 5, Client: 6 } as const;
 
 /**
- * The mosquitto.db states of a QoS 2 message after the subscriber has sent PUBREC. The subscriber
- * already has such a message, so it is not imported.
+ * The state codes with which mosquitto.db marks an outgoing QoS 2 message whose PUBREC has arrived.
+ * The subscriber already has such a message, so it is not imported.
  */
 const RECEIVED_STATES = [6, 9];
 

@@ -54,8 +54,9 @@ export class Section {
   }
 
   /**
-   * Returns the value of a limit, capped at `most`. Returns undefined if the key is absent, 0 or
-   * negative, which mosquitto treats as unlimited.
+   * Returns the numeric limit that the mosquitto.conf setting `key` sets, but no more than `most`.
+   * Returns undefined for "unlimited", which mosquitto assumes if the setting is absent, 0 or
+   * negative.
    */
   bound(key: string, most = 2 ** 31 - 1): number | undefined {
     const number = this.number(key) ?? 0;
@@ -72,8 +73,9 @@ export class Section {
 }
 
 /**
- * Matches the mosquitto.conf keys that open mosquitto's default listener. They have this effect
- * only before the first `listener` line. The default listener uses the `port` setting, or 1883.
+ * Matches the mosquitto.conf keys that make mosquitto open its default listener, the one that has
+ * no `listener` line. Such a key counts only if it comes before the first `listener` line. The
+ * default listener's port is the `port` setting, or 1883.
  */
 const OPENS_DEFAULT =
   /^(port|bind_address|ca(file|path)|certfile|password_file|psk_hint|mount_point)$/;
@@ -82,19 +84,25 @@ export class Installation {
   readonly broker: Section;
   readonly listeners: Section[] = [];
   readonly bridges: Section[] = [];
-  /** The listener settings that come before the first `listener` line. */
+  /**
+   * The settings of mosquitto's default listener: those that come before the first `listener` line
+   * of mosquitto.conf.
+   */
   readonly defaultListener: Section;
   /**
    * True if no listener is configured. mosquitto then listens only on loopback and allows anonymous
    * clients.
    */
   readonly localOnly: boolean;
-  /** True if an included file could not be read. Access restrictions may then be missing. */
+  /**
+   * True if a file that mosquitto.conf includes could not be read. The import may then miss access
+   * restrictions from that file.
+   */
   incomplete = false;
   /**
-   * The plugins that mosquitto.conf loads. `owner` is the section that a plugin applies to: the
-   * whole broker or one listener. If `owner` is undefined, each listener must select the plugin
-   * with `plugin_use`.
+   * The plugins that mosquitto.conf loads. `owner` says where a plugin applies: in the whole broker
+   * or on one listener. If `owner` is undefined, the plugin applies only to the listeners that name
+   * it in a `plugin_use` line.
    */
   readonly plugins: { readonly options: Section; readonly owner: Section | undefined }[] = [];
 

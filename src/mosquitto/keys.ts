@@ -9,8 +9,8 @@ export interface MosquittoKey {
    */
   readonly advice?: string;
   /**
-   * The value that makes mosquitto behave like saguin. A key with this value needs no advice, so
-   * none is printed.
+   * The value of this mosquitto.conf key with which mosquitto already behaves like saguin. If the
+   * user's file has this value, the import prints no advice about the key.
    */
   readonly unless?: string;
 }

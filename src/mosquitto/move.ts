@@ -70,10 +70,11 @@ export class MosquittoImport {
   }
 
   /**
-   * Finds a file that a line of mosquitto.conf refers to, and returns its path.
+   * Returns the path of a file that a line of mosquitto.conf refers to.
    *
-   * The written path may not exist, for example in a copied installation or a container volume. The
-   * directories near mosquitto.conf are then searched.
+   * An absolute path in that line may not exist here, for example if the installation was copied
+   * from another machine. The file is then looked for below the directory of mosquitto.conf, and
+   * below that directory's parent.
    */
   path(at: Remark, written = at.value): string {
     const home = dirname(this.source);

@@ -15,7 +15,8 @@ export class Passwords {
 
   /**
    * Copies the password file that the mosquitto.conf line `at` refers to, and returns the path of
-   * the copy. If there is no file to copy, the new file lets no client in until users are added.
+   * the copy. If the original is missing or unreadable, creates a password file with which nobody
+   * can log in.
    */
   copy(at: Remark | undefined): string {
     const original = at && this.move.path(at);

@@ -1,6 +1,6 @@
 /**
- * Builds acl.yaml from mosquitto's ACL files. Some mosquitto.conf settings are permissions in
- * saguin, so they go into acl.yaml too.
+ * Builds saguin's acl.yaml from mosquitto's ACL files, and from those mosquitto.conf settings that
+ * saguin expresses as ACL rules.
  */
 import { quoted } from "../config/finding.ts";
 import { covers, intersects } from "../topics/filter.ts";
@@ -11,8 +11,8 @@ import { freeName, type MosquittoImport } from "./move.ts";
 
 export class TranslatedAcl {
   /**
-   * True if mosquitto restricted any client. If false, every client was allowed everything, and the
-   * generated ACL file is not enabled.
+   * True if the mosquitto configuration restricted what any client could do. If false, the import
+   * still writes acl.yaml, but does not enable it in saguin.yaml.
    */
   restricted = false;
   readonly document: object;

@@ -24,8 +24,8 @@ export const optionalBlock = { of: "block", optional: true } as const satisfies 
 export const listeners = { of: "listeners" } as const satisfies Kind;
 
 /**
- * The schema's description of a count, size or duration. `None` records whether the user may write
- * `none` as the value. If so, the value's TypeScript type includes undefined.
+ * Describes a configuration value that is a count, size or duration. The type parameter `None` says
+ * whether the user may also write the word `none`, which is read as undefined.
  */
 type NumericKind<Of extends "count" | "size" | "duration", None> = KindOf<Of> & {
   readonly none: NoInfer<None>;

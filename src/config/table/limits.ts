@@ -12,8 +12,8 @@ const LARGEST_PACKET = "256MiB";
 const LONGEST_STRING = 65_535;
 
 /**
- * Builds a default value that is the smaller or the larger of two sizes. One size is fixed, and the
- * other is the configured `max_message_size`.
+ * Returns a function that computes the default of a size limit. That default is the smaller or the
+ * larger of `max_message_size` and a fixed size.
  * @param choose `Math.min` or `Math.max`
  * @param text the fixed size, such as `100KiB`
  */

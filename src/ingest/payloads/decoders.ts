@@ -14,15 +14,16 @@ import type { Sparkplug } from "./sparkplug.ts";
 export type PayloadDecoder = (payload: Uint8Array, topic: string) => string;
 
 /**
- * The size limit of a payload that is parsed on the main thread. Parsing a larger payload would
- * block the event loop for too long.
+ * The size of the largest payload that is decoded for storage in a SQL table. Decoding runs on the
+ * main thread, so a larger payload would block the event loop for too long.
  */
 export const LONGEST_READ_BYTES = 1024 * 1024;
 
 export class Decoders {
   /**
-   * The single Sparkplug decoder, which all tables share. It needs the birth messages to decode the
-   * data messages, and the two kinds may be stored in different tables.
+   * The Sparkplug decoder, shared by all SQL tables. Sparkplug data messages can only be decoded
+   * with the metric names from earlier birth messages. Sharing makes this work even if the two
+   * kinds of message go to different tables.
    */
   #sparkplug: Sparkplug | undefined;
 

@@ -17,8 +17,8 @@ const BYTES_OF_AN_ENTRY = 150;
 const SIGNED_BITS = new Map([[1, 8], [2, 16], [3, 32], [4, 64]]);
 
 /**
- * The JavaScript array class for each numeric array type of Sparkplug. The first entry is Sparkplug
- * data type 22. The elements are packed little-endian.
+ * The JavaScript array class for each numeric array type of Sparkplug. The list is in the order of
+ * Sparkplug's data type codes, starting at code 22. Sparkplug packs array elements little-endian.
  */
 const NUMBER_ARRAYS = [
   Int8Array,
@@ -47,9 +47,9 @@ export class Sparkplug {
   #bytes = 0;
 
   /**
-   * Loads each device's newest Sparkplug birth message from a table at startup. Birth messages
-   * define the metric names, which are needed to decode data messages. A device behind a bridge
-   * does not notice this broker's restart, so it sends no new birth message.
+   * Restores the Sparkplug metric names at startup, from each device's newest birth message in a
+   * SQL table. Data messages cannot be decoded without these names. A device behind a bridge does
+   * not notice this broker's restart, so it does not send its birth message again.
    */
   async recall(store: IngestStore, table: number): Promise<void> {
     const scan = store.scan({
@@ -129,7 +129,10 @@ function partsOf(topic: string): { sender: string; isBirth: boolean } {
   return { sender: topic.replace(kind, "/"), isBirth: kind.exec(topic)?.[1] === "BIRTH" };
 }
 
-/** Returns a metric's fields as they were sent, with its value decoded. */
+/**
+ * Returns the fields of one Sparkplug metric, with its value decoded. If the metric has no data
+ * type, the type comes from the device's birth message.
+ */
 function detailsOf(metric: SparkplugMetric, birth: Birth | undefined) {
   const { alias, timestamp, historical, properties } = metric;
   const name = metric.name || undefined;

@@ -184,8 +184,9 @@ export function readDeclaredLevel(
 }
 
 /**
- * Checks that the four flag bits in the first byte of a CONNECT are zero. MQTT 3.1 is exempt. The
- * check therefore passes as long as the protocol name can still be that of MQTT 3.1.
+ * Rejects a CONNECT whose first byte has any of its four flag bits set, unless the client uses MQTT
+ * 3.1. `body` may be incomplete, so the packet is rejected only once the received bytes differ from
+ * the protocol name of MQTT 3.1.
  */
 export function checkConnectHeaderFlags(
   reader: PacketReader,
@@ -205,9 +206,9 @@ export function checkConnectHeaderFlags(
 const BRIDGE_MARK = 0x80;
 
 /**
- * Reads the protocol name and level of a CONNECT, and stores the level in `reader.level`. Returns
- * the level byte as it was sent. If the level is unsupported, the error reply uses the MQTT version
- * that the client declared.
+ * Reads the protocol name and protocol level (the MQTT version) of a CONNECT. Stores the level in
+ * `reader.level`, where it decides the format of any error reply. Returns the raw level byte, whose
+ * top bit marks the client as a bridge.
  */
 function readLevel(reader: PacketReader): number {
   const { bytes, at } = reader;

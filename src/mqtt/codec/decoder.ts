@@ -253,7 +253,10 @@ export class Decoder {
     throw new OversizePacket(reader, this.#packetSize, name, limit, topic);
   }
 
-  /** Returns the topic of an oversized PUBLISH, if the topic arrived together with the header. */
+  /**
+   * Returns the topic of a PUBLISH that exceeds the size limit, for the error report. Only the
+   * bytes that have already arrived are used. Returns undefined if none of the topic has arrived.
+   */
   #topicInHand(bytes: Uint8Array, start: number, end: number): string | undefined {
     const body = bytes === this.#carry
       ? this.#chunk.subarray(this.#at)

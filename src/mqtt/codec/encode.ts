@@ -44,8 +44,8 @@ const NO_CODES: readonly number[] = Object.freeze([]);
  */
 export class PacketWriter {
   /**
-   * The MQTT version of the outgoing packets: 4 for MQTT 3.1.1 and 3.1, or 5 for MQTT 5. If the
-   * CONNECT cannot be decoded, this selects the format of the refusal.
+   * The MQTT version in which packets are encoded: 4 for MQTT 3.1.1 and 3.1, or 5 for MQTT 5. It
+   * also applies to the CONNACK that refuses a malformed CONNECT.
    */
   level: 4 | 5 = 5;
   /** The client's Maximum Packet Size (3.1.2.11.4). */
@@ -80,8 +80,8 @@ export class PacketWriter {
   }
 
   /**
-   * Allows the memory of the bytes that `take` returned last to be reused. Call it only after the
-   * socket has accepted those bytes. The call is optional.
+   * Lets the output buffer reuse the memory of the block that `take` last returned. Calling this is
+   * optional, and is safe only after that block has been written to the socket.
    */
   release(): void {
     this.output.release();

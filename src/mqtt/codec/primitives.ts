@@ -7,7 +7,10 @@ export const LARGEST_VARIABLE_BYTE_INTEGER = 268_435_455;
 /** The longest UTF-8 string or binary value, in bytes (1.5.4, 1.5.6). */
 export const LONGEST_FIELD_BYTES = 65_535;
 
-/** Up to this many bytes, copying in a loop is faster than calling `slice`. */
+/**
+ * The largest byte range that is copied in a loop. For ranges this short, a loop is faster than
+ * `slice`.
+ */
 const FEW_BYTES = 64;
 
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
