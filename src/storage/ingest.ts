@@ -101,8 +101,8 @@ export interface IngestScan extends RowChoice {
   /** The name of an ingest table or of a rollup. */
   readonly table: string;
   /**
-   * The name of the numeric column that limits the scan: its value must be at least `from` and less
-   * than `to`. If this column is `_id`, rows are returned in `_id` order.
+   * The name of the numeric column to which the range `from` (inclusive) to `to` (exclusive)
+   * applies. It is a time column or `_id`. With `_id`, the rows are returned in id order.
    */
   readonly time: string;
   readonly from?: number;
@@ -124,8 +124,8 @@ export type ScannedRow = readonly [id: number, time: number, ...cells: Cell[]];
 
 export interface RollupState {
   /**
-   * The id of the last source row that is included in the aggregates. Rows become visible in id
-   * order, so no row with a lower id can appear later.
+   * The id of the last row of the source table that has been aggregated into the rollup.
+   * Aggregation continues after this id. No row is missed, because rows become visible in id order.
    */
   readonly upTo: number;
   /**
@@ -138,8 +138,8 @@ export interface RollupState {
 export interface RollupRow {
   readonly bucket: number;
   /**
-   * The values of this row's GROUP BY columns. They are in the configured order, and so are the
-   * aggregates in the next field.
+   * The values of this row's GROUP BY columns, in the order in which the configuration lists the
+   * columns. The aggregates in `figures` are also in configuration order.
    */
   readonly group: readonly Cell[];
   readonly figures: readonly (Figures | undefined)[];
@@ -171,11 +171,11 @@ export interface IndexProgress {
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
   /**
-   * Deletes one batch of the oldest rows, to enforce the retention period. Returns the number
-   * deleted, which is 0 when no more rows are due.
+   * Deletes one batch of an ingest table's oldest rows, to enforce the retention period. Returns
+   * the number deleted, or 0 if nothing is left to delete.
    * @param before rows received before this time (Unix ms) are deleted
-   * @param after removes rows that a wrong clock dated in the future. Rows later than this time are
-   *   deleted if they were stored before the broker's last start.
+   * @param after rows dated after this time are also deleted, if they were stored before the
+   *   broker's last start. This removes rows that a wrong clock dated in the future.
    */
   trim(table: number, before: number, after?: number): Promise<number>;
   /** Runs a query in small steps, so that it does not block other reads for long. */
@@ -194,8 +194,8 @@ export interface IngestStore {
   rollupState(rollup: string): Promise<RollupState>;
   changeRollup(change: RollupChange): Promise<void>;
   /**
-   * True if a newly configured column has no values yet in the existing rows. The values are filled
-   * in later, while the indexes are built.
+   * True while a column that was added to the configuration has not been filled in for all existing
+   * rows. Calls to `buildIndexes` fill it in.
    */
   readonly unfilled?: boolean;
   /**

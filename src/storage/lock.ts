@@ -55,9 +55,9 @@ export class ProviderLock {
   }
 
   /**
-   * Acquires the lock file at `path`. It can lock any data files, even if they belong to no
-   * configured storage.
-   * @param guarded describes the locked files in error messages
+   * Acquires the lock file at `path`. Unlike `take`, it needs no storage provider name, so the
+   * migration tools can use it.
+   * @param guarded the name of the locked data, for error messages
    */
   static takeFor(path: string, guarded: string): ProviderLock {
     const refused = (why: string, cause?: unknown) =>

@@ -18,8 +18,9 @@ export interface StoredSubscription {
    */
   readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
   /**
-   * Marks when the subscription was made, as an offset in the log of messages for offline sessions.
-   * Messages with a lower offset are older than the subscription.
+   * The end offset of the log of messages for offline sessions at the time the client subscribed.
+   * Messages with a lower offset were published earlier, so this subscription does not receive
+   * them.
    */
   readonly logOffset: Offset;
 }
@@ -95,11 +96,11 @@ export interface InFlight {
    */
   readonly group: string;
   /**
-   * The name of the channel that stores the message. It is absent if the message is in the log of
-   * messages for offline sessions.
+   * The name of the channel (a configured message store) that holds the delivered message. It is
+   * absent if the message is in the log of messages for offline sessions.
    *
-   * The session store does not check offsets in a channel, because the channel may be in another
-   * database. Offset 0 refers to no message.
+   * The session store does not check that a channel has the message, because the channel may be in
+   * another database. An `offset` of 0 means that there is no stored message.
    */
   readonly channel?: string;
 }
@@ -112,9 +113,9 @@ export interface SessionImage {
    */
   readonly cursor: Offset;
   /**
-   * The offset ranges of messages that were already sent, although they are after the session's
-   * read position. After a reconnect, only the unacknowledged messages in these ranges are sent
-   * again.
+   * The offset ranges that the session skips when it resumes reading its stored messages, because
+   * they were already sent. Any message in these ranges that is still unacknowledged is resent from
+   * `inFlight`.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   readonly inFlight: readonly InFlight[];
@@ -145,8 +146,9 @@ export interface WindowChange {
    */
   readonly cursor?: Offset;
   /**
-   * The offset ranges of messages that were already sent, although they are after the new read
-   * position. Every update that sets a read position also replaces the stored ranges.
+   * The offset ranges that the session skips when it resumes reading at `cursor`, because their
+   * messages were already sent. An update that sets `cursor` always replaces the stored ranges with
+   * these.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   /**
@@ -155,8 +157,9 @@ export interface WindowChange {
    */
   readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
   /**
-   * Requeued messages of shared subscriptions that are now assigned to this session. They are
-   * removed from their group's list of requeued messages.
+   * The requeued messages that this session takes over from shared subscription groups. A message
+   * is requeued when a group member leaves without acknowledging it. This update removes each
+   * message from its group's list of requeued messages.
    */
   readonly taken?: readonly { readonly group: string; readonly offset: Offset }[];
 }
@@ -168,7 +171,8 @@ export interface SubscriptionChange {
   readonly put: readonly StoredSubscription[];
   readonly drop: readonly string[];
   /**
-   * The shared subscription groups to create. The next field, `end`, names the groups to delete.
+   * The shared subscription groups to create ("found" means "establish"). The next field, `end`,
+   * names the groups to delete.
    */
   readonly found: readonly GroupImage[];
   readonly end: readonly string[];
@@ -214,9 +218,9 @@ export interface SessionStore {
    */
   resubscribe(change: SubscriptionChange, priority: Priority): Promise<void>;
   /**
-   * Deletes a session with its unacknowledged deliveries and read position. The same transaction
-   * deletes the shared subscription groups in `groups.end` and requeues the messages in
-   * `groups.returned`.
+   * Deletes a session with its unacknowledged deliveries and read position.
+   * @param groups changes to shared subscription groups, made in the same transaction. `end` names
+   *   the groups to delete. `returned` lists the messages to requeue for other group members.
    */
   end(
     clientId: string,

@@ -25,8 +25,8 @@ export interface ChannelImage {
   /** The messages of a work queue, in ascending order of offset. */
   readonly jobs: Listed<Job>;
   /**
-   * The read positions of the channel's consumers. Positions in the broadcast log (the stored
-   * messages for offline sessions) are not listed here, but exported with each session.
+   * The offset at which each consumer continues to read this message store. The offsets of sessions
+   * in the log of messages for offline sessions are exported with the sessions instead.
    */
   readonly positions: readonly Position[];
   /** QoS 2 publishes that were answered with PUBREC and wait for PUBREL. */
@@ -46,9 +46,8 @@ export interface ChannelImage {
 export interface StorageImage {
   readonly channels: readonly ChannelImage[];
   /**
-   * The stored sessions. Sessions and shared subscription groups are exported together with the
-   * broadcast log, which stores their pending messages. In every other unit of the export, both
-   * lists are empty.
+   * The exported MQTT sessions. This list and `groups` (the shared subscription groups) are empty
+   * unless this part of the export also contains the log of messages for offline sessions.
    */
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
@@ -60,8 +59,8 @@ export interface StorageImage {
  */
 export interface StorageExport {
   /**
-   * The names of the units of data that can be read, such as one channel. Each name is the file
-   * name that the unit has in a snapshot directory.
+   * The names that can be passed to `read`. Each names one part of the stored data, such as a queue
+   * or all sessions. It is also that part's file name in a snapshot directory.
    */
   readonly names: readonly string[];
   /**

@@ -2,9 +2,9 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { PublishEntry } from "../contract.ts";
 
 /**
- * The time limit for detecting a client that waits for each acknowledgement before it publishes
- * again. Such a client sends its next publish within this many milliseconds of the acknowledgement.
- * The value leaves time for a delayed TCP ACK (40 ms).
+ * The time in milliseconds within which a new publish counts as a reaction to the previous
+ * acknowledgement. It is used to detect a client that sends retained messages one at a time, so
+ * that its commits are not delayed. The value leaves time for a delayed TCP ACK (40 ms).
  */
 const PROMPT_MS = 150;
 
@@ -20,8 +20,9 @@ export class CommitInterval {
   #timer: Timer | undefined;
   #over = false;
   /**
-   * The number of retained QoS 1 and 2 publishes that each client has in the next transaction. The
-   * next field has the same counts for the previous transaction.
+   * For each client id, the number of retained QoS 1 and 2 publishes that wait for the next commit.
+   * After the commit, the counts move to `#answered`. A count of 1 there suggests that the client
+   * sends one message at a time, so its next commit is not delayed.
    */
   #announced = new Map<string, number>();
   #answered: Map<string, number> | undefined;
@@ -46,7 +47,10 @@ export class CommitInterval {
     this.#announced.set(clientId, (this.#announced.get(clientId) ?? 0) + 1);
   }
 
-  /** Returns true if the waiting publishes may be committed. The first call starts the interval. */
+  /**
+   * Returns true if the delay for collecting publishes into one transaction has ended. The first
+   * call starts the timer for that delay.
+   */
   isOver(): boolean {
     if (this.#over) return true;
     this.#timer ??= this.timers.after(this.intervalMs, () => this.end());
@@ -60,8 +64,10 @@ export class CommitInterval {
   }
 
   /**
-   * Resets the commit interval when a transaction starts. Call the returned function after the
-   * commit. That function records which clients have just received an acknowledgement.
+   * Resets the commit delay for the next batch of publishes. Call it when a transaction starts.
+   *
+   * Call the returned function after the commit. It records which clients had retained messages in
+   * the transaction, in order to detect clients that send them one at a time.
    */
   next(): () => void {
     this.#timer?.cancel();

@@ -7,9 +7,9 @@ import type { IngestedRow, IngestPlace, IngestQuery, IngestScan, RollupChange } 
 export interface IngestRead extends Omit<IngestQuery, "table"> {
   readonly table: string;
   /**
-   * The indexes that the query may use. The key is a comma-separated list of columns, and the value
-   * is the index name. Only the first request of a query tries indexes, so the map is empty in
-   * later requests.
+   * The table's SQL indexes that the query may use. Each key is a comma-separated list of columns,
+   * and its value is the name of the index on them. A query is split into several read requests,
+   * and this map is empty in all but the first.
    */
   readonly indexes: ReadonlyMap<string, string>;
   /** The maximum number of rows to examine, newest first. */
@@ -41,6 +41,9 @@ export type TableWrite =
 
 export type TableRead =
   | { readonly op: "ingested"; readonly read: IngestRead }
-  /** Reads one batch of a scan. `cursor` is the value that the previous batch returned. */
+  /**
+   * Reads the next batch of rows in a scan over an ingest table (publishes stored as SQL rows).
+   * `cursor` says where to continue, and comes from the reply for the previous batch.
+   */
   | { readonly op: "scanIngested"; readonly scan: IngestScan; readonly cursor: unknown }
   | { readonly op: "rollupState"; readonly rollup: string };

@@ -25,10 +25,11 @@ import type { Pack, RecordPack } from "./packing.ts";
  */
 
 /**
- * The numeric code for each kind of write in a serialized batch of publishes.
+ * The numeric code for each kind of write in a serialized batch of publishes. `Hold` stores a QoS 2
+ * publish until its PUBREL arrives, and `Release` handles that PUBREL.
  *
- * A write to a channel has two more numbers: `tag` is the channel's index, and `extra` is a packet
- * id.
+ * Each write also has the numeric fields `tag` and `extra`. For an MQTT message, `tag` is the index
+ * of the target message store, and `extra` is the packet id of a QoS 2 publish.
  */
 export const RowKind = {
   Append: 0,
@@ -53,8 +54,8 @@ export interface PackedPublishes {
   readonly ask: "publish";
   readonly pack: Pack;
   /**
-   * True if all recent publishes came from one client, so no other publishes are expected during
-   * this commit.
+   * True if all recent publishes came from one client. No other publishes are then expected during
+   * this commit, so the event loop may wait for the database's reply.
    */
   readonly lone?: boolean;
 }
@@ -91,8 +92,8 @@ export type Write =
     readonly store: number;
     readonly offset: Offset;
     /**
-     * The dead letter, serialized as a batch of one message. The batch also carries the index of
-     * the dead-letter channel (in `tag`) and the message size (in `size`).
+     * The message to store in the dead-letter channel, serialized as a batch of one message. In
+     * that batch, the field `tag` is the channel's index and `size` is the message size.
      */
     readonly deadLetter: Pack;
   }
@@ -132,7 +133,11 @@ export type Write =
   | {
     readonly op: "loadSessions";
     readonly now: Nanoseconds;
-    /** True if an earlier attempt met a full disk. PostgreSQL then does not store `now`. */
+    /**
+     * True if loading the sessions is being retried because the disk was full. Loading normally
+     * stores `now` as the disconnect time of sessions that were still connected. PostgreSQL skips
+     * that update in the retry, because it needs disk space.
+     */
     readonly diskFull?: true;
   }
   | {
@@ -213,8 +218,9 @@ export type Read =
   | { readonly op: "dueValues" } & ValueScanStep & RemovalCutoffs
   | {
     /**
-     * Asks which topic ranges a scan has to read, so that it can skip the others. The request must
-     * run on the write connection, because only that connection has the necessary index.
+     * Asks which topic ranges may contain the messages that a scan looks for, so that the scan can
+     * skip the rest. The request must run on the database's write connection, which keeps the index
+     * of topic ranges.
      */
     readonly op: "valueRanges";
     readonly store: number;
@@ -269,21 +275,23 @@ export interface MatchingAnswer {
   /** The records that a batch of reads found, concatenated in the order of the reads. */
   readonly records: RecordPack;
   /**
-   * The number of records that each read of the batch found. The next field, `nexts`, has the
-   * offset at which each read continues.
+   * The number of records that each read in a batch of reads found. The next field, `nexts`, has
+   * the offset from which each reader should continue.
    */
   readonly counts: readonly number[];
   readonly nexts: readonly Offset[];
 }
 
 /**
- * The result of a search by time. If `found` is false, `offset` is where the search must continue.
+ * The result of a search for the first message at or after a given time. If `found` is true,
+ * `offset` is that message's offset. Otherwise it is where the search stopped and can continue.
  */
 export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };
 
 /**
- * A request to read part of a scan over the latest value of each topic. The topic ranges are read
- * in order. The read stops in the first range that has more than `rows` values.
+ * A request for one step of a scan over a store that keeps the latest message of each topic. The
+ * step reads the topic ranges in `ranges` in order. It ends early in the first range that has more
+ * than `rows` messages.
  */
 export interface ValueScanStep {
   readonly store: number;
@@ -292,8 +300,9 @@ export interface ValueScanStep {
 }
 
 /**
- * Describes which topic values a scan looks for: either those that match a topic filter, or those
- * that are old enough to be removed.
+ * Describes which messages a scan looks for in a store that keeps the latest message of each topic.
+ * These are either the messages that match a topic filter, or those that are old enough to be
+ * removed.
  */
 export type Sought = { readonly filter: string; readonly from: Offset } | RemovalCutoffs;
 
@@ -404,8 +413,9 @@ export interface PublishAnswer extends Eviction {
   readonly counters: StoreCounters;
   readonly failure?: Failure;
   /**
-   * The errors of individual publishes, keyed by the index of their first row in the batch. It is
-   * set only if the publishes of the batch were written one at a time.
+   * The errors of the publishes that failed although the rest of their batch may have been stored.
+   * Each key is the index of the publish's first row in the batch. The map is set only if the batch
+   * had to be split into several transactions.
    */
   readonly failures?: ReadonlyMap<number, Failure>;
   readonly sizes?: Sizes;

@@ -32,8 +32,8 @@ export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageF
 }
 
 /**
- * Counts the deliveries of one publish against the limit for this event-loop turn. Returns false if
- * the limit is reached.
+ * Subtracts the number of deliveries of one publish (`reach`) from the number still allowed in this
+ * event-loop turn. Returns true if more deliveries are allowed.
  */
 export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
   if (reach !== undefined) turn.reach -= reach;
@@ -46,7 +46,10 @@ export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
  */
 export class Outcomes {
   readonly #waiting = new Fifo<PendingOutcome>();
-  /** True while results are being reported or a later run is scheduled. */
+  /**
+   * True while write results are being passed to their callers, or while that work is scheduled for
+   * a later event-loop turn.
+   */
   #hasTurn = false;
 
   /**

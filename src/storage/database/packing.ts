@@ -48,16 +48,16 @@ function flagsOf(message: Message): number {
 export class Packer {
   #messages: Message[] = [];
   /**
-   * The four numbers that the caller passed with each added message: `kind`, `tag`, `extra` and
-   * `size`.
+   * The arguments `kind`, `tag`, `extra` and `size` of every call to `add`, as a flat list with
+   * four numbers per message.
    */
   #numbers: number[] = [];
   #heldAt: bigint[] = [];
   #payloadBytes = 0;
   #client = "";
   /**
-   * The number of consecutive messages that came from the most recent publisher. The count
-   * continues across batches.
+   * The number of messages in a row that came from the same client, counted across batches. It is
+   * used to detect that only one client is publishing.
    */
   streak = 0;
 
@@ -154,8 +154,8 @@ export class Unpacker {
   messageId = "";
   topic = "";
   /**
-   * The User Properties as JSON text, or null if there are none. The next four fields are also null
-   * when empty, like their database columns.
+   * The current message's User Properties as JSON text, or null if there are none. `props`,
+   * `bridge`, `client` and `onlyFor` also use null for an empty value, as the database does.
    */
   headers: string | null = null;
   props: string | null = null;

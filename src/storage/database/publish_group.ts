@@ -41,8 +41,8 @@ export class PublishGroup implements PendingOutcome {
   #forming: { state: ChannelState; size: number }[] = [];
   #decision: GroupResult | undefined;
   /**
-   * The number of publishes in the batch whose result has been reported. The next field, `#row`, is
-   * the index of the first database row of the next publish.
+   * The number of publishes in the batch whose callback has received its result. `#row` tracks the
+   * same progress in database rows, because one publish can write several rows.
    */
   #told = 0;
   #row = 0;
@@ -121,11 +121,11 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Reserves `size` bytes of the channel's size limit for a message. Returns false if the message
-   * does not fit.
+   * Reserves `size` bytes for a message within its channel's size limit. Returns false if the
+   * message does not fit.
    *
-   * A QoS 2 publish that waits for PUBREL is not in the channel yet. Its size is checked, but no
-   * bytes are reserved.
+   * For a QoS 2 publish that waits for PUBREL, it only checks the size and reserves nothing. Such a
+   * message does not enter the channel until PUBREL arrives.
    */
   #charge(row: RecordRow, state: ChannelState, size: number): boolean {
     if (!state.hasRoomFor(size)) return false;

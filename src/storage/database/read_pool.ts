@@ -60,7 +60,8 @@ export class ReadPool {
   }
 
   /**
-   * Runs a read on the write connection, for data that the read connections do not have.
+   * Runs a read on the database's write connection. Use it for data that only that connection has,
+   * such as its index of topic ranges.
    * @throws StorageFailure
    */
   askWriter<T>(read: Read): Promise<T> {

@@ -8,8 +8,8 @@ import { STAMP_COLUMNS, type Stamped, type StampedTable } from "./stamp_columns.
 import type { ChannelState } from "./channel_state.ts";
 
 /**
- * Corrects the timestamps in a write for jumps of the wall clock. The clock may have jumped while
- * the write was queued, or since the session recorded the timestamp.
+ * Returns a database write with corrected timestamps, in case the system clock has jumped since
+ * they were taken. Only writes of sessions and read positions are changed.
  */
 export function withAdjustedTimestamps(write: Write): Write {
   if ("record" in write) {

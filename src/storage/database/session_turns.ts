@@ -44,8 +44,8 @@ export class SessionTurns {
    */
   #marks = new Map<string, number>();
   /**
-   * For each client id, the queued writes that do not have the highest priority. They are raised to
-   * it when that client starts to wait for a reply.
+   * The queued session writes of lower priority, by client id. When a client starts to wait for a
+   * reply, its writes are looked up here and moved to the highest priority.
    */
   #movable = new Map<string, Set<QueuedWrite>>();
   #answeringInARow = 0;

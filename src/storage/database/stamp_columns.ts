@@ -1,11 +1,11 @@
 import type { ClockStep } from "../../platform/stepping_clock.ts";
 
 /**
- * The timestamp columns of each table that must be corrected after the system clock has jumped.
+ * The timestamp columns to correct after the system clock has jumped, by table.
  *
- * The message log and the ingest tables are corrected later, and are not listed. They must come
- * last, because rows can move into the log during the correction. Examples are a waiting QoS 2
- * publish and a queue job.
+ * The message log and the ingest tables are not listed, because they are corrected separately
+ * afterwards. That order matters: a QoS 2 publish or a queue job can move into the log during the
+ * correction, and could otherwise be missed.
  */
 export const STAMP_COLUMNS = {
   held_publishes: ["held_at", "timestamp"],

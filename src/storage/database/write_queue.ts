@@ -55,13 +55,14 @@ export interface WriteQueueOptions {
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
   /**
-   * A flag in shared memory that tells the database's writer thread to end a transaction of session
-   * writes early. The flag is nonzero while other writes, such as publishes, are waiting.
+   * A flag in shared memory that is nonzero while publishes or other non-session writes are queued.
+   * The database's writer thread then ends its transaction of session writes early, so that those
+   * writes wait less.
    */
   readonly publishWaits?: Int32Array;
   /**
-   * The batch sizes for a database whose commits are expensive. `entries` is the number of
-   * publishes per transaction, and `writes` is the number of session writes.
+   * Overrides the default number of writes per transaction, for a database whose commits are
+   * expensive. `entries` applies to publishes, and `writes` to writes of session state.
    */
   readonly groupSizes?: { readonly entries: number; readonly writes?: number };
   /**
@@ -130,8 +131,9 @@ export class WriteQueue {
   commits = 0;
   entries = 0;
   /**
-   * The number of transactions that have stored publishes, counted by the reason for the commit.
-   * The field `publishRecords` counts the publishes in those transactions.
+   * The number of committed batches of publishes, by what triggered the commit, such as a full
+   * batch or the end of the commit interval. `publishRecords` is the total number of publishes in
+   * those batches.
    */
   readonly publishCommits: Record<ClosedBy, number> = {
     records: 0,

@@ -47,10 +47,11 @@ export class JobAges {
   constructor(private readonly summarize: (from: Offset, end: Offset) => Promise<JobSummary>) {}
 
   /**
-   * Records that the job at `offset` was delivered or removed. The cached summary of its offset
-   * range is marked as outdated.
+   * Marks the cached summary of the offset range that contains `offset` as outdated. Call it when
+   * the queue job at that offset was delivered or removed.
    *
-   * A linear search finds the range quickly, because workers take the lowest offsets first.
+   * A linear search finds the range quickly, because consumers take the jobs with the lowest
+   * offsets first.
    */
   changed(offset: Offset): void {
     this.#stretches.find(({ end }) => offset < end)!.stale = true;

@@ -27,8 +27,9 @@ export function rangesOf(filter: string): readonly TopicRange[] {
 const ORDERED_OTHERWISE = /[\ud800-\uffff]/;
 
 /**
- * Returns a function that tests whether `topic` sorts before another string in the database.
- * Databases compare UTF-8 bytes, while JavaScript compares UTF-16 code units.
+ * Returns a "less than" function for comparing `topic` with other strings in the database's sort
+ * order. JavaScript's `<` is not always enough: it compares UTF-16 code units, but databases
+ * compare UTF-8 bytes.
  */
 export function orderFor(topic: string): (topic: string, other: string) => boolean {
   return ORDERED_OTHERWISE.test(topic) ? beforeInCodePoints : beforeInCodeUnits;

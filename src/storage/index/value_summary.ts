@@ -2,7 +2,11 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Offset } from "../record.ts";
 import { HASHED_LEVELS, hashLevels, type Literal } from "./levels.ts";
 
-/** The number of topic values in one block. Each block has a summary that lets a scan skip it. */
+/**
+ * The number of topics in one block of the index for stores that keep the latest message of each
+ * topic. The index has a summary of each block, so that a scan can skip blocks without reading
+ * them.
+ */
 export const SUMMARY_VALUES = 128;
 
 /** A timestamp that is later than every real time. */
@@ -15,7 +19,10 @@ export const NEVER: Nanoseconds = 2n ** 63n - 1n;
 export interface RemovalCutoffs {
   readonly valuesBefore: Nanoseconds;
   readonly deletionsBefore: Nanoseconds;
-  /** Values whose Message Expiry Interval has run out at this time are removed. */
+  /**
+   * The time against which message expiry is checked. A message is removed if its Message Expiry
+   * Interval has run out by this time.
+   */
   readonly expiredAt: Nanoseconds;
 }
 
@@ -47,7 +54,7 @@ export class ValueSummary {
   oldestValue = NEVER;
   oldestDeletion = NEVER;
   firstExpiry = NEVER;
-  /** A Bloom filter of the topic levels of the values. */
+  /** A Bloom filter of all topic levels that occur in this block of stored messages. */
   readonly #levels = new Uint8Array(BLOOM_BITS / 8);
 
   addTopic(topic: string): void {

@@ -40,8 +40,8 @@ const encoded = new ByteWriter();
 export class MemoryAppendStore extends MemoryStore implements AppendStore {
   readonly kind = "append";
   /**
-   * The older records of the log, encoded as bytes to save memory. Any records that are kept as
-   * objects have higher offsets.
+   * The log's records, encoded as bytes to save memory. The log continues in `#records`, which
+   * holds any newer records as objects.
    */
   #packed = PackedRecords.none();
   #records = new RecordList<StoredRecord>();
@@ -294,8 +294,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   /**
-   * Converts the records that are encoded as bytes to objects. This allows the removal of any
-   * record, because encoded records can be removed only from the front.
+   * Decodes all records from their compact byte form into objects. This is needed to remove a
+   * record from the middle of the log, because the byte form allows removal only from the front.
    */
   #unpack(): void {
     const records = new RecordList<StoredRecord>();

@@ -40,11 +40,11 @@ export class ByteCount {
   }
 
   /**
-   * Adds `bytes` to the used bytes, or returns false if they do not fit. Normal writes may not use
-   * the last part of the size limit, which is reserved.
-   * @param freed the size of the stored data that the write replaces. A write that replaces data
-   *   may use the reserved part, and always fits if the total does not grow. The caller must
-   *   subtract the freed bytes afterwards.
+   * Counts `bytes` against the memory limit, or returns false if they do not fit. The last
+   * `reserveBytes` of the limit are only for writes that replace stored data. A write that does not
+   * increase the total always fits.
+   * @param freed the size of the data that the write replaces. The caller must subtract it from the
+   *   count afterwards.
    */
   charge(bytes: number, freed = 0): boolean {
     if (bytes > freed && this.maxBytes !== undefined) {

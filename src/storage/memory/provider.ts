@@ -34,8 +34,8 @@ export interface MemoryProviderOptions {
   /** The size limit of the in-memory storage in bytes, or undefined for no limit. */
   readonly maxBytes: number | undefined;
   /**
-   * The bytes of the size limit that are reserved and that publishes may not use. With this space,
-   * full storage can still process the messages that it has accepted. It is large enough for one
+   * The number of bytes within `maxBytes` that new publishes cannot use. This reserve lets full
+   * storage finish processing the messages that it has already accepted. It has room for one
    * message of the maximum size.
    */
   readonly reserveBytes: number;
@@ -336,8 +336,9 @@ export class MemoryProvider implements Provider {
   }
 
   /**
-   * Rebuilds the time indexes after the system clock has jumped. The timestamps in message objects
-   * are not changed now. They are corrected when they are compared or written to a snapshot.
+   * Rebuilds the indexes that depend on message timestamps, after the system clock has jumped. The
+   * stored messages keep their old timestamps. Each is corrected only when it is compared or
+   * written to a snapshot.
    */
   restamp(): Promise<void> {
     for (const store of [...this.#appends.values(), ...this.#latests.values()]) store.restamp();
@@ -383,8 +384,8 @@ export class MemoryProvider implements Provider {
 }
 
 /**
- * Returns the bytes that earlier writes of a publish add to the store of the current write. The
- * current write is `rows[at]`.
+ * Returns the bytes that the writes before `rows[at]` add to the same store as `rows[at]`. One
+ * publish can write to a store several times, and the size check must count all these writes.
  */
 function pendingIn(rows: readonly RecordRow[], at: number): number {
   let bytes = 0;

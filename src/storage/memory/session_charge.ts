@@ -3,9 +3,10 @@ import type { SessionRecord, StoredWill } from "../contract.ts";
 import { utf8Length } from "../record.ts";
 
 /**
- * The estimated memory use of one session in bytes, without its subscriptions. It counts against
- * the size limit of in-memory storage. The estimates in this file cover the whole broker, not only
- * the storage. In-flight messages are not counted, because Receive Maximum limits them.
+ * The estimated memory use of one session in bytes, which counts against the size limit of
+ * in-memory storage. It includes the session's objects in all parts of the broker, as do the other
+ * estimates in this file. Subscriptions are counted separately. In-flight messages are not counted,
+ * because Receive Maximum limits them.
  */
 const SESSION_BYTES = 3_500;
 const FILTER_BYTES = 800;

@@ -23,8 +23,9 @@ interface StoredSession {
    */
   record: SessionRecord;
   /**
-   * The session's current subscriptions, by topic filter. The map exists only while it has changes
-   * that were not yet copied to the session's `record` field.
+   * The session's up-to-date subscriptions, by topic filter. SUBSCRIBE and UNSUBSCRIBE update this
+   * map, so that they need not copy the whole list in `record`. It is undefined while that list is
+   * up to date.
    */
   changed?: Map<string, StoredSubscription>;
   bytes: number;
@@ -57,8 +58,8 @@ export class MemorySessionStore implements SessionStore {
 
   /**
    * Creates an empty session store.
-   * @param logNext returns the offset at the end of the log of messages for offline sessions. A
-   *   session must not refer to a higher offset, or its snapshot would fail to load.
+   * @param logNext returns the next offset of the log of messages for offline sessions. It is used
+   *   to reject offsets beyond the end of that log, which would make a snapshot fail to load.
    */
   constructor(
     private readonly count: ByteCount,

@@ -42,8 +42,9 @@ export class MatchingReads {
   }
 
   /**
-   * Runs a batch of reads. If some reads get no result, they are split into two smaller batches and
-   * sent again. This spreads slow reads over the worker threads and isolates a read that fails.
+   * Sends a batch of reads to the database. The database may fail, or answer only the first few
+   * reads. The unanswered reads are then split into two batches and sent again. This spreads slow
+   * reads over the worker threads and isolates a read that fails.
    */
   async #together(group: Asked[]): Promise<void> {
     try {

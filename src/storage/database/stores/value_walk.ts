@@ -3,24 +3,24 @@ import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 
 /**
- * The number of values that the first database read of a scan examines. Later reads examine
- * `LATER_ROWS` values. Most scans finish in the first read. Only longer scans ask the write
- * connection which topics they can skip.
+ * The number of rows that the first database read examines in a scan over the latest message of
+ * each topic. Most scans end within this read. A longer scan then looks up which topics it can
+ * skip, and continues with `LATER_ROWS` rows per read.
  */
 const FIRST_ROWS = 256;
 const LATER_ROWS = 1024;
 
 /**
- * Tracks the progress of a scan over a store that keeps the latest message of each topic. The
- * database's write connection has an index that shows which topic ranges can be skipped. The read
- * connections read the other ranges. A failed read does not advance the scan.
+ * Scans a store that keeps the latest message of each topic, one step at a time. It asks the
+ * database's write connection which topic ranges may contain wanted messages, and reads only those
+ * ranges on a read connection. A failed read does not advance the scan.
  */
 export class ValueWalk {
   /** The topic ranges to read next. */
   #ranges: readonly TopicRange[];
   /**
-   * The range of topics that is left after the current ranges. It has not yet been checked for
-   * parts that the scan can skip.
+   * The topic range that the scan reaches after `#ranges`. Before reading it, the scan asks the
+   * database which parts of it can be skipped.
    */
   #rest: TopicRange | undefined;
   #rows = FIRST_ROWS;
