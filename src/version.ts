@@ -4,8 +4,8 @@
 export const VERSION = "0.1.0-rc.1";
 
 /**
- * The source revision, which the build writes here. It has at most 24 bytes, to fit in a snapshot
- * file.
+ * The source revision of this build. The build script replaces the value. It must not exceed 24
+ * bytes, the size of its field in the broker's snapshot files.
  */
 export const REVISION = "dev";
 

@@ -7,8 +7,9 @@ export const DEAD_LETTER_LEVEL = "__dlq";
 export const DEAD_LETTER_SUFFIX = "__dlq";
 
 /**
- * Returns the topic filter of a queue's dead-letter channel, given the queue's own filter. For
- * example, `jobs/#` gives `jobs/__dlq/#`, and `jobs/+` gives `jobs/+/__dlq`.
+ * Returns the topic filter that matches a queue's dead letters. The level `__dlq` is inserted
+ * before a final `#` of the queue's filter, or else appended. For example, `jobs/#` gives
+ * `jobs/__dlq/#`, and `jobs/+` gives `jobs/+/__dlq`.
  */
 export function deadLetterFilter(queueFilter: string): string {
   return queueFilter.endsWith("#")
@@ -47,8 +48,8 @@ export function jobTopic(queueFilter: string, movedTopic: string): string {
 }
 
 /**
- * Returns true if a filter contains the reserved `__dlq` level. The configuration refuses such a
- * filter.
+ * Returns true if a filter contains the level `__dlq`. That level is reserved for the topics of
+ * dead letters, so a configured filter must not contain it.
  */
 export function hasDeadLetterLevel(filter: string): boolean {
   for (let at = 0; at <= filter.length;) {

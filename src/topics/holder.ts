@@ -11,16 +11,21 @@ export interface FilterClaim<T> {
 }
 
 /**
- * The maximum number of topics in one map of the cache that remembers each topic's channel. The
- * cache has a new map and an old map. When the new map is full, it becomes the old map.
+ * The number of topics in one generation of the cache that maps topics to their channels. The cache
+ * keeps two generations. When the newer one is full, the older one is discarded and a new one
+ * begins.
  */
 const CACHED_TOPICS = 4096;
-/** The maximum length of a topic whose owner is cached. It limits the cache to about 4 MiB. */
+/**
+ * The maximum length of a topic in the cache that maps topics to their channels. Longer topics are
+ * not cached, which keeps the cache below about 4 MiB.
+ */
 const CACHED_TOPIC_LENGTH = 256;
 
 /**
- * A marker on the stack of the tree search. It means "try the `#` filter of this node next". It is
- * negative because the other values on the stack are positions in the topic string.
+ * A special entry on the stack that is used to search the tree of filters. It means that no more
+ * specific filter matched, so the node's `#` filter is the result. All other entries are positions
+ * in the topic, and are never negative.
  */
 const TAKE_HASH = -1;
 
@@ -36,9 +41,9 @@ class HolderNode<T> {
 }
 
 /**
- * Finds the channel that owns a topic: the channel with the most specific filter that matches the
- * topic. A topic that matches no filter is an ordinary MQTT topic. The table is built once, and the
- * order of the filters does not matter.
+ * Finds the channel (a configured store of messages) that a topic belongs to. Each channel has
+ * topic filters, and the most specific matching filter wins, whatever the order of the filters. A
+ * topic that matches no filter belongs to no channel.
  */
 export class TopicHolders<T> {
   /**
@@ -174,9 +179,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the owners (such as channels) of the topics that `filter` matches. Each result also has
-   * a filter that says which of those topics the owner's filter matches. An owner is left out if
-   * all these topics belong to more specific filters.
+   * Returns the owners (such as channels) of the topics that `filter` matches. A topic is owned by
+   * the most specific configured filter that matches it. Each owner is returned with the
+   * intersection of its own filter and `filter`.
    */
   holding(filter: string): FilterClaim<T>[] {
     const held: FilterClaim<T>[] = [];

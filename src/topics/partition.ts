@@ -33,8 +33,8 @@ const FNV_OFFSET_LOW = 0x84222325 | 0;
 const FNV_PRIME_LOW = 435;
 
 /**
- * Applies one FNV-1a step, `h = (h xor byte) * prime`. The low word of the product is computed from
- * 16-bit halves.
+ * Adds one byte to the 64-bit FNV-1a hash `h`, as `h = (h xor byte) * prime`. The hash is kept as
+ * two 32-bit words.
  */
 function step(byte: number): void {
   const word = words[LOW] ^ byte;
@@ -44,7 +44,10 @@ function step(byte: number): void {
   words[LOW] = (second << 16) | (first & 0xffff);
 }
 
-/** Computes `h ^= h >> shift` on the 64-bit hash. `shift` must be below 32. */
+/**
+ * Mixes the high bits of the 64-bit hash `h` into its low bits, as `h ^= h >> shift`. `shift` must
+ * be below 32.
+ */
 function fold(shift: number): void {
   words[LOW] ^= (words[LOW] >>> shift) | (words[HIGH] << (32 - shift));
   words[HIGH] ^= words[HIGH] >>> shift;

@@ -57,8 +57,8 @@ export class TopicMapping {
   }
 
   /**
-   * Rewrites a topic that matches the filter. Returns undefined if the result is empty or begins
-   * with `$`.
+   * Rewrites a topic with the template. The topic must match this mapping's filter. Returns
+   * undefined if the new topic would be empty or begin with `$`.
    */
   map(topic: string): string | undefined {
     const made = this.#fill(topic);

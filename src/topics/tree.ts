@@ -11,8 +11,8 @@ const SCANNED_KEYS = 16;
  */
 const KEPT_SCRATCH = 4096;
 /**
- * The length from which V8 no longer copies a substring. Such a substring points into the original
- * string, and so keeps all of it in memory.
+ * The minimum length at which V8 stores a substring as a pointer into the original string. Such a
+ * substring keeps the whole original in memory. Shorter substrings are copied.
  */
 const VIEW_LENGTH = 13;
 
@@ -205,7 +205,10 @@ export class SubscriptionTree<V, K = string> {
     return endsWithHash(filter) ? node?.hash : node?.here;
   }
 
-  /** Returns the node of a filter's last level, or of the level before its `#`. */
+  /**
+   * Returns the tree node that stores the subscriptions of `filter`, or undefined if there is no
+   * such node. A final `#` has no node of its own, so `a/b/#` gives the node of `a/b`.
+   */
   #descend(filter: string): TreeNode<V, K> | undefined {
     let node: TreeNode<V, K> | undefined = this.#root;
     for (let at = 0; node !== undefined && at <= filter.length;) {

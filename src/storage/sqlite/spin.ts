@@ -4,8 +4,8 @@
  */
 const LONGEST_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
 /**
- * The maximum number of busy-waits that are skipped in a row. Busy-waits are skipped after one has
- * timed out, to avoid wasting CPU time.
+ * After a busy-wait times out, the next few waits do without busy-waiting, to save CPU time. This
+ * is the maximum number of such waits in a row.
  */
 const MOST_SKIPPED = 64;
 /**
@@ -26,8 +26,9 @@ export class Spin {
   constructor(private readonly longestMs = LONGEST_MS) {}
 
   /**
-   * Returns true if the caller should busy-wait this time. Returns false on a single core, and for
-   * some calls after a timeout. Call this once per wait.
+   * Returns true if the caller should busy-wait for the other thread. Call this once before each
+   * wait. The result is false on a single core. It is also false for a while after busy-waits have
+   * timed out, to save CPU time.
    */
   worthwhile(): boolean {
     return this.longestMs > 0 && --this.#skips < 0;

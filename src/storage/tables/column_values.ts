@@ -48,8 +48,9 @@ function numberOf(found: unknown): number | null {
 }
 
 /**
- * Converts a value to Unix milliseconds, or to null. 0 and 1 are rejected, because they come from
- * an unset clock or stand for false and true.
+ * Converts a numeric timestamp or an ISO 8601 text to Unix milliseconds. Returns null if the value
+ * is not a valid time. Numbers up to 1 are invalid, because 0 and 1 usually come from an unset
+ * clock or stand for false and true.
  */
 function timestampOf(found: unknown): number | null {
   const number = numberOf(found);

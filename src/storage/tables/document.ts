@@ -8,7 +8,7 @@ const DEEPEST = 256;
 
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** A payload converted to the JSON document that an ingest table stores. */
+/** A message's payload, converted to JSON for storing in an SQL table. */
 export interface Document {
   readonly doc: string;
   /** The stored JSON document as a JavaScript value. Undefined for a binary payload. */

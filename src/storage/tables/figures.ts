@@ -1,5 +1,6 @@
 /**
- * The aggregates of one numeric column in one time bucket. Two sets of aggregates can be merged.
+ * Stores and merges aggregates, such as the count, sum, minimum and maximum of a numeric column
+ * over a time interval.
  */
 import type { Rollup } from "../../config/ingest_table.ts";
 
@@ -54,9 +55,9 @@ export function figuresOf(n: number, at: number): Figures {
 }
 
 /**
- * Merges the aggregates `later` into `into`, which is modified. `later` must come from rows that
- * were stored later. When timestamps are equal, storage order decides which value is the first and
- * which is the last.
+ * Merges two sets of aggregates (count, sum, minimum and so on) by updating `into`. The rows behind
+ * `later` must have been stored after the rows behind `into`. That order decides the `first` and
+ * `last` aggregates when timestamps are equal.
  */
 export function merged(into: Figures | undefined, later: Figures | undefined): Figures | undefined {
   if (into === undefined || later === undefined) return into ?? later;

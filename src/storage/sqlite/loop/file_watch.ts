@@ -80,7 +80,10 @@ export class FileWatch {
     return this.#failure;
   }
 
-  /** Wraps `file` so that a flush fails if the database or its log is no longer at its path. */
+  /**
+   * Returns a wrapper of the open file `file` whose flush also checks that the database and its
+   * write-ahead log still exist. The flush fails if either was deleted, moved or replaced.
+   */
   guard(file: SyncedFile): SyncedFile {
     return {
       syncData: async () => {
@@ -103,8 +106,8 @@ export class FileWatch {
   }
 
   /**
-   * Checks the database file one last time, after the database was closed. Returns a failure if the
-   * file is missing or replaced.
+   * Checks whether the database file was lost, which means deleted, moved or replaced. Returns a
+   * failure if so, or else undefined. Call this after closing the database.
    */
   async lost(): Promise<StorageFailure | undefined> {
     const [database] = this.#opened;

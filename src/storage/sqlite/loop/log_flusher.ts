@@ -30,9 +30,9 @@ export interface LogFlusherOptions {
 }
 
 /**
- * Flushes a provider's write-ahead log to disk. It flushes once per interval if something was
- * committed, and immediately if a caller waits for it (`acknowledge: synced`). The flush runs on
- * the runtime's thread pool, so it blocks neither the event loop nor the writer.
+ * Flushes SQLite's write-ahead log to disk with fsync. A flush runs periodically while there are
+ * new commits, and at once if a caller waits for it (the setting `acknowledge: synced`). It runs on
+ * the runtime's thread pool, so it blocks neither the event loop nor the writer thread.
  */
 export class LogFlusher {
   #committed = 0;

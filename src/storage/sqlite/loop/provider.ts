@@ -29,9 +29,9 @@ import type { IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 
 /**
- * The maximum number of publishes per transaction when messages are also stored in indexed SQL
- * tables. Each commit writes about one index page per publishing device, however many messages the
- * device sent. Larger transactions therefore write fewer pages per message.
+ * The maximum number of publishes per transaction if the database has ingest tables (tables that
+ * store messages as rows) with indexes. Large transactions are cheaper there, because all messages
+ * from one device usually change the same index page.
  */
 const ENTRIES_WITH_INDEXES = 2048;
 
@@ -108,9 +108,9 @@ interface OpenSqlite extends OpenDatabase {
 }
 
 /**
- * A storage provider backed by one SQLite file. SQLite runs on worker threads: one for writes, some
- * for reads and one for checkpoints. The main thread only queues requests and keeps the channels'
- * counters.
+ * Stores the broker's data in one SQLite file. SQLite runs on worker threads: one for writes, some
+ * for reads and one for checkpoints. The main thread only queues requests and tracks each channel's
+ * offsets and size.
  */
 export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";

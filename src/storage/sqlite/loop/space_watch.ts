@@ -19,9 +19,9 @@ export async function availableBeside(filePath: string): Promise<number> {
 }
 
 /**
- * Polls the free disk space, and notifies the writer thread of changes while the disk is nearly
- * full. Polling is needed because other programs can fill or free the disk. The writer thread
- * itself checks only after its own writes, and only if space was already low.
+ * Polls the free disk space, because other programs can fill or free the disk at any time. While
+ * the disk is nearly full, each change is reported to the writer thread, which then updates the
+ * database's size limits.
  */
 export class SpaceWatch {
   #timer: Timer | undefined;

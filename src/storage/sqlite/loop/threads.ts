@@ -12,7 +12,7 @@ interface ThreadsOptions {
   readonly spawn: (name: string) => Worker;
 }
 
-/** Starts and stops the worker threads of one provider. */
+/** Starts and stops the worker threads of one SQLite database. */
 export class Threads {
   /** The message channels to all worker threads. The first entry belongs to the writer thread. */
   readonly #links: WorkerLink<unknown>[] = [];

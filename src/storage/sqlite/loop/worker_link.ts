@@ -51,8 +51,8 @@ export class WorkerLink<Request> {
   }
 
   /**
-   * Sends a request, and calls `answered` as soon as the reply arrives. If the worker has died,
-   * `death` is set and there is no reply.
+   * Sends a request to the worker thread, and calls `answered` with the reply. If the thread has
+   * died, `answered` gets the cause in its `death` argument instead.
    */
   ask<Answer>(
     request: Request,

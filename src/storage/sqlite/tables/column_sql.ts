@@ -12,8 +12,8 @@ const EXTRACT = "json_extract(doc,'$.";
 const LEVELS = `json_extract('['||replace(json_quote(_topic),'/','","')||']',`;
 
 /**
- * The possible beginnings of the SQL expression of a column that the broker generated. A column
- * with any other expression was added by a user.
+ * The prefixes by which the broker recognizes the SQL expressions of its own generated columns. A
+ * column whose expression begins differently was added by a user.
  */
 const BEGINNINGS = [EXTRACT, `coalesce(${EXTRACT}`, LEVELS]
   .flatMap((value) => [value, `CASE WHEN CAST(${value}`]);
@@ -24,8 +24,8 @@ export function storedType(type: ColumnType): string {
 
 /**
  * Returns the SQL definition of a generated column.
- * @param checked true to yield NULL for a value of the wrong type. False gives the definition
- *   without that check, which older databases contain.
+ * @param checked true if the column should be NULL for a value of the wrong type. Older databases
+ *   lack this type check, so pass false to get the definition that they contain.
  */
 export function definitionOf(column: Column, checked = true): string {
   const { name, type, source } = column;

@@ -85,8 +85,8 @@ class Scaffold {
   }
 
   /**
-   * Runs one step of the build. Returns the progress from 0 to 1, or undefined if there was nothing
-   * to do.
+   * Runs one short step of building the index. Returns the fraction of the build that is done, from
+   * 0 to 1. Returns undefined if the build was already complete.
    */
   work(): number | undefined {
     const has = (name: string) => isInSchema(this.database, name);

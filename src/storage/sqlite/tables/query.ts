@@ -7,8 +7,8 @@ import { Where } from "./where.ts";
 import { arraysOf } from "../workers/connection.ts";
 
 /**
- * A query uses a column's index only if at most this many rows match. All matching rows must be
- * sorted by time at once, which would be too slow for more rows.
+ * The maximum number of matching rows for which a query uses the index of a filtered column. Rows
+ * found through that index must all be sorted by time, which is too slow for more rows.
  */
 const MOST_INDEXED = 2_000;
 
@@ -80,9 +80,10 @@ function within({ topic, from, to, before }: IngestRead): Where {
 }
 
 /**
- * Reads the rows that match a query, newest first, up to the query's row and size limits.
- * @param end the oldest row that `where` includes, after which a later call continues. Undefined if
- *   no older rows are left to examine.
+ * Reads the rows that match `where`, newest first, up to the query's row and size limits. The
+ * result includes the position at which the query continues.
+ * @param end the position to continue at if neither limit is reached. Undefined if the query is
+ *   then finished.
  */
 function take(
   database: DatabaseSync,

@@ -33,7 +33,10 @@ type Values = [topic: string, receivedAt: number, messageId: string | null, doc:
 
 const NANOSECONDS_PER_MS = 1_000_000n;
 
-/** Performs all writes to the ingest tables. The caller manages the transaction. */
+/**
+ * Performs all writes to the ingest tables, which store published messages as SQL rows. The caller
+ * manages the transaction.
+ */
 export class IngestRows {
   readonly stamps: IngestStamps;
   readonly #inserts: readonly StatementSync[];
@@ -102,7 +105,7 @@ export class IngestRows {
     }
   }
 
-  /** Discards the queued rows after a failure. */
+  /** Discards the rows that wait for a multi-row INSERT. Called when the transaction has failed. */
   drop(): void {
     for (const queued of this.#queued) queued.length = 0;
   }
@@ -168,11 +171,12 @@ export class IngestRows {
   }
 
   /**
-   * Deletes one batch of expired rows, oldest first, and returns the number deleted. A row has
-   * expired if it was received before the time `before`.
+   * Deletes one batch of expired rows from a table, and returns the number deleted. Rows received
+   * before the time `before` are deleted first.
    *
-   * If no row has expired, deletes rows that a wrong clock dated in the future. These are rows from
-   * before the broker's start with a time later than `after`.
+   * When none of those is left, the call deletes rows from earlier runs of the broker that are
+   * dated later than `after`. A wrong clock dated those rows in the future, so they would not
+   * expire on time.
    */
   trim(table: number, before: number, after?: number): number {
     const old = Number(this.#trims[table].run(before).changes);

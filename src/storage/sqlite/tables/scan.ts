@@ -26,19 +26,19 @@ export interface ScanCursor {
   /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
   /**
-   * The key of the group of index entries that the scan is reading, such as one device's name. The
-   * key has one value for each leading index column. It is incomplete while the scan is looking for
-   * the next group.
+   * The values of the first index columns at the scan's current position. For an index on (device,
+   * time), this is the name of the device whose rows are being read. The list is shorter while the
+   * scan looks for the next device.
    */
   strand: SqlValue[];
   /**
-   * The key value of the last group of index entries that the scan finished, such as a device's
-   * name. The scan continues with the next value.
+   * The index key whose rows the scan has just finished reading. For an index on (device, time),
+   * this is a device's name, and the scan continues with the next device.
    */
   finished?: SqlValue;
   /**
-   * The scan's position within the current group of index entries, such as those of one device.
-   * Undefined before the first entry of the group is read.
+   * The scan's position among the rows of the current index key. For an index on (device, time),
+   * this is the time reached in one device's rows. Undefined until the scan starts on those rows.
    */
   place?: ScanPosition;
   ended: boolean;
@@ -51,11 +51,9 @@ interface ScanPosition {
    */
   at: SqlValue;
   /**
-   * The scan's progress among index entries that have the same sort value, usually the same time:
-   *
-   * - undefined: all of those entries have been read.
-   * - empty list: none has been read.
-   * - other list: the last key that was read, as values of the following index columns.
+   * Lets a scan resume in the middle of index entries that all have the same sort value (`at`),
+   * usually the same time. The list holds the remaining index columns of the last entry read. It is
+   * empty if none of these entries has been read, and undefined if all have.
    */
   equals: SqlValue[] | undefined;
   stride: number;
@@ -64,8 +62,8 @@ interface ScanPosition {
 
 export interface ScanPiece {
   /**
-   * The rows as one JSON array. A single string passes to the event loop several times faster than
-   * row objects.
+   * The rows that one step of the scan found, as the text of a JSON array. One string is several
+   * times faster to send to the main thread than an object per row.
    */
   readonly rows: string;
   readonly cursor: ScanCursor;
@@ -286,8 +284,9 @@ class Walk {
 }
 
 /**
- * Returns the SQL conditions that a row must meet to be in the scan's result. The first index
- * columns (`leading`) need no conditions, because the index lookup already filters by them.
+ * Returns the SQL conditions that a row must meet to be in the scan's result.
+ * @param leading the columns whose values the scan already selects through the index. Their value
+ *   lists and topic filter are left out of the conditions.
  */
 function chosen(scan: Omit<IngestScan, "table" | "columns">, leading: readonly string[]): Where {
   const { time, from = -Infinity, to = Infinity, filter, present, except } = scan;

@@ -24,8 +24,8 @@ export interface ScanPlan {
 }
 
 /**
- * This constant and the following ones are rough guesses about a table, used only to choose the
- * best index for a scan. Costs are measured in index entries read.
+ * The assumed number of rows in a table. This and the constants below are rough guesses, used only
+ * to choose the cheapest index for a scan. The unit of cost is one index entry read.
  */
 const ROWS = 1e7;
 const VALUES_OF_A_COLUMN = 100;

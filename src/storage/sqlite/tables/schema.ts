@@ -22,11 +22,11 @@ const INDEXED_AT_ONCE = 10_000;
  * Creates or alters the SQL tables that store published messages, so that they match the
  * configuration. All changes are one transaction.
  *
- * The broker drops its own columns and indexes if they are no longer configured. It keeps those
- * that users added.
+ * Columns and indexes that the broker created are dropped if they are no longer configured. Those
+ * that users added are kept.
  *
- * No payload may be refused. The tables are therefore not STRICT, and payload columns are never NOT
- * NULL or UNIQUE.
+ * Every payload must be storable, whatever it contains. So the tables are not STRICT, and payload
+ * columns are never NOT NULL or UNIQUE.
  *
  * @throws Error if an existing table conflicts with the configuration. The caller adds the database
  *   path to the message.
@@ -140,9 +140,9 @@ class TableMaker {
   }
 
   /**
-   * Keeps the old definition of each numeric column that a user's view or index depends on. Older
-   * databases define numeric columns without a type check. The broker normally drops and recreates
-   * such columns, but SQLite cannot drop a column that is in use.
+   * Exempts a column from being upgraded if a user's view or index depends on it. The upgrade adds
+   * a type check to the numeric columns of older databases. It must drop and recreate the column,
+   * and SQLite cannot drop a column that is in use.
    */
   #keepWhatOthersUse(): void {
     for (const column of columnsOf(this.table)) {

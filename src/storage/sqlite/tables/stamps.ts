@@ -11,8 +11,8 @@ import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
  */
 export class IngestStamps {
   /**
-   * The highest row id of each table when the broker started. A jump of the system clock does not
-   * change the times of these older rows.
+   * The highest row id of each table when the broker started. Rows up to this id are from earlier
+   * runs. When the broker corrects row times after a jump of the system clock, it skips these rows.
    */
   readonly #beforeRun: readonly number[];
   readonly #beforeEpoch = new Map<bigint, readonly number[]>();
@@ -25,9 +25,9 @@ export class IngestStamps {
   }
 
   /**
-   * Call this before writing a row with the timestamp `stamp`. If the system clock has jumped, the
-   * call records each table's highest row id. Those ids later show which rows need their times
-   * corrected.
+   * Detects a jump of the system clock from `stamp`, the timestamp of a row that is about to be
+   * written. After a jump, records each table's highest row id. The rows up to that id were written
+   * before the jump, and their times are corrected later.
    */
   note(stamp: Nanoseconds): void {
     this.#before(epochOf(stamp));
@@ -50,8 +50,9 @@ export class IngestStamps {
   }
 
   /**
-   * Deletes one batch of rows that a wrong clock dated in the future, later than `after`. Only rows
-   * from before the broker's start are deleted. Returns the number deleted.
+   * Deletes one batch of rows whose receive time is later than `after`, and returns the number
+   * deleted. A wrong clock dated such rows in the future, so they would not expire on time. Rows
+   * written since the broker started are kept.
    */
   trimFuture(table: number, after: number): number {
     const name = quoted(this.tables[table].name);

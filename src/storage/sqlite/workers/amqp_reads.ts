@@ -9,8 +9,8 @@ import {
 import { arraysOf } from "./connection.ts";
 
 /**
- * Reads the AMQP tables. It is created on first use, because a provider without AMQP does not have
- * these tables.
+ * Reads the tables that store AMQP data. The object is created on first use, because these tables
+ * exist only if AMQP is configured.
  */
 export class AmqpReads {
   readonly #index: StatementSync;

@@ -85,12 +85,11 @@ export function openForReading(filePath: string): DatabaseSync {
 }
 
 /**
- * Opens a database for reading without changing it, even if another process is using it.
+ * Opens a database to read it without changing it, even if another process is using it.
  *
- * - If a write-ahead log exists, the connection is read-only. A writable one could run a checkpoint
- *   at close.
- * - If no log exists, the connection is writable, so that SQLite removes its `-wal` and `-shm`
- *   files at close.
+ * Normally the connection is opened in read-write mode, because only then does SQLite remove its
+ * temporary `-wal` and `-shm` files at close. If a `-wal` file already exists, read-only mode is
+ * used, so that closing does not checkpoint that file into the database.
  */
 export function openToInspect(path: string): DatabaseSync {
   const filePath = behindLinks(path);
@@ -101,9 +100,8 @@ export function openToInspect(path: string): DatabaseSync {
 }
 
 /**
- * Runs a trivial read, which makes SQLite open the write-ahead log. Returns the error if the read
- * fails, or else undefined. The error need not be thrown, because later reads of a corrupt database
- * fail too.
+ * Tests whether the database can be read, by running a trivial query. This also makes SQLite open
+ * the write-ahead log. Returns the error if the query fails, or else undefined.
  */
 function firstReadFailure(database: DatabaseSync): unknown {
   try {

@@ -30,7 +30,11 @@ const EXHAUSTED_BYTES = 64 * KIB;
 /** The space that SQLite needs to open a database, which is the first block of the WAL index. */
 const OPENING_BYTES = 32 * KIB;
 
-/** A write-ahead log below this size may be too small for even a small publish. */
+/**
+ * The smallest useful size of the write-ahead log file. On a full disk, a smaller file might not
+ * fit even one small publish. Any write is then allowed to use reserved disk space to grow the
+ * file.
+ */
 const USABLE_LOG_BYTES = 128 * KIB;
 
 /**
@@ -77,20 +81,18 @@ export function withRoomToOpen<T>(filePath: string, open: () => T): T {
 }
 
 /**
- * Keeps a database writable on a disk that is small or filling up. This class runs on the writer
- * thread, between transactions, and does nothing while the disk has plenty of space.
+ * Keeps a database writable on a nearly full disk. Runs on the writer thread, between transactions.
  *
- * SQLite reuses the write-ahead log only after a checkpoint, and a checkpoint needs disk space for
- * the database's new pages. Without that space no write succeeds any more, not even a deletion.
- * These rules prevent that:
+ * The danger is a checkpoint that has no disk space to grow the database file. SQLite then cannot
+ * reuse the write-ahead log, and every write fails, even a deletion. These rules prevent that:
  *
  * - The log is checkpointed when it reaches one eighth of the available space.
- * - A placeholder file, the reserve, sets space aside in case another program fills the disk. The
- *   reserve is twice as large as the new pages that may wait in the log.
- * - Free space refills the reserve first. Publishes may grow the database by half of the remaining
- *   space, because each new page is written twice.
- * - Writes that help to empty the database may use the whole reserve. New sessions may use half of
- *   the reserve.
+ * - A placeholder file, the reserve, sets disk space aside. A checkpoint runs as soon as it would
+ *   need more than half of the reserve.
+ * - Publishes may use half of the free space outside the reserve. Each new page is written twice:
+ *   to the log, and then to the database file.
+ * - Writes that help to empty the database may use the whole reserve. Writes that create sessions
+ *   may use half of it.
  */
 export class DiskSpace {
   readonly #reserve: ReserveFile;
@@ -135,10 +137,9 @@ export class DiskSpace {
   }
 
   /**
-   * Sets the initial size limits if the disk is nearly full. An earlier run may have left a
-   * placeholder file to reserve disk space. That file is deleted if the disk now has plenty of
-   * space.
-   * @param low true if the main thread found the disk nearly full
+   * Applies the size limits for a nearly full disk at startup. If the disk has plenty of space,
+   * instead deletes any placeholder file with which an earlier run reserved disk space.
+   * @param low true if the disk is nearly full
    */
   start(low: boolean): void {
     if (low || this.#reserve.bytes > 0) this.adjust();
@@ -150,8 +151,9 @@ export class DiskSpace {
   }
 
   /**
-   * Records a commit of about `bytes` bytes, and measures a nearly full disk again if enough has
-   * been written. Never throws, because the transaction is already stored.
+   * Counts a committed transaction of about `bytes` bytes. On a nearly full disk, the free space is
+   * measured again after a certain number of transactions or bytes. Never throws, because the
+   * transaction is already stored.
    */
   committed(bytes: number): void {
     this.#logUsed = true;
@@ -225,8 +227,9 @@ export class DiskSpace {
   }
 
   /**
-   * Closes the database by calling `close`. SQLite then deletes the write-ahead log. On a full
-   * disk, the freed space is reserved in a placeholder file, because the next start needs it.
+   * Closes the database by calling `close`, which makes SQLite delete the write-ahead log. If the
+   * disk was full, fills the freed space with a placeholder file. This keeps other programs from
+   * taking the space that the broker needs to start again.
    */
   closing<T>(close: () => T): T {
     const wasFull = this.#low && this.#free < SMALLEST_RESERVE_BYTES;
@@ -275,8 +278,9 @@ export class DiskSpace {
   }
 
   /**
-   * Learns from a failed write that the disk space reserved for the root user is not usable. This
-   * happens to root in a container, and to any process for the last few blocks.
+   * Corrects the estimate of the free disk space after a write failed on a full disk. File systems
+   * keep some blocks for the root user, and the estimate includes those if the broker runs as root.
+   * The failure shows that the remaining ones cannot be used, as happens in a container.
    */
   #learnDenied(): void {
     const { available, forRoot } = measureSpace(this.filePath);

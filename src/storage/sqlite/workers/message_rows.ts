@@ -24,8 +24,9 @@ export class MessageRows<Row extends MessageRow = MessageRow> {
   }
 
   /**
-   * Returns up to `max` rows with `from <= offset < end`. If their payloads total more than
-   * `maxBytes`, the rows are fetched one by one as the caller iterates.
+   * Returns up to `max` rows with `from <= offset < end`. `maxBytes` does not limit the result. If
+   * the payloads total more than `maxBytes`, the rows are fetched one at a time as the caller
+   * iterates, to save memory.
    */
   read(channel: string, from: Offset, end: Offset, max: number, maxBytes: number): Iterable<Row> {
     let together = true;

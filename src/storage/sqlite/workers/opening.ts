@@ -177,8 +177,9 @@ function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
 }
 
 /**
- * Computes the total size and the number of a queue's messages at startup. These totals are not
- * stored, because the table holds only unfinished messages and can be counted again.
+ * Counts the messages in a queue and adds up their sizes, at startup. These totals are not stored.
+ * Counting again is enough, because a queue's table holds only the messages that are still
+ * unfinished.
  */
 function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
   const rows = database.prepare(
@@ -194,8 +195,9 @@ function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
 }
 
 /**
- * Counts, at startup, the topics that have a stored value in a `latest` channel or among the
- * retained messages. After startup, each write updates the count.
+ * Counts the topics that have a stored value, for a channel that keeps only the latest value of
+ * each topic. This includes the store of retained messages. The count is taken at startup, and each
+ * write then updates it.
  */
 function countValues(database: DatabaseSync, channel: StoredChannel): void {
   const count = database.prepare("SELECT count(*) AS n FROM latest_values WHERE channel = ?");

@@ -128,8 +128,9 @@ export class PublishRows {
    * Stores a message as the latest value of its topic. Returns the message's offset, or 0 if no row
    * was stored.
    *
-   * An empty payload means a deletion. For a retained message, the topic's row is removed. In a
-   * `latest` channel, a deletion marker replaces the topic's value, if the topic has one.
+   * An empty payload deletes the topic's value, if there is one. If `retained` is true (an MQTT
+   * retained message), the row is removed. Otherwise the empty message is stored in place of the
+   * value, as a record of the deletion.
    */
   set(channel: StoredChannel, row: Unpacker, retained: boolean): number {
     const empty = row.payload.byteLength === 0;

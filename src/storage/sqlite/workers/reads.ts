@@ -35,8 +35,8 @@ import { readRanges } from "../../acknowledged_ranges.ts";
 import { MessageRows } from "./message_rows.ts";
 
 /**
- * The maximum number of topics that one read examines, whether they match or not. This limits how
- * long the read occupies a reader thread.
+ * The maximum number of topics that one read of latest values examines, including topics that its
+ * filter rejects. This limits how long the read occupies a reader thread.
  */
 const VALUES_PER_SCAN = 4096;
 /**
@@ -53,8 +53,8 @@ const FEWEST_WALKED = 16;
 type JobRow = [...MessageRow, attempts: number, first: string, last: string];
 
 /**
- * Runs all of a provider's reads on one connection, with statements that are prepared at open. Each
- * read is one transaction, so it sees a consistent snapshot.
+ * Runs the reads of a SQLite database on one connection, with statements that are prepared once.
+ * Each read is one transaction, so it sees a consistent snapshot.
  */
 export class SqliteReads {
   #begin: StatementSync;
@@ -302,8 +302,9 @@ export class SqliteReads {
   }
 
   /**
-   * Reads one page of topics. SQLite returns them as a single JSON array, because one row per topic
-   * costs five times as much.
+   * Lists the next batch of a channel's stored topic names, starting after the topic `after`.
+   * Topics that match a filter in `outside` are left out. SQLite returns the names as one JSON
+   * array, which is five times as fast as one row per topic.
    */
   #readTopics({ store, outside, after, max }: Extract<Read, { op: "topics" }>): TopicsAnswer {
     const limit = Math.min(max, VALUES_PER_SCAN);

@@ -40,7 +40,7 @@ export class RecordInserts {
     if (alone || this.#values.length === ROWS_AT_ONCE * WIDTH) this.flush();
   }
 
-  /** Inserts the records that `add` has queued. */
+  /** Inserts the buffered messages into the `records` table with one INSERT. */
   flush(): void {
     const values = this.#values;
     const rows = values.length / WIDTH;
@@ -58,11 +58,12 @@ export class RecordInserts {
 }
 
 /**
- * Returns the number of leading columns that have the same value in all rows. Those values need to
- * be bound only once.
+ * Returns how many leading columns have the same value in all rows of a multi-row INSERT. Those
+ * values are bound only once.
  *
- * Each different result needs its own prepared statement. To keep those few, a partial batch gets
- * only the result 0 or 8 (the columns before `timestamp`).
+ * Each combination of row count and result needs its own prepared statement. To limit the number of
+ * statements, the result for fewer than `ROWS_AT_ONCE` rows is rounded down to 0 or
+ * `USUALLY_COMMON`.
  */
 function commonColumns(values: readonly SQLInputValue[], rows: number): number {
   let common = rows === ROWS_AT_ONCE ? AT_MOST_COMMON : USUALLY_COMMON;

@@ -37,9 +37,9 @@ export class ReserveFile {
   }
 
   /**
-   * Frees disk space by shrinking the placeholder file by `wanted` bytes, by default a sixteenth of
-   * its size. Returns false if the file was already empty. The steps are small because another
-   * program may take any space that is not used at once.
+   * Frees `wanted` bytes of disk space by shrinking the placeholder file that reserves the space.
+   * Returns false if the file was already empty. The default is only a sixteenth of the file,
+   * because another program could take any freed space that is not used at once.
    */
   release(wanted?: number): boolean {
     const { bytes } = this;

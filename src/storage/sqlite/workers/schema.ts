@@ -177,11 +177,12 @@ export function upgradeSchema(
 }
 
 /**
- * Marks the current end of each `append` channel, so that new consumer groups do not receive the
- * existing messages again.
+ * Stores the current end of each `append` channel (a log of messages) as the earliest start for new
+ * shared subscriptions. Without this, they would receive the messages from before the schema
+ * upgrade again.
  *
- * Call this only when upgrading from the oldest schema version. A database that an earlier release
- * has already upgraded must not get these marks.
+ * Call this only when upgrading from the oldest schema version, and never for a database that has
+ * been upgraded before.
  */
 function markGroupStarts(database: DatabaseSync): void {
   const channels = database.prepare("SELECT name, kind, next, floor FROM channels")

@@ -6,8 +6,8 @@ import type { TimeAnswer } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 
 /**
- * The size limit of each connection's cache of the message index. The index of about four million
- * messages fits in this size.
+ * The size limit of each connection's cache of the index that finds stored messages by topic. This
+ * size is enough for about four million messages.
  */
 const CACHED_BYTES = 16 * 1024 * 1024;
 
@@ -30,11 +30,12 @@ const SQL = {
 };
 
 /**
- * Builds a channel's message index in memory while the messages are written, so that they need not
- * be read back. The index consists of segments, each for a fixed range of offsets.
+ * Builds the newest segments of a channel's topic index in memory, as messages are written. A
+ * segment indexes a fixed range of offsets. Building it here avoids reading the messages back from
+ * the database.
  *
- * Only the newest segments are kept here. A segment is missing if it began before startup, or if a
- * rollback discarded it.
+ * A segment that began before startup, or that a rollback interrupted, is not available here. It
+ * must be built from the database.
  */
 export class FormingSegments {
   #forming: { readonly segment: Segment; newest: Nanoseconds }[] = [];
@@ -62,18 +63,18 @@ export class FormingSegments {
 }
 
 /**
- * Indexes the messages of `append` channels by topic and time. The index consists of segments, each
- * for a fixed range of offsets. A segment is written once, together with its last message. An
- * ordinary SQLite index would instead write one page per topic in every commit.
+ * Indexes stored messages by topic and time, for channels that keep a log of messages (type
+ * `append`). The index is split into segments, each for a fixed range of offsets. A segment is
+ * written once, when its range is full. This is cheaper than a SQLite index, which would write one
+ * page per topic in every commit.
  *
- * A channel's segments are stored without gaps, starting at its oldest message. Messages after the
- * last stored segment are read without the index.
+ * Only the newest messages have no stored segment. They are read without the index.
  */
 export class SqliteSegments {
   readonly #sql: Statements<typeof SQL>;
   /**
-   * The cached index segments, oldest read first. The key is the segment number and the channel
-   * name.
+   * The cached segments of the topic index, least recently loaded first. The key is the segment
+   * number and the channel name.
    */
   readonly #cache = new Map<string, Segment>();
   #cachedBytes = 0;
@@ -110,9 +111,9 @@ export class SqliteSegments {
   }
 
   /**
-   * Returns one segment of a channel's message index. If the segment ends before the offset `end`,
-   * the missing messages are read and added. The result field `read` counts those messages. The
-   * caller must have a read transaction open.
+   * Returns the segment `number` of a channel's topic index. A segment indexes a fixed range of
+   * offsets. Messages below the offset `end` that are not indexed yet are first read and added, and
+   * `read` is their count. The caller must have a read transaction open.
    */
   get(channel: string, number: number, end: Offset): { segment: Segment; read: number } {
     const key = `${number} ${channel}`;

@@ -20,8 +20,8 @@ import { WriteRefused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
 /**
- * Saves and deletes a session's read position in the broadcast log (the stored messages for
- * persistent sessions). The class that owns the `positions` table implements these methods.
+ * Saves and deletes a persistent session's read position: how far the session has got in the stored
+ * messages. These methods are implemented by the class that writes the `positions` table.
  */
 interface Positions {
   savePosition(channel: string, position: Position): void;
@@ -170,7 +170,10 @@ export class SessionWrites {
     for (const name of end) this.#endGroup(name);
   }
 
-  /** Stores a new shared subscription group. If the group already exists, nothing changes. */
+  /**
+   * Creates (founds) a shared subscription group in the database. If the group already exists,
+   * nothing changes.
+   */
   #found({ name, cursor, returned }: GroupImage): void {
     if (this.#sql.groupIsThere.get(name) !== undefined) return;
     this.#sql.insertGroup.run(name, cursor);

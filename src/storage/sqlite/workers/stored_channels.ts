@@ -14,8 +14,8 @@ export class StoredChannel {
   next: Offset;
   floor: Offset;
   /**
-   * The total size of the channel's messages in bytes. Always 0 for a channel that keeps only the
-   * latest value of each topic.
+   * The total size of the channel's messages in bytes. The size is not tracked for a channel that
+   * keeps only the latest value of each topic, and stays 0 there.
    */
   bytes: number;
   /**
@@ -45,9 +45,9 @@ export class StoredChannel {
   }
 
   /**
-   * True if the channel's messages are indexed by topic and time. Only `append` channels are
-   * indexed. The broker's internal log for persistent sessions is an exception, because it is read
-   * only by offset.
+   * True if the channel's messages are indexed by topic and time. This applies to channels that
+   * keep a log of messages (type `append`). The internal log of messages for persistent sessions
+   * needs no index, because it is read only by offset.
    */
   get segmented(): boolean {
     return this.kind === "append" && this.name !== BROADCAST_LOG;
@@ -148,8 +148,8 @@ export class StoredChannels {
 
   /**
    * Rebalances the in-memory topic indexes of the channels that have gained or lost topics. Call
-   * this only between transactions. During a transaction, an index could miss a deleted row that a
-   * rollback later restores.
+   * this only between transactions, because it reads the topics from the database. Inside a
+   * transaction it would miss a deleted topic, which a rollback could then restore.
    */
   settleRanges(): void {
     if (this.#unsettled.size === 0) return;

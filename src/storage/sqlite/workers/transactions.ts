@@ -18,20 +18,19 @@ export interface Ceiling {
 const NO_CEILING: Ceiling = { publish: MOST_PAGES, total: MOST_PAGES };
 
 /**
- * The maximum page counts of the database on a nearly full disk. Some disk space is reserved for
- * emergencies, and a write may use none, half or all of it. Each of the three cases has its own
- * maximum.
+ * The maximum size of the database on a nearly full disk, in pages. There are three maximums: for
+ * writes that are allowed none, half or all of the disk space that is reserved for emergencies.
  */
 type DiskLimits = Readonly<Record<ReserveShare, number>>;
 
 const NO_DISK_LIMITS: DiskLimits = { none: MOST_PAGES, half: MOST_PAGES, all: MOST_PAGES };
 
 /**
- * Runs the transactions of the write connection, and limits the database's size with
+ * Runs the transactions of the write connection, and limits the database's size with the pragma
  * `max_page_count`. The limit is the configured `max_bytes`, or less if the disk is nearly full.
  *
- * Some writes get a higher limit than publishes. A rollback does not restore the pragma, so this
- * class resets it at every commit and rollback.
+ * Publishes get a lower limit, so that other writes still succeed in a full database. A transaction
+ * can raise the limit for such a write. Every commit and rollback lowers it again.
  */
 export class SqliteTransactions {
   readonly #begin: StatementSync;
@@ -116,10 +115,10 @@ export class SqliteTransactions {
   }
 
   /**
-   * Sets `max_page_count` for the next write. Publishes must leave some space unused, so that other
-   * writes still succeed. The parameters say how much of that space the next write may use.
-   * @param ofBound true if the write may use the space reserved within the size limit `max_bytes`
-   * @param ofDisk the share that the write may use of the space reserved on a nearly full disk
+   * Sets how much reserved space the next write is allowed to use, by changing `max_page_count`.
+   * Space is reserved so that other writes still succeed when publishes have filled the database.
+   * @param ofBound true to allow the space reserved below the configured size limit, `max_bytes`
+   * @param ofDisk how much to allow of the space reserved on a nearly full disk
    */
   useReserve(ofBound: boolean, ofDisk: ReserveShare = ofBound ? "all" : "none"): void {
     const bound = ofBound ? this.#bound.total : this.#bound.publish;

@@ -102,8 +102,8 @@ function checkRoom(
 export interface SchemaPart {
   readonly name: string;
   /**
-   * The name of a table whose presence shows that this optional set of tables exists. The name is
-   * needed for older databases, which record no version for the set. They count as version 1.
+   * The name of one of the tables in this optional set. If that table exists, the database has the
+   * set. The recorded version cannot show this, because older databases record none.
    */
   readonly knownBy: string;
   /** The statements that create version 1 of the tables. */

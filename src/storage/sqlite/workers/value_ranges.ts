@@ -29,8 +29,9 @@ export const SUMMARY_SQL = "SELECT json_group_array(topic) AS topics, max(offset
 interface SummarizedRange {
   readonly start: string;
   /**
-   * A summary of the topic levels, offsets and ages of the values in this topic range. Undefined
-   * until those values have been read from the database.
+   * A summary of the messages stored for this range of topics: their topic levels, highest offset
+   * and oldest timestamps. A search uses it to skip the range. Undefined until it is built from the
+   * database.
    */
   summary: ValueSummary | undefined;
   topics: number;
@@ -48,7 +49,10 @@ export class ValueRanges {
   #ranges: SummarizedRange[] = [];
   readonly #crowded = new Set<SummarizedRange>();
 
-  /** @param summary the prepared query that summarizes the values in one range of topics */
+  /**
+   * @param summary the prepared query that returns the topic names, highest offset and oldest
+   *   timestamps of the messages in a range of topics
+   */
   constructor(private readonly channel: string, private readonly summary: StatementSync) {
     this.forget();
   }
@@ -60,8 +64,8 @@ export class ValueRanges {
   }
 
   /**
-   * Adds a newly written value to the in-memory topic index. The value's transaction may still roll
-   * back, so the index can contain values that the database lacks.
+   * Adds a topic's newly written message to the in-memory topic index. A rollback does not undo
+   * this, so the index can list messages that the database lacks.
    */
   set(row: Unpacker, offset: Offset, isNew: boolean): void {
     const { topic, props } = row;
@@ -91,9 +95,9 @@ export class ValueRanges {
   }
 
   /**
-   * Narrows a range of topics to the parts that may contain the values `sought`. Only these parts
-   * need to be read from the database. One call does limited work, and returns the unexamined
-   * remainder as `rest`.
+   * Returns the parts of a topic range that can contain the messages described by `sought`. The
+   * caller need not read the other parts from the database. If one call cannot examine the whole
+   * range, `rest` in the result is the part that remains.
    */
   narrow([start, end]: TopicRange, sought: Sought): RangesAnswer {
     const literals = "filter" in sought ? literalsOf(sought.filter) : [];
@@ -126,9 +130,9 @@ export class ValueRanges {
   }
 
   /**
-   * Builds the summary of the topic range at index `at`, by reading its values from the database.
-   * If the range has too many topics for one summary, the range is split. Returns true if it was
-   * split.
+   * Builds the summary that lets searches skip a range of topics, by reading the range from the
+   * database. `at` is the range's position in the list. A range with too many topics is split in
+   * two. Returns true if it was split.
    */
   #summarize(at: number): boolean {
     const range = this.#ranges[at];

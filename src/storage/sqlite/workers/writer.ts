@@ -44,9 +44,9 @@ import { countersOf, type StoredChannel, StoredChannels } from "./stored_channel
 const LONGEST_SESSION_TURN_MS = 5;
 
 /**
- * The minimum time that a transaction of session writes may run before it must commit for a waiting
- * publish. Without a minimum, steady publishing would force a separate commit for each session
- * write. Those commits would delay publishes even more.
+ * How long a transaction that updates sessions keeps running although a publish is waiting. After
+ * this time it commits, to let the publish run. If it stopped at once, steady publishing would
+ * force one commit per session update, which would delay publishes even more.
  */
 const SHORTEST_SESSION_TURN_MS = 1;
 
@@ -69,15 +69,16 @@ const RESET_TIMEOUT_MS = 50;
 const TRANSACTIONS_PER_MEASURE = 16;
 
 /**
- * A batch of publishes below this size fits in SQLite's page cache. Nothing is written to disk
- * before the COMMIT, so a full disk cannot cause an earlier error.
+ * A batch of publishes below this size fits in SQLite's page cache, so nothing is written to disk
+ * before the COMMIT. If such a batch gets a "full" error before the COMMIT, the write of its pages
+ * to disk is not the cause.
  */
 const CACHED_BYTES = 256 * 1024;
 
 /**
- * A safety margin for estimating how much one transaction can grow the database. The estimate is
- * this margin plus four times the size of the messages. It shows whether a "full" error can have
- * come from the database's size limit.
+ * A safety margin for deciding whether a "full" error came from the database's size limit. The
+ * limit counts as a possible cause if the space left below it is at most this margin plus four
+ * times the size of the messages being written.
  */
 const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
 
@@ -102,8 +103,8 @@ interface WriteFault {
    */
   readonly atBound: boolean;
   /**
-   * True if the file system may have refused a write, and false if only SQLite's page limit was
-   * reached.
+   * Tells the two causes of a "full" error apart. True if the disk itself may be out of space.
+   * False if the database only reached `max_page_count`, or if the error was of another kind.
    */
   readonly noSpace: boolean;
 }
@@ -246,11 +247,11 @@ export class SqliteWriter {
   }
 
   /**
-   * Retries a failed batch of publishes in halves, so that one bad row does not fail the other
-   * publishes.
+   * Retries a failed batch of publishes in smaller parts, so that one bad publish does not fail the
+   * others. The batch is halved repeatedly.
    *
-   * If the database is full, most publishes would only fail again. Only QoS 2 publishes whose
-   * PUBREL has arrived are then retried, because they may use reserved space.
+   * A batch that failed because the database is full is not halved. Only its QoS 2 publishes whose
+   * PUBREL has arrived are retried, one by one, because they are allowed to use reserved space.
    */
   #publishApart(pack: Pack, failure: Failure, touched: Set<StoredChannel>): PublishAnswer {
     const rows = new Unpacker(pack);
@@ -333,13 +334,12 @@ export class SqliteWriter {
   }
 
   /**
-   * Rolls back a failed transaction and determines the cause.
+   * Rolls back a failed transaction and returns the cause of the failure.
    *
-   * SQLite gives the same error for a full disk and for the database's size limit
-   * (`max_page_count`). At the size limit, the broker deletes old messages. An unclear case
-   * therefore counts as a full disk, so that no message is deleted by mistake.
-   * @param bytes the size of the batch of publishes, or Infinity for other writes, whose size is
-   *   unknown
+   * SQLite reports a full disk and a database at its size limit with the same error. If it is
+   * unclear which one happened, this method reports a full disk. That is the safe choice, because
+   * at the size limit the broker deletes old messages.
+   * @param bytes the size of the batch of publishes, or Infinity for other writes
    */
   #fail(error: unknown, bytes = Infinity): WriteFault {
     const { committing, boundInForce } = this.#transactions;
@@ -387,12 +387,12 @@ export class SqliteWriter {
   }
 
   /**
-   * Runs several writes in one transaction, and returns their outcomes. The transaction may commit
-   * early to let other work run. The remaining writes then have no outcome yet.
-   *
-   * If the transaction fails, it is split in halves and retried until the failing write is found.
-   * @param first true on the first attempt. Only that attempt may delete old messages to make
-   *   space.
+   * Runs several writes in one transaction, and returns their outcomes. If the transaction fails,
+   * the writes are retried in halves until the failing write is found.
+   * @param yields true to commit early if the transaction runs too long. Outcomes are then returned
+   *   only for the writes that ran.
+   * @param first true on the first attempt. Only that attempt is allowed to delete old messages to
+   *   make space.
    */
   #together(
     writes: readonly Write[],

@@ -18,7 +18,10 @@ import type { Position } from "../../contract.ts";
  */
 export const TRIM_ROWS = 1000;
 
-/** Performs all writes other than publishes. The caller manages the transaction. */
+/**
+ * Performs the database writes other than publishes, such as session updates and the deletion of
+ * old messages. The caller manages the transaction.
+ */
 export class Writes {
   #updatePosition: StatementSync;
   #insertPosition: StatementSync;
