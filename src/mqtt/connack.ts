@@ -52,8 +52,9 @@ export function shortened(connack: ConnackPacket): ConnackPacket {
 }
 
 /**
- * Returns `limits.max_keepalive` in seconds if that limit overrides the Keep Alive of an MQTT 5
- * client, and otherwise undefined.
+ * Returns the Keep Alive in seconds that the broker imposes on an MQTT 5 client, which is
+ * `limits.max_keepalive`. It is imposed if the client asked for a longer Keep Alive or for 0.
+ * Returns undefined if the client's own value applies.
  */
 function keepAliveCeiling(packet: ConnectPacket, limits: Limits): number | undefined {
   if (limits.maxKeepaliveMs === undefined || packet.level !== 5) return undefined;

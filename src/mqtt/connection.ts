@@ -58,8 +58,9 @@ const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 const LAST_WRITE_MS = 5_000;
 
 /**
- * More bytes than the topic and properties of any message need. If the payload plus this many bytes
- * fits the client's Maximum Packet Size, the exact packet size is not computed.
+ * A generous allowance for the size of a message's topic and properties. It provides a shortcut for
+ * checking the client's Maximum Packet Size. If the payload plus this allowance fits, the broker
+ * skips computing the exact packet size.
  */
 const AMPLE_BYTES = 255 * 1024 * 1024;
 
@@ -396,8 +397,8 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   }
 
   /**
-   * Reports the disconnect to the broker core, only once. Resolves when the resulting changes are
-   * stored.
+   * Tells the broker core that the client has disconnected. Only the first call has an effect.
+   * Resolves when the changes to the client's session are stored.
    */
   #depart(session: Session): Promise<void> {
     return this.#departed ??= this.#broker.disconnected(session, this, this.#disconnectCause);
@@ -469,9 +470,8 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   }
 
   /**
-   * Records that the broker closes this connection. It is counted in the metric of refused
-   * connections, by reason code. If a refused publish caused the close, that publish is counted
-   * separately.
+   * Adds this connection to the metric of refused connections, under the reason code with which the
+   * broker closes it.
    */
   #countClose({ code, reason }: CloseReason, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};

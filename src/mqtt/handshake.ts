@@ -12,7 +12,7 @@ import { admitConnect, type ConnectRules, identified } from "./connect.ts";
 import type { ConnectPacket } from "./packet.ts";
 import type { Login } from "../storage/contract.ts";
 
-/** The dependencies that all connections of one listener share. */
+/** The objects and settings that all MQTT connections of one listener share. */
 export interface MqttConnectionContext {
   readonly broker: Broker;
   readonly rules: ConnectRules;
@@ -35,7 +35,8 @@ export interface NewConnection {
   /** The client's address, formatted for the log. */
   readonly address: string;
   /**
-   * The user name that a client certificate or a proxy authenticated before the CONNECT, if any.
+   * The client's user name, if a TLS client certificate or a proxy has already proved it before the
+   * CONNECT.
    */
   readonly proved: string | undefined;
   readonly certificate?: Login["certificate"];

@@ -37,8 +37,9 @@ export class InputBuffer {
   }
 
   /**
-   * Records a read of `count` bytes and resizes the buffer if needed. `held` is true if decoded
-   * packets still use those bytes, which must then not be overwritten.
+   * Records that a socket read put `count` bytes into the buffer, and resizes the buffer if needed.
+   * @param held true if decoded packets still point to those bytes, so that the next read must not
+   *   overwrite them
    */
   used(count: number, held: boolean): void {
     const size = this.#bytes.length;

@@ -17,8 +17,9 @@ const WRITE_BYTES = 32 * 1024;
 interface WriteLimits {
   readonly writeTimeoutMs: number | undefined;
   /**
-   * The lowest rate at which a client may read without reaching the write timeout, in bytes per
-   * second.
+   * The read rate that the broker assumes for its slowest client, in bytes per second. The write
+   * timeout is extended by the time that such a client needs to read the data in the kernel's
+   * buffers.
    */
   readonly slowestReader: number | undefined;
 }
@@ -95,8 +96,8 @@ export class OutputQueue implements WriteEvents {
   }
 
   /**
-   * Resolves when the socket has accepted the block of bytes that is being written, or when the
-   * connection has failed. More output may still be queued.
+   * Resolves when the current socket write has finished, or when the connection has failed. More
+   * output may still be queued.
    */
   taken(): Promise<void> {
     return this.#socket.taken();
@@ -134,10 +135,11 @@ export class OutputQueue implements WriteEvents {
   }
 
   /**
-   * Starts a repeating timer that checks the write timeout. One timer serves many writes.
+   * Starts a repeating timer that checks whether a socket write has stalled for longer than the
+   * write timeout. One timer serves many writes.
    *
-   * If the timer fires late, the broker itself was blocked. That is not the client's fault, so one
-   * check counts at most two timer intervals.
+   * Each check adds the elapsed time to the stall time, but at most two timer intervals. A longer
+   * gap means that the broker itself was blocked, which is not the client's fault.
    */
   #watch(): void {
     const timeoutMs = this.context.limits.writeTimeoutMs;
@@ -162,10 +164,11 @@ export class OutputQueue implements WriteEvents {
   }
 
   /**
-   * Extra time for a slow client before the write timeout expires. The client may still be reading
-   * from the kernel's buffers, which the broker cannot see.
+   * The time that is added to the write timeout for a slow client. Such a client can still be
+   * reading earlier data from the kernel's buffers, and the broker cannot observe that.
    *
-   * There is no extra time during a flush, so that a slow client cannot prolong the flush.
+   * The result is 0 while the broker waits for all output to be written, as it does before closing.
+   * Otherwise a slow client could prolong that wait.
    */
   get #unseenMs(): number {
     return this.#socket.flushing

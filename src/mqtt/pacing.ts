@@ -4,8 +4,8 @@ import type { OrderedAnswers } from "./answers.ts";
 import type { KeepAlive } from "./keep_alive.ts";
 
 /**
- * The broker stops reading a connection when this many of its publishes wait for storage. The next
- * constant is the same limit in bytes.
+ * The broker stops reading from a connection when this many of its publishes wait to be stored. It
+ * also stops when their total size reaches `WAITING_BYTES`.
  */
 const WAITING_PACKETS = 1_024;
 const WAITING_BYTES = 1024 * 1024;
@@ -26,8 +26,9 @@ export class Pacing {
    */
   saturated: Provider | undefined;
   /**
-   * The number of PUBREL packets that wait for a storage write. They count towards the backpressure
-   * limit, because a client may repeat a PUBREL any number of times.
+   * The number of this connection's PUBREL packets that wait for a storage write. They count
+   * towards the same backpressure limit as waiting publishes. Otherwise a client could queue
+   * unlimited work by repeating a PUBREL.
    */
   #releases = 0;
   #waiter: { readonly done: () => boolean; readonly go: () => void } | undefined;
@@ -111,8 +112,8 @@ export class Pacing {
   }
 
   /**
-   * Reports that a publish was acknowledged or refused. This may end a wait for the connection's
-   * pending publishes.
+   * Called when one of the connection's publishes has been acknowledged or refused. Wakes the code
+   * that waits for pending publishes, if its condition is now met.
    */
   answered(): void {
     if (this.#waiter?.done()) this.#wake();

@@ -15,11 +15,12 @@ import type { InboundPacket } from "./packet.ts";
 const TURN_MS = 10;
 
 /**
- * Limits the unsent replies of one connection. Reading pauses when the unsent output exceeds this
- * many bytes plus the maximum message size.
+ * Protects the broker from a client that sends requests but never reads the replies. The broker
+ * stops reading from a connection when its unsent output exceeds this many bytes plus the maximum
+ * message size.
  *
- * Only a client that does not read its replies reaches the limit. Message deliveries cannot reach
- * it, because they pause at half of this value.
+ * Messages delivered to a subscriber cannot cause this stop, because delivery already pauses at
+ * half of this value.
  */
 const MOST_ANSWER_BYTES = 512 * 1024;
 

@@ -25,8 +25,9 @@ import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 
 /**
- * How often a publisher's read loop checks whether to yield to the event loop. It checks after this
- * many deliveries to subscribers, or after `PUBLISHES_PER_CHECK` publishes.
+ * Keeps one publisher with many subscribers from blocking the event loop. After this many
+ * deliveries to subscribers, the publisher's read loop checks whether it should yield. It also
+ * checks after every `PUBLISHES_PER_CHECK` publishes.
  */
 const REACHED_PER_CHECK = 1_024;
 const PUBLISHES_PER_CHECK = 16;
@@ -53,9 +54,9 @@ export class Requests {
   readonly #rates: PublishRates;
   #publishes = 0;
   /**
-   * True if the publishes in progress are job results. A queue worker sends such a result to report
-   * success or failure. A connection never has job results and ordinary publishes in progress
-   * together.
+   * True if this connection's pending publishes are job responses, and false if they are ordinary
+   * messages. A job response is the publish with which a consumer of a work queue reports success
+   * or failure. The two kinds are never pending at the same time.
    */
   #responding = false;
   /** True once it has been logged that this client exceeds its publish rate. */
@@ -174,9 +175,10 @@ export class Requests {
   }
 
   /**
-   * Handles a publish after all earlier publishes of the connection are acknowledged. A queue
-   * worker may publish a result and then report its job as done. The wait ensures that the result
-   * is stored before the job is deleted.
+   * Delays a publish until all earlier publishes of the connection are acknowledged.
+   *
+   * This protects a consumer of a work queue that publishes its output and then reports its job as
+   * done. The output is stored before the job is deleted.
    */
   async #publishBehind(request: PublishPacket): Promise<void> {
     await this.pacing.allAnswered();
@@ -184,8 +186,9 @@ export class Requests {
   }
 
   /**
-   * Handles the publish with which a queue worker reports the outcome of a job. Several such
-   * responses run concurrently, so that they can share a storage commit. The promise never rejects.
+   * Processes a job response: the publish with which a consumer of a work queue reports success or
+   * failure. Several responses are processed concurrently, so that they can share a storage commit.
+   * The promise never rejects.
    */
   async #respond(request: PublishPacket): Promise<void> {
     const { session, broker, answers } = this;

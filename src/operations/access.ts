@@ -31,9 +31,9 @@ export interface Caller {
  */
 export type AccessDecision =
   /**
-   * The request is allowed. `operator` is set to the user's name only if the user may also change
-   * the broker's state. A user may do so if the password file does not restrict the user's paths,
-   * or lists the requested action.
+   * The decision to serve the request. `operator` is the user's name if the request is also allowed
+   * to change the broker's state. That permission belongs to users whose entry in the password file
+   * has no path restrictions, or includes the path of the requested action.
    */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
@@ -51,8 +51,8 @@ export type AccessDecision =
 const SERVED: AccessDecision = { served: true };
 
 /**
- * The only path open to a client that is identified but is not in the password file. Such a client
- * is identified by its TLS certificate or by a proxy.
+ * The only HTTP path that a client may read if it has a verified identity but no entry in the
+ * password file. The identity comes from a TLS client certificate or from a proxy.
  */
 const OPEN_TO_NAMED = "/metrics";
 
@@ -192,7 +192,10 @@ function readBasic(
 
 const NOT_TEXT: unique symbol = Symbol("not text");
 
-/** Decodes a header value as UTF-8. The header parser returns one character for each byte. */
+/**
+ * Decodes an HTTP header value as UTF-8. `field` holds the raw bytes, one in each character.
+ * Returns `NOT_TEXT` if they are not valid UTF-8.
+ */
 function fieldText(field: string | undefined): string | undefined | typeof NOT_TEXT {
   return field === undefined ? undefined : decode(Buffer.from(field, "latin1")) ?? NOT_TEXT;
 }

@@ -9,8 +9,8 @@ import type { Clock } from "../platform/clock.ts";
 import type { Caller } from "./access.ts";
 
 /**
- * Each time a user views message payloads, the broker logs it. Repeats of the same view are logged
- * only once in this interval, because the web page polls every few seconds.
+ * The interval in which a user's repeated requests for the same message payloads are logged only
+ * once. Without it, the web page would add an audit line to the log every few seconds.
  */
 const LOOK_LOGGED_MS = 600_000;
 
@@ -48,8 +48,9 @@ export class Actions {
   }
 
   /**
-   * Returns true if the user has permission to see message payloads, and then logs the access. Only
-   * the user's permission counts: the setting `broker.operations.actions` need not be on.
+   * Returns true if the user has permission to see message payloads, and logs the access in that
+   * case. Unlike `look`, this method ignores the setting `broker.operations.actions`. The routes
+   * below `/api` use it.
    */
   lookAs({ path, query }: HttpRequest, caller: Caller): boolean {
     if (!scopesReach(caller.scopes, PAYLOAD_SCOPE)) return false;

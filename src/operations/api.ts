@@ -36,9 +36,9 @@ export interface ApiRoute {
 const LARGEST_PAGE = 500;
 
 /**
- * Builds the route that serves everything below `/api`.
- * @param unguarded returns true if every client may consume from every queue. Message payloads are
- *   then shown without a login.
+ * Builds the HTTP route for `/api`, the management API in the style of RabbitMQ.
+ * @param unguarded returns true if the broker lets every client consume from every queue. In that
+ *   case the API shows message payloads without a login.
  */
 export function apiRoute(
   routes: readonly ApiRoute[],
@@ -121,8 +121,9 @@ function columns(row: object, query: URLSearchParams | undefined): object {
 }
 
 /**
- * Answers with a list, applying the parameters `name`, `sort`, `sort_reverse`, `columns`, `page`
- * and `page_size`.
+ * Builds the JSON response for an `/api` request that lists objects, such as queues. The rows are
+ * filtered, sorted and paginated by the query parameters `name`, `sort`, `sort_reverse`, `columns`,
+ * `page` and `page_size`.
  */
 async function list(
   rows: Iterable<JsonObject>,

@@ -12,8 +12,8 @@ import { isLosing, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 
 /**
- * Storage is reported as nearly full above this fraction of its size limit. This threshold and the
- * next one match the Prometheus alerts in `fixtures/prometheus`.
+ * A storage provider is reported as nearly full above this fraction of its size limit. This
+ * threshold and `GROUP_LATE_SECONDS` match the Prometheus alerts in `fixtures/prometheus`.
  */
 const NEARLY_FULL = 0.85;
 const GROUP_LATE_SECONDS = 300;

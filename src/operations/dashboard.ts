@@ -148,8 +148,8 @@ export class Dashboard {
   }
 
   /**
-   * Returns the sum of the MQTT and AMQP counters for one chart of the web page. The counters start
-   * at zero when the broker starts. The chart shows how fast the sum grows.
+   * Adds up the MQTT and AMQP counters that belong to the chart `plot` of the web page. The result
+   * is a running total since startup, from which the chart's rate is computed.
    */
   #total(plot: Plot, { counters, amqpCounters }: BrokerStats): number {
     const { amqp } = this.deps;

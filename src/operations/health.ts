@@ -3,8 +3,8 @@ import type { Timers } from "../platform/timers.ts";
 import { type HttpResponse, jsonResponse } from "./http/message.ts";
 
 /**
- * The health check queues itself behind the publishes that have already arrived. The check fails if
- * it has to wait longer than this.
+ * The time limit of the `/health` check. The check waits for the broker to process the publishes
+ * that have already arrived, and fails if that takes longer than this.
  */
 export const HEALTH_MS = 1_000;
 
@@ -12,11 +12,13 @@ const OK = jsonResponse(200, { status: "ok" });
 const UNAVAILABLE = jsonResponse(503, { status: "unavailable" });
 
 /**
- * Answers `/health`. The check waits in line behind the pending publishes, and fails if that takes
- * too long. It ignores storage, bridges and slow consumers, because a restart would not fix their
- * problems.
+ * Answers `/health` with 200 if the broker is responsive, and with 503 otherwise. The broker is
+ * responsive if it processes the pending publishes within `HEALTH_MS`.
  *
- * @param turn resolves when the earlier publishes have been processed
+ * Problems with storage, bridges or slow consumers are ignored, because restarting the broker would
+ * not fix them.
+ *
+ * @param turn resolves when the pending publishes have been processed
  */
 export async function health(
   turn: () => Promise<void>,

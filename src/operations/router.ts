@@ -30,8 +30,9 @@ export interface HttpRoute {
    */
   readonly deep?: true;
   /**
-   * If true, the route's path is a prefix that one or two more segments may follow. For example,
-   * `ingest/` handles `ingest/<table>` and `ingest/<table>/last`. The prefix must end in `/`.
+   * If true, the route also handles paths with two segments after its prefix, instead of only one.
+   * For example, the route `ingest/` handles both `ingest/<table>` and `ingest/<table>/last`. The
+   * prefix must end in `/`.
    */
   readonly nested?: true;
 }

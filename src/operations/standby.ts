@@ -24,8 +24,9 @@ export const STANDBY_ROUTES: HttpRoutes = new Map<string, HttpRoute>([
 ]);
 
 /**
- * Returns a 503 response for `/health` if a storage provider has lost contact with its database,
- * because a standby broker may have taken over. Returns undefined if all providers are in contact.
+ * Returns a 503 response for `/health` if a storage provider has lost contact with its database.
+ * This broker then cannot know whether a standby broker has taken over. Returns undefined if all
+ * providers are in contact.
  */
 export function unconfirmed(providers: Iterable<Provider>): HttpResponse | undefined {
   if (![...providers].some((provider) => provider.unconfirmed)) return undefined;

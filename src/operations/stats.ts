@@ -41,20 +41,21 @@ interface ChannelStatsBase {
 
 export interface AppendStats extends ChannelStatsBase {
   readonly type: "append";
-  /** True if this is the dead-letter channel of a queue. */
+  /** True if this channel stores the dead letters of a work queue. */
   readonly deadLetters: boolean;
   readonly next: number;
   readonly floor: number;
   readonly bytes: number;
   /**
-   * The number of the channel's readers that have a stored read offset. `lowestPosition` is the
-   * lowest of those offsets, or 0 if there are no such readers.
+   * The number of readers that have a stored read offset in this channel. A reader is a client, a
+   * consumer group or a bridge. `lowestPosition` is the lowest of their offsets, or 0 if there are
+   * no readers.
    */
   readonly consumers: number;
   readonly lowestPosition: number;
   /**
-   * The name of the channel's slowest reader, if retention has deleted some of its unread messages.
-   * Undefined if no reader has lost messages.
+   * The name of the channel's slowest reader, if that reader has lost messages because retention
+   * deleted them before it read them. Undefined otherwise.
    */
   readonly passedReader: string | undefined;
   readonly positionsLost: number;
@@ -107,8 +108,9 @@ export interface BrokerStats {
   readonly takenAt: number;
   readonly sessions: SessionTotals;
   /**
-   * For each channel, the number of sessions with a partitioned subscription. Such a subscription
-   * receives only a share of the matching topics.
+   * The number of sessions that read each channel with a partitioned subscription, by channel name.
+   * Partitioned subscriptions let clients divide the topics of a filter among themselves by a hash
+   * of the topic.
    */
   readonly partitioned: ReadonlyMap<string, number>;
   readonly counters: CountersCopy;
@@ -195,8 +197,8 @@ export class StatsCollector {
 }
 
 /**
- * Returns the number of messages that are in flight or queued for a session. Messages that the
- * session has yet to read from a stored channel are not counted.
+ * Returns the number of messages that are in flight or queued for a session. The count excludes the
+ * session's unread backlog in channels (the broker's message stores).
  */
 export function queuedFor(session: Session): number {
   return session.outbox.window.size + liveQueues.of(session)!.length +
@@ -204,8 +206,9 @@ export function queuedFor(session: Session): number {
 }
 
 /**
- * Computes the totals over all sessions. Also collects in `slicing` the sessions with a partitioned
- * subscription, which receives only a share of the matching topics.
+ * Adds up the connection, subscription and queue statistics of all sessions.
+ * @param slicing an output array that receives each session with a partitioned subscription (one
+ *   that gets only the topics in its hash partition)
  */
 function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals {
   let v5 = 0;
@@ -236,9 +239,9 @@ function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals 
 }
 
 /**
- * Returns the names of the channels that a session reads with a partitioned subscription. Such a
- * subscription receives only a share of the matching topics.
- * @param reached a cache of the matching channel names for each topic filter
+ * Returns the names of the channels that a session reads with a partitioned subscription (one that
+ * gets only the topics in its hash partition).
+ * @param reached a cache that maps a topic filter to the names of the channels that it matches
  */
 function reachedBySlices(
   session: Session,

@@ -117,8 +117,8 @@ interface PropertyRow {
   /** A bit mask of the packet types in which a server may send this property. */
   readonly server: number;
   /**
-   * A bit unique to this property, used to detect a duplicate. It is 0 if the property may be
-   * repeated.
+   * The bit that marks this property as seen while a packet is decoded, so that a duplicate is
+   * detected. It is 0 if the property may be repeated.
    */
   readonly once: number;
 }
@@ -127,7 +127,10 @@ const S = Section;
 const P = PropertyId;
 const MESSAGE = S.Publish | S.Will;
 const ACKNOWLEDGEMENT = S.Puback | S.Pubrec | S.Pubrel | S.Pubcomp;
-/** The packets in which a client may send both a Reason String and User Properties. */
+/**
+ * A bit mask of the packet types in which a client may send a Reason String. These packets also
+ * allow User Properties.
+ */
 const REASONED = ACKNOWLEDGEMENT | S.Disconnect | S.Auth;
 const REASONED_BY_SERVER = REASONED | S.Connack | S.Suback | S.Unsuback;
 

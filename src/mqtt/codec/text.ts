@@ -72,10 +72,7 @@ const LONGEST_CACHED_BYTES = 128;
  * client does not seem to repeat its topics.
  */
 const MOST_MISSES = 64;
-/**
- * The number of topics that bypass the cache after too many misses, before the cache is tried
- * again.
- */
+/** How long the topic cache stays switched off after too many misses, as a number of lookups. */
 const LOOKUPS_SKIPPED = 1024;
 
 /**
@@ -88,8 +85,8 @@ const LOOKUPS_SKIPPED = 1024;
 export class TopicCache {
   #topics: string[] | undefined = undefined;
   /**
-   * The cache index for the topic that was looked up last, or -1 if that topic must not be cached.
-   * Storing a topic there moves the previous entry to the next index.
+   * The position in the topic cache at which `keep` will store the topic of the last `find` call.
+   * It is -1 if that topic must not be cached.
    */
   #slot = -1;
   #misses = 0;
@@ -120,8 +117,8 @@ export class TopicCache {
   }
 
   /**
-   * Adds a valid topic to the cache, right after its lookup has missed. `size` is the topic's
-   * length in bytes.
+   * Adds a valid topic to the cache. Call it right after `find` has returned undefined for that
+   * topic. `size` is the topic's length in bytes.
    */
   keep(topic: string, size: number): void {
     if (this.#slot < 0 || topic.length !== size || size === 0) return;

@@ -9,9 +9,9 @@ import type { Identify, NewConnection } from "../handshake.ts";
 import { answerBusy } from "./busy.ts";
 
 /**
- * How long a new socket waits for another connection to close when `limits.max_connections` is
- * reached. After this wait, the socket is refused. A refused socket stays open for at most
- * `UNADMITTED_MS` in total.
+ * How long a new connection waits for a free slot when `limits.max_connections` is reached. If no
+ * slot becomes free, the connection is refused. `UNADMITTED_MS` limits the total time for this wait
+ * and for sending the refusal.
  */
 const WAIT_MS = 50;
 const UNADMITTED_MS = 100;
@@ -45,9 +45,9 @@ export class OpeningConnection {
   #counted = false;
 
   /**
-   * Starts the timeout for the connection's CONNECT.
-   * @param place the connection's entry in the count for `limits.max_connections`, which the caller
-   *   has already obtained
+   * Starts the timer of `limits.connect_timeout`, within which the CONNECT must arrive.
+   * @param place the connection's slot under `limits.max_connections`, or its place in the line for
+   *   a slot
    */
   constructor(
     private readonly context: OpeningContext,
@@ -98,8 +98,9 @@ export class OpeningConnection {
   }
 
   /**
-   * Waits briefly for room under `limits.max_connections`. Returns false if the socket was closed.
-   * Returns true if it stays open, either for normal use or to receive a "server busy" CONNACK.
+   * Waits briefly for a free slot under `limits.max_connections`. Returns true if the connection
+   * got a slot, or if it stays open only to be sent a "server busy" CONNACK. Otherwise closes the
+   * socket and returns false.
    */
   async #waitForSlot(): Promise<boolean> {
     const { timers } = this.context.broker.context;
@@ -173,8 +174,8 @@ export class OpeningConnection {
 }
 
 /**
- * What an MQTT connection remembers from before its CONNECT, such as the client's address and
- * certificate. The object is kept small because a connection may be idle for months.
+ * Holds the details of a connection that were learned before its CONNECT, such as the client's
+ * address and certificate. The object is kept small because it lives as long as the connection.
  */
 class Arrived implements NewConnection {
   #opening: OpeningConnection | undefined;

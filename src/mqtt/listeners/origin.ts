@@ -2,8 +2,9 @@
 export interface OriginRules {
   readonly sameOrigin: boolean;
   /**
-   * Additional origins that may connect. If this is empty and `sameOrigin` is false, every origin
-   * may connect.
+   * The origins of the web pages that may connect. If `sameOrigin` is true, pages from the broker's
+   * own host may connect too. If `sameOrigin` is false and this list is empty, the origin is not
+   * checked.
    */
   readonly allowedOrigins: readonly string[];
 }

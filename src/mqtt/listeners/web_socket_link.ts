@@ -27,12 +27,14 @@ const UNSUPPORTED_DATA = 1003;
 const GOODBYE_MS = 1_000;
 
 /**
- * A byte stream over the binary messages of a WebSocket (RFC 6455), as server or client. Message
- * and frame boundaries mean nothing to MQTT (MQTT 5, section 6), so payload bytes are passed on as
- * they arrive. A message of any length therefore needs no memory beyond the reader's buffer. A text
- * frame or any protocol violation closes the connection.
+ * Turns a WebSocket connection (RFC 6455) into a plain byte stream for MQTT. It works as server or
+ * as client.
  *
- * Compression is not offered, so a reserved bit that is set is a violation.
+ * MQTT ignores WebSocket message and frame boundaries (MQTT 5, section 6). Payload bytes are
+ * therefore passed on as they arrive, and a long message needs no extra memory.
+ *
+ * A text frame or a protocol violation closes the connection. A frame with a reserved bit set is a
+ * violation, because compression is never negotiated.
  */
 export class WebSocketLink implements ByteLink {
   /** Bytes that arrived together with the HTTP headers and have not been read yet. */

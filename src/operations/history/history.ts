@@ -24,8 +24,9 @@ const SAMPLES_A_WRITE = 15;
 const MOST_PIECES = 400;
 
 /**
- * The maximum number of time series in one response; the newest are kept. A limit is needed because
- * each consumer group has a series, and clients can create any number of groups.
+ * The maximum number of time series in one response with chart data. Above it, only the newest
+ * series are returned. A limit is needed because each consumer group has a series, and clients can
+ * create any number of groups.
  */
 const MOST_SERIES = 80;
 
@@ -46,9 +47,9 @@ interface Sample {
 }
 
 /**
- * A stored chunk of chart samples, with one array of values for each time series. The chunk has one
- * timestamp, and the samples' times are relative to it. After a jump of the system clock, only that
- * timestamp needs correcting.
+ * A batch of statistics samples for the web page's charts, in its stored form: one array of values
+ * for each time series. The sample times are stored as offsets from one timestamp, so only that
+ * timestamp must be corrected if the system clock jumps.
  */
 interface Columns {
   readonly agesMs: readonly number[];

@@ -1,4 +1,7 @@
-/** Builds the web page's lists of sessions and of channel readers, and detects slow clients. */
+/**
+ * Builds two lists for the web page: the MQTT sessions, and the readers of `append` channels
+ * (stored message logs). Also detects slow clients.
+ */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import { adjustForClockStep, toMilliseconds } from "../../platform/clock.ts";
@@ -22,8 +25,8 @@ export function isClogged(session: Session, { context }: Broker): boolean {
 }
 
 /**
- * Yields each reader of a channel with its read offset. An active reader's offset comes from
- * memory. The offsets of the other readers come from storage.
+ * Yields each reader of an `append` channel (a stored message log) with its read offset. An active
+ * reader's offset comes from memory. The offsets of the other readers come from storage.
  */
 function* positionsIn({ store, consumers }: AppendChannel, { sessions }: Broker) {
   for (const [session, { position, paused }] of consumers) {

@@ -14,9 +14,11 @@ const LONGEST_FILTER = 1_024;
 const ROWS_A_STEP = 256;
 
 /**
- * The maximum number of rows that a list sorts at once, because sorting blocks the event loop. If
- * the requested page ends within this many rows, the rows after that page are discarded early to
- * save memory. For a later page, all rows are kept.
+ * The number of rows up to which a sorted list is trimmed while its rows are collected. Trimming
+ * sorts the rows and discards those after the requested page, which saves memory.
+ *
+ * If the requested page ends after this many rows, nothing is trimmed, because such a large sort
+ * would block the event loop.
  */
 export const DEEPEST_SORT = 10_000;
 
@@ -76,7 +78,8 @@ export class Listing<T extends object = object> {
   readonly #began: number;
   readonly #kept: T[] = [];
   /**
-   * The last row that can still be on the requested page. Rows that sort after it are discarded.
+   * The cutoff row of a sorted list. Enough rows before it have been collected to reach the end of
+   * the requested page, so rows that sort after it are discarded.
    */
   #last: T | undefined;
 

@@ -20,8 +20,8 @@ const SHAPE = {
 };
 
 /**
- * A search examines at most this many bytes of each payload. A request for a single message also
- * shows at most this many bytes.
+ * The maximum number of bytes of one payload that the web page searches, or shows when the user
+ * opens a single message.
  */
 const WHOLE_BYTES = 1024 * 1024;
 

@@ -1,7 +1,8 @@
 /**
- * The HTTP routes from which the web page loads its data. Each route lies below the API path for
- * the same data: for example, `sessions/list` is below `sessions`. Permission for the API path
- * therefore also covers the route.
+ * The handlers of the HTTP routes from which the web page loads its data, by path.
+ *
+ * Each path extends the path of the public API for the same data, as `sessions/list` extends
+ * `sessions`. Permissions apply to path prefixes, so the web page needs no separate permissions.
  */
 import { ACTION_NAMES, ACTIONS, scopesReach } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";

@@ -4,11 +4,11 @@ import type { Family } from "./exposition.ts";
 import type { Scrape } from "./family.ts";
 
 /**
- * Returns the Prometheus metrics in `families`, with a new metric for each counter in `table`.
- * Counters without a metric name are skipped.
+ * Merges two sets of Prometheus metrics into one list: the metrics in `families`, and one metric
+ * for each counter in `table`. Counters without a metric name are skipped.
  *
- * The new metrics keep the order of `table`. A counter can choose its position instead: its field
- * `after` names the metric that it follows.
+ * A counter's metric is inserted after the metric that its field `after` names. Without `after`, it
+ * follows the previous counter, or comes first if there is none.
  * @throws Error if `after` names an unknown metric
  */
 export function withCounters(

@@ -1,6 +1,7 @@
 /**
- * The Prometheus metrics of consumer groups (shared subscriptions) that read `append` channels.
- * Groups on ordinary topics have no metrics, because such a group disappears with its clients.
+ * The Prometheus metrics of consumer groups (shared subscriptions). They cover only groups that
+ * read a stored message log (an `append` channel). Other groups have no metrics, because they
+ * disappear when their clients leave.
  */
 import type { GroupRow } from "../v1/groups.ts";
 import type { Family } from "./exposition.ts";

@@ -10,8 +10,8 @@ import type { Scrape } from "./family.ts";
 import { readRuntime } from "./runtime.ts";
 
 /**
- * The number of response bytes that gzip compresses before it may yield to the event loop. This
- * amount takes about half a millisecond.
+ * The `/metrics` response is compressed in pieces of this many bytes, so that other work can run
+ * between them. One piece takes about half a millisecond.
  */
 const ZIPPED_AT_ONCE = 64 * 1024;
 

@@ -1,6 +1,6 @@
 /**
- * The Prometheus metrics of message traffic that combine several of the broker's counters. Metrics
- * that show a single counter are defined with that counter.
+ * The Prometheus metrics of message traffic whose values come from more than one counter. A metric
+ * that shows just one counter is defined in `BROKER_COUNTERS` instead.
  */
 import type { Family } from "./exposition.ts";
 import { type Scrape, single } from "./family.ts";

@@ -1,4 +1,7 @@
-/** Formats the result of an ingest query as JSON or CSV. */
+/**
+ * Formats the result of a query on an ingest table (an SQL table of published messages) as JSON or
+ * CSV.
+ */
 import { Buffer } from "node:buffer";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ColumnType } from "../../config/ingest_table.ts";

@@ -36,8 +36,8 @@ const OF_SERIES = [...OF_LAST, "every", "figures"];
 const SPAN_MS: Readonly<Record<string, number>> = { s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 
 /**
- * Parses the query parameters of a request for a table's latest values (`last`) or for a time
- * series (`series`).
+ * Parses the query parameters of an HTTP request that reads an SQL table of published messages. The
+ * request asks for the latest values (`last`) or for a time series (`series`).
  * @param now the current Unix time in milliseconds
  */
 export function readTableQuery(

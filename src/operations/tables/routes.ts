@@ -25,7 +25,10 @@ import { BadParameter, readChoice, readFilter, readTableQuery, single } from "./
 import { readQuery, rowsResponse } from "./rows.ts";
 import type { TopicsRoute } from "../topics/route.ts";
 
-/** A deletion that takes longer than this is answered with 202 and continues in the background. */
+/**
+ * How long an HTTP request to delete stored data waits for the deletion. After this time, the
+ * broker answers 202 and the deletion continues in the background.
+ */
 const ANSWER_WITHIN_MS = 20_000;
 
 export class TableRoutes {
@@ -39,7 +42,10 @@ export class TableRoutes {
     private readonly topics: TopicsRoute | undefined,
   ) {}
 
-  /** The route for the paths `<table>`, `<table>/last` and `<table>/series`. */
+  /**
+   * The HTTP route that reads or deletes rows of an ingest table (an SQL table of published
+   * messages). It serves `ingest/<table>`, `ingest/<table>/last` and `ingest/<table>/series`.
+   */
   readonly tables: HttpRoute = {
     methods: ["GET", "DELETE"],
     nested: true,

@@ -56,8 +56,9 @@ export function readQuery(
 }
 
 /**
- * Adds conditions so that `>` and `>=` on a numeric column match only numbers. In SQLite a numeric
- * column can hold text, and any text is greater than every number.
+ * Keeps text values from matching a `>` or `>=` condition on a numeric column. SQLite allows text
+ * in such a column, and sorts all text after all numbers. This function therefore adds the
+ * condition `column < ''`, which only numbers satisfy.
  */
 function bound(conditions: IngestCondition[], types: ReadonlyMap<string, ColumnType>): void {
   const open = new Set<string>();

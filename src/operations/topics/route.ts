@@ -19,15 +19,16 @@ const SHAPE = {
 };
 
 /**
- * The number of stored messages that are read at a time to fill the topic tree. From each `append`
- * channel, only this many of the newest messages are read.
+ * The batch size for loading stored messages into the web page's topic tree. Retained and
+ * last-value messages are all loaded, batch by batch. From a message log (an `append` channel),
+ * only the newest batch is loaded.
  */
 const BATCH = 128;
 const BATCH_BYTES = 256 * 1024;
 
 /**
- * The first request for the topic tree starts loading the stored messages, and waits this long for
- * them before it answers.
+ * How long the first request for the web page's topic tree waits for stored messages to be loaded
+ * into the tree. After this time, the request is answered with the topics loaded so far.
  */
 const PATIENCE_MS = 50;
 
@@ -120,8 +121,8 @@ export class TopicsRoute {
   }
 
   /**
-   * Starts loading the stored messages into the topic tree, unless that has already begun. If
-   * loading has failed, this call throws the error and the next call tries again.
+   * Starts loading the stored messages into the topic tree, unless that has already begun. If an
+   * earlier load failed, throws its error once; the next call then starts a new load.
    */
   async #beginReading(): Promise<void> {
     const state = this.#stored;

@@ -32,8 +32,8 @@ export class SeenTopic {
   bytes = 0;
   buffer = NO_BYTES;
   /**
-   * The number of messages on this topic since the broker started. The next two fields count the
-   * messages in the topic's last active minute, and in the minute before it.
+   * The number of messages on this topic since the broker started. `inMinute` counts only those in
+   * the minute of the topic's last message, and `inMinuteBefore` those in the minute before that.
    */
   messages = 0;
   inMinute = 0;
@@ -42,8 +42,9 @@ export class SeenTopic {
   constructor(readonly topic: string) {}
 
   /**
-   * Estimates the number of messages in the last 60 seconds. It assumes that the messages of the
-   * previous minute were evenly spread.
+   * Estimates the number of messages on this topic in the last 60 seconds. Messages are counted per
+   * whole minute, so the estimate adds a proportional share of the previous minute's count to the
+   * current minute's count.
    */
   perMinute(now: number): number {
     const passed = Math.floor(now / 60) - Math.floor(this.at / 60);
@@ -54,8 +55,8 @@ export class SeenTopic {
 }
 
 /**
- * Keeps the last message of each topic. A publish to a known topic normally allocates nothing and
- * does not read the clock.
+ * Keeps the last message of each topic in memory, for the web page's topic tree. It is updated on
+ * every publish, so updating a known topic normally allocates nothing and does not read the clock.
  */
 export class SeenTopics {
   readonly topics = new Map<string, SeenTopic>();
@@ -103,8 +104,9 @@ export class SeenTopics {
   }
 
   /**
-   * Records a message loaded from storage as the last message of its topic. A message published
-   * since startup is newer and is not replaced. Returns false if the list of topics is full.
+   * Records a message loaded from storage as the last message of its topic, unless the topic has
+   * had a publish since startup. Returns false if the topic is new and the memory limit leaves no
+   * room for it.
    */
   stored(topic: string, payload: Uint8Array, ageSeconds: number): boolean {
     const seen = this.topics.get(topic) ?? this.#admit(topic);

@@ -10,7 +10,10 @@ import { type HttpResponse, jsonResponse, textResponse } from "../http/message.t
 
 type Tree = { readonly [key: string]: unknown };
 
-/** The path in the configuration tree for each value of the `section` parameter. */
+/**
+ * Maps each value of the query parameter `section` to the keys that lead to that section in the
+ * configuration.
+ */
 const SECTIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["bridges", ["bridges"]],
   ["channels", ["channels"]],

@@ -5,8 +5,8 @@ import { MOST_ROWS, timestamp } from "./rows.ts";
 import type { Channel } from "../../broker/channels/channel.ts";
 
 /**
- * Answers the HTTP route `consumers`. For each `append` channel, it lists the readers and their
- * stored read offsets, slowest reader first.
+ * Answers the HTTP route `consumers`. For each stored message log (`append` channel), it lists the
+ * readers and their stored read offsets, slowest reader first.
  */
 export async function consumers(channels: readonly Channel[]): Promise<HttpResponse> {
   const rows = [];

@@ -3,14 +3,15 @@ import type { ShareGroup } from "../../broker/share/group.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 
 /**
- * The maximum number of consumer groups that the `groups` response and each Prometheus metric list.
- * A limit is needed because clients can create any number of groups.
+ * The maximum number of consumer groups that are reported, both by the HTTP route `groups` and in
+ * each Prometheus metric. A limit is needed because clients can create any number of groups.
  */
 const MOST_GROUPS = 1_000;
 
 /**
- * The state of one consumer group (a shared subscription) in one channel of stored messages. A row
- * whose `channel` is null describes the group's messages on topics outside all channels.
+ * One row of the report on consumer groups (shared subscriptions), with a group's members and lag.
+ * A group has one row for each channel (stored message log) that it reads. For topics that belong
+ * to no channel, it has a row whose `channel` is null.
  */
 export interface GroupRow {
   /** The ShareName of `$share/<ShareName>/<filter>`. */
@@ -33,8 +34,8 @@ export interface GroupRows {
 }
 
 /**
- * Returns the body of the `groups` route: the shared subscription groups with their lag, longest
- * wait first.
+ * Returns the body of the HTTP route `groups`: the consumer groups (shared subscriptions) and their
+ * lag. The group with the oldest unacknowledged message comes first.
  */
 export function groups(broker: Broker): GroupRows {
   const worst = new FirstFew<GroupRow>(

@@ -135,8 +135,9 @@ export function totalsBody(counters: CountersCopy) {
 }
 
 /**
- * Returns the backlog of a channel. For a queue this is the number of its messages. For an `append`
- * channel it is the number of messages that the slowest reader has not read.
+ * Returns the number of messages in a channel that still have to be consumed. For a work queue,
+ * these are all its messages. For a log (`append` channel), they are the messages that the slowest
+ * reader has not read. For a last-value store (`latest` channel), the result is 0.
  */
 export function owed(channel: ChannelStats): number {
   if (channel.type === "queue") return channel.depth;
