@@ -5,8 +5,8 @@
 import type { CounterTable, CounterValues } from "../broker/counter_table.ts";
 
 /**
- * A message as the web page lists it. It comes from one of saguin's own work queues, from the dead
- * letters of such a queue, or from an AMQP queue.
+ * One row in the web dashboard's list of queued messages. The same type is used for AMQP queues,
+ * MQTT work queues and their dead letters.
  */
 export interface WaitingMessage {
   readonly id: number;
@@ -34,7 +34,7 @@ export interface WaitingMessage {
 /**
  * An operation on the messages of a queue, such as purge or retry.
  * @param only the id of one message, or undefined for all messages
- * @param done called with the number of messages handled
+ * @param done called with the number of messages that were purged or retried
  * @return the reason why some messages were skipped, if any were
  */
 export type QueueAction = (
@@ -63,16 +63,16 @@ export interface AmqpQueueRow {
   readonly consumers: number;
   readonly dropped: number;
   /**
-   * The number of messages that were routed to this queue but not added, since the broker started.
-   * This happens when the queue is full, or when a binding's creator has lost the necessary
-   * permission.
+   * The number of messages that this queue has missed since the broker started. A routed message is
+   * missed if the queue is full, or if the user who created the binding is no longer authorized for
+   * that binding.
    */
   readonly missed: number;
 }
 
 /**
- * An AMQP binding that currently routes no messages, because the user who created it no longer has
- * the permission.
+ * An AMQP binding that currently routes no messages. The user who created it has lost the ACL
+ * permissions that the binding needs.
  */
 export interface SuspendedBindingRow {
   /** A key that identifies this row in the list. */

@@ -21,18 +21,20 @@ export interface Clock {
    */
   wall(): Nanoseconds;
   /**
-   * Runs `work` while the clock ignores jumps of the system time. A jump is applied after `work`
-   * has finished. Not every clock has this method, so call the function `withoutStep` instead.
+   * Runs `work`. If the system time jumps in the meantime, this clock follows the jump only after
+   * `work` has finished.
+   *
+   * This method is optional, so callers use the wrapper function `withoutStep`.
    */
   holdStill?<T>(work: () => Promise<T>): Promise<T>;
 }
 
 /**
- * Runs `work` without interference from jumps of the system time. Use it to compare stored
- * timestamps with the current time.
+ * Runs `work` so that it can safely compare stored timestamps with the current time. Calls must not
+ * be nested.
  *
- * After a jump, the broker corrects its stored timestamps. `work` waits for a running correction,
- * and a new correction waits for `work`. Calls must not be nested.
+ * When the system time jumps (a clock step), the broker corrects its stored timestamps. This
+ * function ensures that `work` and such a correction never run at the same time.
  */
 export function withoutStep<T>(clock: Clock, work: () => Promise<T>): Promise<T> {
   return clock.holdStill?.(work) ?? work();

@@ -27,8 +27,9 @@ export const COUNTED_FOR_MS = 60_000;
 export const MOST_KINDS = 100;
 
 /**
- * Counts the repeats of one warning, identified by its message, peer and reason. When too many
- * different warnings are tracked, all further peers share one tally for each message.
+ * Counts the repeats of one warning, so that the log can show a count instead of every repeat.
+ * Warnings are the same if their message, peer and reason are equal. If there are too many
+ * counters, further peers share one counter per message.
  */
 interface MessageTally {
   readonly msg: string;
@@ -48,8 +49,9 @@ interface MessageTally {
 export class CoalescingLog implements Log {
   readonly #kinds = new Map<string, MessageTally>();
   /**
-   * Repeat counters that all peers share, one per log message. They are used when there are already
-   * too many counters for individual peers.
+   * The fallback counters for repeated warnings, keyed by log message. Normally each peer gets its
+   * own counter. Once the limit on those counters is reached, further peers are counted together
+   * here.
    */
   readonly #others = new Map<string, MessageTally>();
   #armed = false;

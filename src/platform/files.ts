@@ -10,7 +10,10 @@ import { dirname, resolve } from "node:path/posix";
  */
 export const LARGEST_NAMED_FILE_BYTES = 64 * 1024 * 1024;
 
-/** Matches the path that a shell substitutes for `<(command)`. Such a pipe already has a writer. */
+/**
+ * Matches a path such as `/dev/fd/63`, which a shell passes for `<(command)`. Unlike other FIFOs,
+ * this pipe is safe to open, because it already has a writer.
+ */
 const SHELL_PIPE = /^\/dev\/fd\/\d+$/;
 
 /**

@@ -1,16 +1,16 @@
 import { TurnoverMap } from "./turnover_map.ts";
 
 /**
- * A reserved position in a sequence of callbacks. Call this function once to supply the callback.
- * The callback runs when all earlier callbacks have run.
+ * A reserved place in a queue of callbacks. It is a function: call it once with the callback
+ * `work`. `work` runs as soon as all callbacks ahead of it have run.
  */
 export type OrderSlot = (work: () => void) => void;
 
 interface OrderedEntry<Key> {
   readonly keys: readonly Key[];
   /**
-   * The number of entries directly ahead of this one that have not run yet. The entry may run only
-   * when this is 0.
+   * The number of callbacks that this callback is directly waiting for. It can run only when the
+   * number is 0.
    */
   before: number;
   readonly followers: OrderedEntry<Key>[];
@@ -50,8 +50,8 @@ export class InOrder<Key> {
   }
 
   /**
-   * Runs the callback of `first`, and then every ready callback that was waiting for it. If
-   * callbacks throw, the others still run, and the earliest exception is rethrown at the end.
+   * Runs the callback of the entry `first`. Then runs the later callbacks that this has unblocked.
+   * If callbacks throw, the others still run, and the first exception is rethrown at the end.
    */
   #run(first: OrderedEntry<Key>): void {
     const due = [first];

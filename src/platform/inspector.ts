@@ -4,11 +4,11 @@ const CHECK_EVERY_MS = 5;
 const CHECK_FOR_MS = 1_000;
 
 /**
- * Closes the debugger port that Deno always opens on SIGUSR1. The port may open late, so the
- * function keeps checking for one second.
+ * Closes the debugger port that Deno always opens on SIGUSR1. The port can open with a delay, so
+ * the function keeps checking for one second.
  *
- * Closing needs Deno's `sys` permission. Without it, the port stays open and `onUnable` gets the
- * reason.
+ * @param onUnable called with the reason if the port cannot be closed. Closing needs Deno's `sys`
+ *   permission.
  */
 export function keepInspectorClosed(onClosed: () => void, onUnable: (why: string) => void): void {
   const until = performance.now() + CHECK_FOR_MS;

@@ -1,7 +1,9 @@
 /**
- * Maps log messages that are hard to understand to plain explanations, which the log appends as the
- * field `hint`. A released message cannot be reworded, because people search for it and alert on
- * it. A new message should be clear without a hint.
+ * Explanations for log messages that are hard to understand, keyed by message. The log adds the
+ * explanation to the line as the field `hint`.
+ *
+ * These messages cannot simply be reworded, because operators search for them and alert on them.
+ * Write new messages so that they need no hint.
  */
 export const LOG_HINTS: ReadonlyMap<string, string> = new Map([
   [

@@ -35,8 +35,8 @@ export class OutputBuffer {
   #segments: OutputSegment[] | undefined = undefined;
   #segmentBytes = 0;
   /**
-   * The pooled buffer whose bytes the socket writer took last. It goes back to the pool after those
-   * bytes are written.
+   * The buffer whose bytes are currently being written to the socket. It is on loan to the socket
+   * writer, and returns to the buffer pool when the write has finished.
    */
   #lent: Uint8Array | undefined = undefined;
 
@@ -60,8 +60,9 @@ export class OutputBuffer {
   }
 
   /**
-   * Makes room for `count` more bytes by copying the output to a larger pooled buffer (page). If
-   * even the largest page size is too small, the new bytes go on a separate page.
+   * Makes room for `count` more bytes. Normally it copies the pending output to a larger buffer
+   * from the pool. If the total would exceed the largest pooled size, it queues the current buffer
+   * for sending and starts a new one.
    */
   #grow(count: number): void {
     const overflows = this.at + count > LARGEST_PAGE_BYTES;

@@ -1,6 +1,6 @@
 /**
- * A group of asynchronous tasks that are awaited together. Once a caller waits for a group, later
- * tasks go into a new group.
+ * A group of asynchronous tasks that are awaited together. A group is closed to new tasks as soon
+ * as a caller starts to wait for it.
  */
 class Batch {
   #unfinished = 0;
@@ -28,8 +28,8 @@ class Batch {
 export class PendingWork {
   #current = new Batch();
   /**
-   * Resolves when all earlier groups of tasks have finished. Undefined if they have already
-   * finished.
+   * Resolves when the tasks that callers are already waiting for have finished. Undefined if no
+   * such task is still running.
    */
   #earlier: Promise<void> | undefined;
 

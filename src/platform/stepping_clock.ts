@@ -1,12 +1,13 @@
 /**
- * A wall clock that handles jumps of the system time (steps) while the broker runs.
+ * A wall clock that detects jumps of the system time (steps), so that timestamps taken before a
+ * jump can be corrected.
  *
- * Each timestamp contains an epoch number, which increases with every jump. The number shows
- * whether the timestamp was taken before a jump, after it, or by an earlier process. It also
- * prevents a timestamp from being corrected twice.
+ * The clock has an epoch number, which increases with every jump. Each timestamp carries the epoch
+ * number at which it was taken. This shows which jumps it still needs to be corrected for, and
+ * whether an earlier process took it.
  *
- * Timestamps are in nanoseconds, but the clock has only millisecond precision. The six lowest
- * digits are therefore free, and they hold the epoch number.
+ * The epoch number is stored in the six lowest digits of the timestamp. These digits are free,
+ * because timestamps are in nanoseconds but the clock has only millisecond precision.
  */
 
 const MS = 1_000_000n;
@@ -18,7 +19,8 @@ const MS = 1_000_000n;
 const LEAST_STEP_MS = 1_000;
 
 /**
- * The possible error between two readings of the uptime, which has a precision of whole seconds.
+ * The tolerance for using the system's uptime to measure how long the machine was suspended. The
+ * uptime has only whole seconds, so the difference between two readings can be wrong by this much.
  */
 const BOOT_TIME_ERROR_MS = 2_000;
 
@@ -29,25 +31,26 @@ const BOOT_TIME_ERROR_MS = 2_000;
 const LONGEST_READING_MS = 100;
 
 /**
- * Limits which timestamps are corrected after a jump of the system time. The maximum age is this
- * factor times the size of the jump. A jump of 2 seconds therefore corrects only the last 2,000
- * seconds.
+ * Limits how far back stored timestamps are corrected after a jump of the system time. The limit is
+ * the size of the jump times this factor. After a jump of 2 seconds, only timestamps from the last
+ * 2,000 seconds are corrected.
  *
- * A small jump usually just fixes drift, so older timestamps were right. Correcting them would also
- * rewrite the whole database.
+ * A small jump usually just fixes recent clock drift, so older timestamps are still right. The
+ * limit also avoids rewriting the whole database.
  */
 const REACH = 1_000;
 
 /**
- * One jump of the system time, and the timestamps that must be corrected for it.
+ * Describes how to correct timestamps after one jump of the system time.
  *
- * Each timestamp contains an epoch number, which increases with every jump. A timestamp is
- * corrected if both conditions hold:
+ * The clock counts its jumps with an epoch number, and each timestamp records the epoch in which it
+ * was taken. A timestamp needs this correction if both conditions are true:
  *
- * - Its epoch number is between `firstEpoch` and `epoch`.
+ * - Its epoch is between `firstEpoch` (the start of this process) and `epoch` (just before the
+ *   jump).
  * - Its time is `from` or later.
  *
- * The correction adds `by` nanoseconds and sets the number to `epoch + 1`.
+ * The correction adds `by` nanoseconds to the timestamp and sets its epoch to `epoch + 1`.
  */
 export interface ClockStep {
   readonly firstEpoch: bigint;
@@ -69,10 +72,11 @@ export function epochOf(stamp: bigint): bigint {
 }
 
 /**
- * Returns a random start value for the epoch number, which counts jumps of the system time. Every
- * timestamp carries this number in its lowest six digits.
+ * Returns a random first epoch number for this process. The clock writes its epoch number into
+ * every timestamp, and increments the number when the system time jumps. A random start tells this
+ * process's timestamps apart from those of earlier processes.
  *
- * The result is from 1 to 500,000. Higher numbers stay free for later jumps, and 0 means "no
+ * The result is from 1 to 500,000, which leaves room for increments within six digits. 0 means "no
  * epoch".
  */
 export function randomEpoch(): bigint {
@@ -89,8 +93,8 @@ export class SteppingClock {
   #stepping: Promise<void> | undefined;
   readonly #holders = new Set<Promise<unknown>>();
   /**
-   * The size of a detected jump of the system time that is not applied yet, in milliseconds. The
-   * jump is applied when the correction of stored timestamps starts.
+   * The size in milliseconds of a jump of the system time that this clock has detected but still
+   * ignores. The clock makes the jump when the broker starts to correct its stored timestamps.
    */
   #pendingMs = 0;
   /**
@@ -127,8 +131,8 @@ export class SteppingClock {
   };
 
   /**
-   * Starts detecting jumps of the system time. A jump is not applied until a callback has been
-   * registered with `follow`.
+   * Starts detecting jumps of the system time. This clock ignores a detected jump until `follow`
+   * has registered a callback that corrects the stored timestamps.
    */
   watch(): void {
     const { wall, monotonic } = this.#reading();

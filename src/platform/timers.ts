@@ -36,8 +36,8 @@ class HeapEntry implements Timer {
 
 export class HeapTimers implements Timers {
   /**
-   * The number of timers that have fired since the start. `lateMs` is the sum of how late they
-   * fired, in milliseconds.
+   * The number of timers that have fired so far. The next field, `lateMs`, is the total time by
+   * which they fired late.
    */
   fired = 0;
   lateMs = 0;

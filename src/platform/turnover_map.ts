@@ -1,6 +1,7 @@
 /**
- * Controls how often the entries are copied to a new Map, which helps V8's garbage collector. A
- * copy is due when the number of removals exceeds this value plus twice the map's size.
+ * The minimum number of removals before a `TurnoverMap` copies its entries to a new Map. The
+ * copying keeps V8's garbage collections short. It happens when the removals exceed this number
+ * plus twice the number of entries.
  */
 const FEWEST_REMOVALS = 64;
 

@@ -54,9 +54,10 @@ export class AmqpService {
   }
 
   /**
-   * Reads the AMQP listeners' TLS certificates again for a configuration reload. Apply the result
-   * only after the reloaded password files have been applied, because the listeners then switch to
-   * the new passwords.
+   * Prepares a configuration reload of the AMQP listeners by reading their TLS certificates again.
+   *
+   * Applying the result also gives the listeners the broker's current passwords. So apply the
+   * reload of the password files first.
    * @throws Error that names the listener and the file
    */
   reread(): PreparedReload {

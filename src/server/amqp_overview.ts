@@ -1,4 +1,7 @@
-/** Adapts the state of AMQP to the interface that the web dashboard and its HTTP routes use. */
+/**
+ * Presents AMQP queues, bindings, connections and counters in the form that the web dashboard and
+ * its HTTP routes read.
+ */
 import type { Amqp } from "../amqp/amqp.ts";
 import { AMQP_COUNTERS } from "../amqp/counters.ts";
 import { type Binding, Exchange } from "../amqp/exchanges/exchange.ts";

@@ -43,8 +43,8 @@ export class BridgeService {
   constructor(private readonly configuration: Configuration) {}
 
   /**
-   * Opens the bridges. Call it before the broker restores sessions, because restoring can publish a
-   * Will.
+   * Opens the bridges. Call it before the broker restores MQTT sessions: restoring a session can
+   * publish a Will, which a bridge may need to forward.
    * @throws StorageFailure
    */
   async join(broker: Broker): Promise<void> {

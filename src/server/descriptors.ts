@@ -1,15 +1,15 @@
 import { errorText, type Log } from "../platform/log.ts";
 
 /**
- * The file descriptors reserved for later use by worker threads, databases, snapshots and
- * operations connections.
+ * The number of file descriptors that the broker needs in addition to one per client connection.
+ * They are for worker threads, databases, snapshot files and HTTP connections.
  */
 const SPARE = 160;
 
 /**
- * At startup, the broker opens many files to test the file descriptor limit. This is the maximum
- * number that it opens. The systemd unit sets about the same limit. Anyone who needs more has set
- * the limit deliberately, so the test stops here.
+ * The maximum number of files that the broker opens at startup to test its file descriptor limit.
+ * It is about the limit that the systemd unit sets. Higher limits are not tested, because an
+ * operator who needs one has set it deliberately.
  */
 const MOST_TRIED = 66_000;
 

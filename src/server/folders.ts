@@ -1,6 +1,6 @@
 /**
- * Handles the folders that the broker writes to. A configuration check reports missing folders, and
- * a start creates them.
+ * Finds the missing folders that the broker needs to write to. A configuration check only reports
+ * them; broker startup creates them.
  */
 import { dirname } from "node:path/posix";
 import { providersInUse } from "../broker/broker.ts";
@@ -18,8 +18,8 @@ const PRIVATE = 0o700;
 
 interface Needed {
   /**
-   * The configuration key and value that need the folder. Messages about the folder begin with this
-   * text.
+   * The configuration setting (key and value) that requires this folder. Error messages about the
+   * folder begin with this text.
    */
   readonly by: string;
   readonly folder: string;
@@ -27,9 +27,10 @@ interface Needed {
 }
 
 /**
- * Yields the folders that the configuration needs. Public folders, such as the folder of a Unix
- * socket, come before private ones. So a folder that holds both a socket and a database is created
- * as public.
+ * Yields the folders that the configuration needs, in the order in which to create them.
+ *
+ * Folders that other users must enter, such as that of a Unix socket, come first. If such a folder
+ * also holds a database, it is thus still created with permissions that let them in.
  */
 function* neededBy(configuration: Configuration): Generator<Needed> {
   const { pidFile, mqtt, operations, storage } = configuration;

@@ -33,7 +33,10 @@ export class Identities {
   readonly access: AccessControl;
   #credentials: Credentials;
 
-  /** `credentials` must have been loaded for this configuration without errors. */
+  /**
+   * @param credentials the contents of the password and ACL files that `configuration` names. They
+   *   must have loaded without errors.
+   */
   constructor(
     private readonly configuration: Configuration,
     credentials: Credentials,
@@ -103,7 +106,10 @@ export class Identities {
     });
   }
 
-  /** Logs warnings about rights that the ACL file grants implicitly. */
+  /**
+   * Logs warnings about access that the ACL file may grant unintentionally. This covers default
+   * AMQP rights, and listeners that do not authenticate their clients.
+   */
   warn(log: Log): void {
     this.#warnOfSilence(log);
     for (const { name } of listenersWithoutIdentity(this.configuration, this.access.acl)) {

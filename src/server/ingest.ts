@@ -15,9 +15,9 @@ export class IngestService {
   constructor(private readonly configuration: IngestConfiguration) {}
 
   /**
-   * Starts writing published messages into the configured SQL tables. Call it after the storage
-   * providers are open and before the broker restores sessions, because restoring can publish a
-   * Will.
+   * Starts writing published messages into the configured SQL tables. Call it after storage is open
+   * and before the broker restores MQTT sessions. Restoring a session can publish a Will, which
+   * must reach the tables too.
    */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { storage, routes } = this.configuration;

@@ -105,8 +105,8 @@ function sayWhatIsLost(
 }
 
 /**
- * Returns log fields that describe the progress of a shutdown. Writing snapshots is the only step
- * that can take minutes.
+ * Returns log fields that say what a shutdown is currently doing. Details are given only while
+ * in-memory storage writes its snapshot files, because only that step can take minutes.
  */
 export function stopProgress(providers: ReadonlyMap<string, Provider>): LogFields {
   for (const [name, provider] of providers) {

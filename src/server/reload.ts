@@ -84,8 +84,8 @@ export async function reload(
 }
 
 /**
- * Returns a function that starts `run`. Calls that arrive while `run` is in progress cause exactly
- * one more run afterwards.
+ * Wraps `run` so that it never runs twice at the same time. Calling the returned function starts
+ * `run`. If `run` is already in progress, it runs once more afterwards, however many calls arrived.
  */
 export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
   let running = false;
@@ -107,8 +107,9 @@ export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 
 /**
- * Returns the reload step that changes `broker.log_level`. During the reload, the more verbose of
- * the old and new levels applies. This step then switches to the new level, so it must come last.
+ * Returns the part of a configuration reload that changes `broker.log_level`. The reload itself is
+ * logged at the more verbose of the old and new levels. Put this part last, because it ends by
+ * switching to the new level.
  */
 export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   let level = from.logLevel;

@@ -14,7 +14,10 @@ export type AcknowledgedRanges = readonly number[];
  */
 export const MOST_STRETCHES = 4_096;
 
-/** Returns the offset after the last acknowledged range. */
+/**
+ * Returns the offset that follows the highest offset that a consumer has acknowledged out of order.
+ * Returns `position` if there is no such acknowledgement.
+ */
 export function rangesEnd(
   position: Offset,
   acknowledgedRanges: AcknowledgedRanges | undefined,

@@ -8,8 +8,8 @@ import type { Nanoseconds } from "../platform/clock.ts";
 /** A message in one durable queue. */
 export interface AmqpCopy extends StoredAmqpMessage {
   /**
-   * The id of the queue that receives the message. If that queue no longer exists, it is skipped,
-   * and the message is still stored in its other queues.
+   * The id of the queue to store the message in. If this queue has been deleted, the write is
+   * skipped. Writes of the same message to other queues still succeed.
    */
   readonly queue: number;
   /** The message's effective priority in this queue, from 0 to 255. */
@@ -33,8 +33,8 @@ export interface AmqpCopy extends StoredAmqpMessage {
 export interface AmqpCopyRow extends AmqpCopy {
   readonly kind: "amqp-copy";
   /**
-   * Always 0, because AMQP messages have no offset. The field exists so that all kinds of write
-   * have the same shape.
+   * Unused and always 0. Other kinds of write report the stored message's log offset here, but AMQP
+   * queues have no offsets.
    */
   offset: number;
 }
@@ -43,8 +43,8 @@ export interface AmqpCopyRow extends AmqpCopy {
 export interface AmqpDropRow extends AmqpPosition {
   readonly kind: "amqp-drop";
   /**
-   * Always 0, because AMQP messages have no offset. The field exists so that all kinds of write
-   * have the same shape.
+   * Unused and always 0. Other kinds of write report the stored message's log offset here, but AMQP
+   * queues have no offsets.
    */
   offset: number;
 }
@@ -59,8 +59,8 @@ export interface StoredExchange {
   /** The arguments as an encoded AMQP field table. All `args` fields use this encoding. */
   readonly args: Uint8Array;
   /**
-   * The user who declared the exchange. It is null in rows from version 1 of the AMQP tables, which
-   * stored no user for exchanges, queues or bindings.
+   * The user who declared the exchange. It is null if the exchange was stored under version 1 of
+   * the AMQP schema, which recorded no users. The same applies to queues and bindings.
    */
   readonly declaredBy: string | null;
 }
@@ -130,7 +130,10 @@ export interface StoredAmqpMessage {
    * them.
    */
   readonly content: Uint8Array;
-  /** The index in `content` at which the body begins. */
+  /**
+   * The length of the encoded flags and properties at the start of `content`. The message body
+   * begins at this index.
+   */
   readonly propertyBytes: number;
 }
 
@@ -143,10 +146,11 @@ export type AmqpChange =
   /** Deletes an exchange, and the bindings from and to that exchange. */
   | { readonly change: "delete-exchange"; readonly name: string }
   /**
-   * Stores a queue. If the queue id is already stored, only the declaring user is updated.
+   * Stores a declared queue. If a queue with this id is already stored, only the name of the
+   * declaring user is updated.
    *
-   * A failed deletion can leave an older queue with the same name. This change removes that older
-   * queue.
+   * A stored queue with the same name but another id is removed. It is left over from a deletion
+   * that failed.
    */
   | { readonly change: "declare-queue"; readonly queue: Omit<StoredAmqpQueue, "dropped"> }
   /** Deletes a queue with its bindings and its remaining messages. */
@@ -171,8 +175,8 @@ export interface AmqpSettlement {
   readonly seqs: readonly number[];
   readonly fates: readonly Fate[];
   /**
-   * The dead letters to store for the messages that this batch removes. They are written after the
-   * removals, which free space for them.
+   * The dead-lettered copies of the messages that this batch deletes. The copies are written after
+   * the deletions, so that they can use the freed space.
    */
   readonly copies: readonly AmqpCopy[];
 }
@@ -209,8 +213,8 @@ export interface AmqpStore {
   change(change: AmqpChange): Promise<void>;
   /**
    * Deletes stored messages or updates their delivery counts, for up to `MESSAGES_PER_REMOVAL`
-   * messages. This write may use the reserved space of a full database.
-   * @param awaited true if a reply to a client waits for this write
+   * messages. If the database is full, this write is allowed to use the space reserved for cleanup.
+   * @param awaited true if a client is waiting for this write, which gives it a higher priority
    */
   settle(settlement: AmqpSettlement, awaited: boolean): Promise<void>;
   /**
@@ -224,9 +228,9 @@ export interface AmqpStore {
    */
   read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]>;
   /**
-   * Tests whether a full database has space for publishes again. It writes `bytes` bytes and then
-   * deletes them, without using the space reserved for cleanup. The promise rejects if the write
-   * fails.
+   * Tests whether a database that was full has space for publishes again. It writes `bytes` bytes
+   * of test data and deletes them. Like a publish, the test cannot use the database's reserved
+   * space. The promise rejects if the write fails.
    */
   probe(bytes: number): Promise<void>;
 }

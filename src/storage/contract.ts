@@ -1,17 +1,21 @@
 /**
- * The interface between the broker and its storage providers (storage backends). There are three
- * implementations: `memory/`, `sqlite/` and `postgresql/`. The same conformance tests run against
- * all of them.
+ * The interface between the broker and its storage backends, called providers. It is implemented in
+ * `memory/`, `sqlite/` and `postgresql/`, which all pass the same conformance tests.
  *
- * A provider contains one store for each channel. A store is a log (`AppendStore`), a map from
- * topic to current value (`LatestStore`) or a work queue (`QueueStore`). Each stored message is a
- * record with an offset, which is its sequence number. The floor of a store is the lowest offset
- * that can still be read.
+ * A channel is a configured set of topics whose messages are stored together. A provider has one
+ * store for each channel, of one of three kinds:
  *
- * When a write has completed, its data is as durable as the provider promises. Each store's
- * counters (next offset, floor, bytes and number of entries) are cached in memory, so reading them
- * never waits or fails. The counters are loaded when the provider opens, and change only when the
- * result of a commit is handled.
+ * - `AppendStore`: a message log.
+ * - `LatestStore`: the last message of each topic.
+ * - `QueueStore`: a work queue.
+ *
+ * A stored message is called a record, and its sequence number is its offset. The lowest offset
+ * that can still be read is the store's floor.
+ *
+ * A completed write is as durable as the provider is configured to make it.
+ *
+ * Each store caches its next offset, floor, size and record count in memory, so reading them never
+ * waits or fails. They are loaded when the provider opens, and are updated only after a commit.
  */
 import type { ClockStep } from "../platform/stepping_clock.ts";
 import type { Nanoseconds } from "../platform/clock.ts";
@@ -105,29 +109,33 @@ export interface Selection extends RecordPage {
 // ---------------------------------------------------------------------------- the publish path
 
 /**
- * One of the writes that store a publish. When the write is committed, its `offset` field is set to
- * the sequence number of the stored message. For the last four items below, `offset` stays 0.
+ * One write to storage. A publish consists of one or more such writes.
+ *
+ * These kinds store a message. The commit sets their `offset` field to its sequence number:
  *
  * - `append` adds a message to the end of a log.
- * - `set` replaces the current value of a topic. An empty payload stores a deletion marker with its
- *   own offset, or nothing if the topic has no value.
+ * - `set` replaces the last value of a topic. An empty payload replaces an existing value with a
+ *   deletion marker, which also gets an offset.
  * - `retain` replaces the retained message of a topic. An empty payload removes it and leaves no
  *   marker.
  * - `enqueue` adds a message to a work queue.
+ *
+ * For these kinds, `offset` stays 0:
+ *
  * - `hold` stores a QoS 2 publish from PUBREC until PUBREL.
  * - `release` deletes that QoS 2 publish on PUBREL.
  * - `amqp-copy` and `amqp-drop` add and remove messages of AMQP queues.
- * - `ingest` adds a row to an SQL table of ingested messages.
+ * - `ingest` adds a message as a row to an SQL table.
  */
 export type PublishRow = RecordRow | ReleaseRow | ExtensionRow;
 
 /**
- * A write that deletes a waiting QoS 2 publish when its PUBREL arrives. It must come first, before
- * the writes that store the message for delivery. If the waiting publish does not exist, all these
- * writes fail.
+ * A write that deletes a stored QoS 2 publish when its PUBREL arrives. The same transaction then
+ * stores the message for delivery, and this write must be listed first. If the QoS 2 publish is not
+ * found, none of these writes is applied.
  *
- * The broker has already accepted the message with PUBREC. So these writes may use reserved space,
- * and are committed without waiting for more publishes.
+ * The broker has already accepted the message with PUBREC. These writes are therefore allowed to
+ * use the reserved space of full storage, and are committed without a batching delay.
  */
 export interface ReleaseRow {
   readonly kind: "release";
@@ -138,8 +146,8 @@ export interface ReleaseRow {
 }
 
 /**
- * A write to an AMQP queue or to an SQL table of ingested messages. Such a write belongs to no
- * channel, so it gets no offset and counts against no channel's size limit.
+ * A write that targets an AMQP queue or an SQL table of ingested messages, instead of one of the
+ * MQTT message stores (channels). It gets no offset, and channel size limits do not apply to it.
  */
 export type ExtensionRow = AmqpRow | IngestRow;
 
@@ -177,16 +185,18 @@ export interface PublishEntry {
    */
   readonly bytes: number;
   /**
-   * The approximate number of sessions that will receive the message, or undefined if there are
-   * few. With many receivers, the work is split up so that it does not block the event loop.
+   * An estimate of how many sessions will receive the message. It can be omitted if there are few.
+   * After a commit, storage uses the estimate to spread the `settled` callbacks over several
+   * event-loop turns, so that a large fan-out does not block the loop.
    */
   readonly reach?: number;
   /**
-   * Called exactly once with the result of the write. `failure` is undefined if the publish was
-   * committed. Otherwise, nothing was stored.
+   * Called exactly once with the result of storing this publish. `failure` is undefined if the
+   * publish was committed. Otherwise, nothing was stored.
    *
-   * The calls are made in commit order. The calls for one commit happen in one event-loop turn,
-   * unless there are very many subscribers. In-memory storage makes the call synchronously.
+   * Publishes get this call in commit order. All publishes of one commit get it in the same
+   * event-loop turn, unless they have very many subscribers. In-memory storage makes the call
+   * synchronously.
    */
   settled(failure: StorageFailure | undefined): void;
 }
@@ -270,9 +280,11 @@ export interface AppendStore extends RecordStore {
    */
   readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor>;
   /**
-   * Reads the records that match one of the topic filters, starting at an offset. An index is used
-   * to skip the other records. The work per call is limited, so an empty page does not mean that
-   * the end was reached. The caller may pass at most `MOST_FILTERS` filters.
+   * Reads a page of the records that match any of the topic filters, starting at `offset`. An index
+   * is used to skip the other records.
+   *
+   * Each call searches only a limited part of the log, so a page can be empty although more matches
+   * follow. Pass at most `MOST_FILTERS` filters.
    */
   readMatching(
     offset: Offset,
@@ -281,8 +293,8 @@ export interface AppendStore extends RecordStore {
     maxBytes: number,
   ): Promise<Selection | BelowFloor>;
   /**
-   * Finds the lowest offset, starting at `from`, whose timestamp is at or after `time`. Timestamps
-   * do not always increase with offsets.
+   * Finds the first record whose timestamp is at or after `time`. The search runs in offset order,
+   * starting at the offset `from`. Note that a later record can have an earlier timestamp.
    */
   firstAtOrAfter(
     time: Nanoseconds,
@@ -295,8 +307,8 @@ export interface AppendStore extends RecordStore {
    */
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
   /**
-   * Deletes the records at `offsets`, which may be anywhere in the log. Afterwards, reading can
-   * start at the lowest offset that remains.
+   * Deletes the records at `offsets`, which can be anywhere in the log. The start of the log then
+   * moves up to the lowest remaining offset.
    */
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
   /**
@@ -306,13 +318,14 @@ export interface AppendStore extends RecordStore {
    */
   onEviction(listener: (offsets: readonly Offset[]) => void): void;
   /**
-   * Replaces the records at `offsets` with empty placeholders, in one transaction. The offsets stay
-   * in use, so the log gets no gaps and its lowest offset does not change.
+   * Erases the content of the messages at `offsets`, in one transaction. An empty placeholder
+   * replaces each message, so the log keeps all its offsets and has no gaps.
    */
   erase(offsets: readonly Offset[]): Promise<void>;
   /**
-   * Returns the lowest stored read position of all consumers, or 0 if there is none. The special
-   * position `group:$start` belongs to no consumer and is ignored.
+   * Returns the read position (offset) of the consumer that is furthest behind, or 0 if no position
+   * is stored. It ignores the entry `group:$start`, which only marks where new shared subscriptions
+   * can start.
    */
   lowestPosition(): Offset;
   /** Returns the number of readers that have a stored position. */
@@ -470,8 +483,11 @@ export interface QueueStore extends RecordStore {
    *
    * @param options.spend true to count this delivery as an attempt, if it was not counted yet
    * @param options.gapFrom the start of the retry delay, in monotonic milliseconds
-   * @return `stale` if this delivery has already ended, or `spent` if the job has no attempts left.
-   *   Such a job stays unavailable until it is dead-lettered or discarded.
+   * @return one of:
+   * - `available`: the job was requeued.
+   * - `stale`: the delivery `lease` had already ended.
+   * - `spent`: the job has no attempts left. It stays unavailable until it is dead-lettered or
+   *   discarded.
    */
   release(
     lease: Lease,
@@ -498,16 +514,18 @@ export interface QueueStore extends RecordStore {
    */
   job(lease: Lease): Promise<Job | undefined>;
   /**
-   * Returns up to `max` jobs that should leave the queue: those received before `before`, and those
-   * with no delivery attempts left. Jobs that a worker is processing are skipped.
+   * Returns up to `max` jobs that must be removed from the work queue. A job qualifies if it was
+   * received earlier than the time `before`, or if it has no delivery attempts left. Jobs that a
+   * worker is processing are skipped.
    */
   overdue(before: Nanoseconds, max: number): Promise<readonly Job[]>;
   /**
-   * Moves a job to the dead-letter channel `into`, atomically. This write may use the reserved
-   * space of full storage.
+   * Atomically moves a job from the work queue to the log of dead letters, `into`. If storage is
+   * full, this write is allowed to use the reserved space.
    *
-   * It returns undefined if the job no longer exists. It also returns undefined if a worker has the
-   * job and `lease` does not identify that delivery.
+   * @param lease identifies the job's current delivery, if a worker is processing it
+   * @return the stored dead letter. It is undefined if the job no longer exists, or if the job is
+   *   being processed in a delivery other than `lease`.
    */
   deadLetter(
     offset: Offset,
@@ -530,8 +548,9 @@ export const RETAINED = "$saguin/retained";
 export type StoreKind = "append" | "latest" | "queue";
 
 /**
- * The name and kind of a message store that a storage provider must open. There is one store for
- * each channel, and a few internal ones such as the store for retained messages.
+ * The name and kind of one message store that a storage backend must open. The broker needs a store
+ * for each configured channel (a set of topics whose messages are stored together). It also has
+ * internal stores, such as the one for retained messages.
  */
 export interface StoreSpec {
   readonly channel: string;
@@ -602,8 +621,8 @@ export interface ProviderStatistics {
 }
 
 /**
- * A storage provider: a named storage backend (memory, SQLite or PostgreSQL) that holds the
- * messages of channels. There is one object for each configured provider that is in use.
+ * A storage provider: one named storage backend (memory, SQLite or PostgreSQL) from the
+ * configuration. It stores messages, and can also store sessions and AMQP state.
  */
 export interface Provider {
   readonly name: string;
@@ -660,8 +679,9 @@ export interface Provider {
    */
   readonly hurry?: () => void;
   /**
-   * False while too many publishes wait to be written. The broker then applies backpressure: it
-   * stops reading from connections whose publish waits for this storage.
+   * True if this storage can take more publishes, and false while too many wait to be written.
+   * While it is false, the broker stops reading from the connections that publish to this storage
+   * (backpressure).
    */
   readonly accepting: boolean;
   /** Calls `resume` once, as soon as the storage accepts more publishes after backpressure. */
@@ -677,8 +697,11 @@ export interface Provider {
     maxExpiry?: number,
   ): Promise<number>;
   /**
-   * Loads the QoS 2 publishes that waited for PUBREL when the broker stopped. A publish is deleted
-   * and counted as abandoned if `keep` returns false or its channel is no longer configured.
+   * Loads the stored QoS 2 publishes that were still waiting for PUBREL when the broker stopped.
+   * Returns those that are kept, and the number that were deleted (abandoned).
+   *
+   * A publish is deleted if `keep` returns false for it, or if its destination store is no longer
+   * configured.
    */
   recoverHolds(
     keep: (channel: string, hold: Omit<Hold, "message">) => boolean,
@@ -687,11 +710,12 @@ export interface Provider {
     readonly abandoned: number;
   }>;
   /**
-   * Corrects stored timestamps after the system clock has jumped by `step`. Only timestamps written
-   * since the broker started are affected.
+   * Corrects the stored timestamps after a jump of the system clock, which `step` describes. Only
+   * timestamps written since the broker started are affected.
    *
-   * Afterwards, the storage writes and compares corrected timestamps. A timestamp that is read may
-   * still be uncorrected, so callers must pass it to `adjustForClockStep`.
+   * From then on, storage also corrects the timestamps that it writes or compares. Reads can still
+   * return an uncorrected timestamp, so callers must pass each timestamp that they read to
+   * `adjustForClockStep`.
    */
   restamp(step: ClockStep): Promise<void>;
   statistics(): ProviderStatistics;

@@ -4,8 +4,9 @@ import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
 /**
- * Answers the HTTP route `position-lost`. It lists the readers whose unread messages were deleted
- * by retention, largest loss first.
+ * Answers the HTTP route `position-lost`, which lists the consumers that missed messages. A
+ * consumer misses a message if retention deletes it before the consumer has read it. Those that
+ * missed the most come first.
  */
 export function positionLost(losses: PositionLosses): HttpResponse {
   const most = new FirstFew<PositionLoss>(MOST_ROWS, (a, b) => b.recordsMissed - a.recordsMissed);

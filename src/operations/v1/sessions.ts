@@ -4,8 +4,8 @@ import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS } from "./rows.ts";
 
 /**
- * Answers the `sessions` route. Offline sessions come first, starting with the one that has been
- * offline longest.
+ * Answers the HTTP route `sessions` with a list of MQTT sessions. Offline sessions come first,
+ * starting with the one that has been offline longest.
  */
 export function sessions(held: Iterable<Session>): HttpResponse {
   const first = new FirstFew<Session>(MOST_ROWS, inOrder);

@@ -54,9 +54,9 @@ export class UntrustedCertificate extends Error {
 }
 
 /**
- * Remembers whether a server has proved that it owns its certificate's private key. Only servers
- * with an X.509 version 1 certificate are listed. The map stays small, because all servers come
- * from the configuration.
+ * Records which TLS servers have proved that they own their certificate's private key, by
+ * `host:port`. It lists only servers with an X.509 version 1 certificate, for which Deno skips that
+ * proof. The map stays small, because all servers come from the configuration.
  */
 const hasProvedKey = new Map<string, boolean>();
 
@@ -119,11 +119,12 @@ async function connectWithKeyProof(options: TlsClientOptions): Promise<TLSSocket
 }
 
 /**
- * Connects to a TLS 1.3-only server that has an X.509 version 1 certificate. In this case, the
- * broker cannot check that the server owns the certificate's private key.
+ * Connects to a server without checking that it owns its certificate's private key. This is the
+ * fallback for a server that has an X.509 version 1 certificate and supports only TLS 1.3. For such
+ * a certificate, the check works only in TLS 1.2.
  *
- * The check is possible in TLS 1.2. A server that passed it earlier is refused here, because an
- * impostor could use TLS 1.3 to avoid the check.
+ * The connection is refused if the same server has passed the check before. Otherwise an impostor
+ * could avoid the check by offering only TLS 1.3.
  */
 async function connectWithoutKeyProof(
   server: string,

@@ -47,8 +47,9 @@ export function allowsNames(
 }
 
 /**
- * Returns true if one name from a certificate matches `host`, by Deno's wildcard rules. Deno gets
- * one name at a time, so that it never has to parse a list of names.
+ * Returns true if a name from a certificate, such as `*.example.com`, matches `host`. It calls
+ * Deno's `checkServerIdentity` with just this one name, so that Deno never has to parse a list of
+ * names.
  */
 function matchesHostName(name: string, host: string): boolean {
   return checkServerIdentity(host, { subject: { CN: name } } as PeerCertificate) === undefined;

@@ -23,7 +23,8 @@ const SERVER_KEY_EXCHANGE = 12;
 const NAMED_CURVE = 3;
 
 /**
- * The maximum number of handshake bytes to record. Deno accepts no handshake message over 64 KiB.
+ * The maximum number of bytes of a TLS handshake that are recorded to check the server's signature.
+ * It is four times the largest handshake message that Deno accepts (64 KiB).
  */
 const MOST_RECORDED_BYTES = 256 * 1024;
 
@@ -110,11 +111,11 @@ export class HandshakeRecorder extends Duplex {
 }
 
 /**
- * Returns the bodies of the unencrypted TLS handshake messages, by message type. Parsing stops at
- * the first record of another type.
+ * Parses recorded TLS bytes and returns the bodies of the unencrypted handshake messages, by
+ * message type. Parsing stops at the first TLS record that is not a handshake record.
  *
- * The result is empty if a message type occurs twice. This code could not tell which of the two
- * Deno's TLS used.
+ * If a message type occurs twice, the result is empty, because it is unknown which of the two
+ * messages the TLS library used.
  */
 function clearMessages(chunks: readonly Buffer[] = []): Map<number, Buffer> {
   const fragments: Buffer[] = [];

@@ -22,7 +22,10 @@ const SQLITE_NOTADB = 26;
 const MOST_PAGE_FAULTS = 20;
 const ENTRIES_PER_REPORT = 10_000;
 
-/** The table that holds the entries of each kind of channel. */
+/**
+ * The SQLite table that holds the messages of each kind of store: message logs (`append`), last
+ * values per topic (`latest`) and work queues (`queue`).
+ */
 const TABLES: Record<StoreKind, string> = {
   append: "records",
   latest: "latest_values",
@@ -220,7 +223,10 @@ class DatabaseCheck {
     findings.end();
   }
 
-  /** Checks that no job is both in its queue and in the queue's dead-letter channel. */
+  /**
+   * Checks that no work queue still contains a message that has already been moved to its dead
+   * letters.
+   */
   #checkDeadLetters(channels: readonly CheckedChannel[]): void {
     const job = this.database.prepare("SELECT 1 FROM queue_items WHERE channel = ? AND offset = ?");
     for (const { name, kind, next } of channels) {
@@ -268,7 +274,10 @@ interface DeadLetterRow {
   readonly headers: string;
 }
 
-/** Checks that a job has delivery times if and only if it has delivery attempts. */
+/**
+ * Checks the delivery history of a message in a work queue. A message with delivery attempts must
+ * have the times of its first and last delivery. A message without attempts must have neither.
+ */
 function checkHistory({ offset, attempts, first, last }: EntryRow, findings: CheckFindings): void {
   const delivered = attempts > 0 ? 1 : 0;
   if (attempts >= 0 && first === delivered && last === delivered) return;

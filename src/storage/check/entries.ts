@@ -41,13 +41,13 @@ export class OffsetCheck {
 }
 
 /**
- * Checks that an `append` channel has no gaps in its offsets. Records are removed only from the
- * front, so a gap means damage.
+ * Checks that no records are missing from a message log (an `append` channel). Such a log deletes
+ * only its oldest records, so a gap in its offsets means damage.
  *
- * The log of messages for offline sessions may have gaps. For that log, only the recorded lowest
- * offset is checked.
+ * The exception is the log of messages for offline sessions, where gaps are normal. For that log,
+ * the check only compares the first record with the log's stored start offset.
  *
- * @param count the number of records in the channel
+ * @param count the number of records in the log
  * @param first the offset of the first record
  */
 export function checkWhole(

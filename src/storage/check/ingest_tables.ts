@@ -5,10 +5,12 @@ import { CheckFindings, type CheckReport } from "./report.ts";
 import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "./rollups.ts";
 
 /**
- * Checks the SQL tables of ingested messages, and the aggregates computed from them. No
- * configuration is read, so these tables are recognized by their first columns. Each row must have
- * a receipt time, a topic without wildcards, and a valid JSON document. The broker always writes
- * such rows, but another program may not.
+ * Checks the SQL tables into which the broker writes published messages (ingest tables), and the
+ * aggregates computed from them.
+ *
+ * Each row must have a receipt time, a topic without wildcards, and valid JSON. A row that breaks
+ * these rules was not written by the broker. The check has no configuration file, so it recognizes
+ * ingest tables by their first columns.
  *
  * @return the number of rows checked
  */

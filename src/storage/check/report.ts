@@ -1,7 +1,9 @@
 /**
- * Callbacks that receive the results of a storage check. `finding` reports damage: a state that the
- * broker never writes, or one that prevents a start. `note` reports a problem that does not prevent
- * a start.
+ * Callbacks that receive the results of a storage check.
+ *
+ * - `finding` reports damage: data that the broker would never write, or that stops it from
+ *   starting.
+ * - `note` reports a lesser problem, as a warning. The broker can still start.
  */
 export interface CheckReport {
   finding(sentence: string): void;

@@ -16,17 +16,18 @@ export const STORED_ROLLUPS =
   "SELECT name, definition, up_to, since FROM saguin_rollups ORDER BY 1";
 
 /**
- * The check compares only this many characters of each GROUP BY value. A table of aggregates
- * truncates long values, so complete values could differ from the source. The number must be below
- * the truncated length.
+ * How many leading characters of a GROUP BY value are compared between a source table and its table
+ * of aggregates. The aggregates store long values truncated, so whole values would not match. This
+ * number must be less than the length at which they are truncated.
  */
 const COMPARED_CHARACTERS = 512;
 
 type Row = readonly unknown[];
 
 /**
- * The row counts of one time bucket. There is one count for each group and aggregated column. Only
- * rows with a number in that column are counted.
+ * The number of source rows in one time bucket, for comparison with the stored aggregates. `groups`
+ * has an entry for each GROUP BY group. The entry has a count for each aggregated column: the
+ * number of rows with a numeric value in that column.
  */
 export interface CountedBucket {
   readonly start: number;

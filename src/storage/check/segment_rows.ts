@@ -6,8 +6,9 @@ import type { CheckedChannel } from "./entries.ts";
 import type { CheckFindings } from "./report.ts";
 
 /**
- * Checks a channel's stored topic index against its records. It is not an error if the newest
- * records are not indexed yet.
+ * Checks that the topic index of a message log agrees with the stored messages. The index lets a
+ * read skip messages that do not match its topic filter. It is not an error if the newest messages
+ * are not indexed yet.
  */
 export function checkSegments(
   database: DatabaseSync,

@@ -21,11 +21,11 @@ const FILTERS_OF_20 =
   "FROM sessions, json_each(CASE WHEN json_valid(subscriptions) THEN subscriptions ELSE '[{}]' END)";
 
 /**
- * Checks that the tables of sessions and shared subscription groups are consistent. They are also
- * checked against the broadcast log, which stores the sessions' pending messages.
+ * Checks that the tables of MQTT sessions and shared subscriptions are consistent. They must also
+ * agree with the broadcast log, the one log that stores the pending messages of all sessions.
  *
- * @param next the next offset of the broadcast log, or undefined if this database has no broadcast
- *   log
+ * @param next the offset that the next message in that log will get, or undefined if this database
+ *   does not contain the log
  * @return the number of sessions
  */
 export function checkSessionRows(
