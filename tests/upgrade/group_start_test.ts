@@ -8,7 +8,7 @@ import {
   runToEnd,
   temporaryPlace,
 } from "../support/broker_process.ts";
-import { left, published, subscribed, taken } from "../support/clients.ts";
+import { left, nothingMore, published, subscribed, taken } from "../support/clients.ts";
 import { gets, member, sought, written } from "../support/groups.ts";
 import { House } from "../support/house.ts";
 import { WireClient } from "../support/wire.ts";
@@ -51,7 +51,10 @@ Deno.test("D9.29 the mark of the upgrade is shown as no reader", async () => {
   await house.broker.routes.channel("log")!.provider.append("log")
     .savePosition({ reader: "group:$start", offset: 1, expiry: 0, lastSeen: 0n }, "answering");
   await house.restart();
-  await left(await member(house, "a", "$share/g/log/none"));
+  const client = await member(house, "a", "$share/g/log/none");
+  // The group steps over the record only once it has read it.
+  await nothingMore(client);
+  await left(client);
   await house.restart();
   const { body } = await consumers(house.broker.channels);
   const [log] = JSON.parse(typeof body === "string" ? body : new TextDecoder().decode(body))
