@@ -1,5 +1,6 @@
 import type { Broker } from "../broker/broker.ts";
 import type { CloseReason, Delivery } from "../broker/session/link.ts";
+import { featuresHeader, featuresIn, NO_FEATURES } from "../broker/publishing/features.ts";
 import { greets } from "../broker/publishing/relays.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/refusals/reason.ts";
 import { refusedConnection } from "../broker/refusals/refusing.ts";
@@ -79,6 +80,8 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   #state: MqttConnectionState = "opening";
   /** True if the client is a bridge of another saguin broker. */
   #relays = false;
+  /** The extensions that this broker has agreed with the bridge of another saguin broker. */
+  features = NO_FEATURES;
   #session: Session | undefined;
   readonly #broker: Broker;
   readonly output: OutputQueue;
@@ -272,9 +275,11 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     this.#relays = greets(packet.userProperties);
     const { relays } = this.#broker.publisher;
     relays.active ||= this.#relays;
+    if (this.#relays) this.features = featuresIn(packet.userProperties);
+    const agreed = this.features.size === 0 ? [] : [featuresHeader(this.features)];
     const connack = {
       ...acceptance(packet, claim, assignedClientId, limits, receiveMaximum, rules),
-      ...this.#relays && { userProperties: relays.greeting },
+      ...this.#relays && { userProperties: [...relays.greeting, ...agreed] },
     };
     const { packets } = this.output;
     return packets.connack(connack) || packets.connack(shortened(connack));

@@ -2,6 +2,7 @@
  * Encodes the MQTT packets that only a client sends, such as CONNECT and SUBSCRIBE. A bridge rarely
  * sends them, so the code favours simplicity over speed.
  */
+import { featuresHeader } from "../../broker/publishing/features.ts";
 import { BRIDGE_GREETING } from "../../broker/publishing/relays.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
 import { PropertyId } from "../../mqtt/codec/properties.ts";
@@ -40,6 +41,7 @@ export function connectPacket(
       ...[PropertyId.SessionExpiry, ...twoBytes(expiry >>> 16), ...twoBytes(expiry)],
       ...[PropertyId.ReceiveMaximum, ...twoBytes(bridge.receiveMaximum)],
       ...[PropertyId.UserProperty, ...BRIDGE_GREETING.flatMap(field)],
+      ...[PropertyId.UserProperty, ...featuresHeader().flatMap(field)],
     ]),
     ...field(bridge.clientId),
     ...statusTopic ? [...properties(level), ...field(statusTopic), ...field("offline")] : [],

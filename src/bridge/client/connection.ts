@@ -1,4 +1,5 @@
 import type { Context } from "../../broker/context.ts";
+import { type BridgeFeatures, featuresIn } from "../../broker/publishing/features.ts";
 import { greets } from "../../broker/publishing/relays.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
@@ -30,6 +31,8 @@ export interface Terms {
   readonly retains: boolean;
   /** True if the peer is a saguin broker, which detects duplicate records by their id. */
   readonly relays: boolean;
+  /** The extensions that both brokers know. The set is empty unless the peer is a recent saguin. */
+  readonly features: BridgeFeatures;
 }
 
 export interface ConnectionLoss {
@@ -232,6 +235,7 @@ export class PeerConnection {
       maxQos: properties.maximumQoS ?? bridge.maxQos,
       retains: properties.retainAvailable !== 0,
       relays: greets(properties.userProperties),
+      features: featuresIn(properties.userProperties),
     });
   }
 

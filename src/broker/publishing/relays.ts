@@ -21,6 +21,7 @@ import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
+import { RECEIVED_HEADER, timeIn } from "./origin_times.ts";
 import { type SequenceNumbers, Succession } from "./succession.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
@@ -74,6 +75,8 @@ export interface Arrival {
    */
   readonly qos: QoS | undefined;
   readonly turn: SequenceNumbers | undefined;
+  /** The Unix time in ms at which the first broker received the message, if the sender gave it. */
+  readonly receivedMs: number | undefined;
 }
 
 export class Relays {
@@ -240,6 +243,7 @@ export function arrivalOf(published: Published, bridge = ""): Arrival | undefine
     headers: plain ? headers : [...ids, ...headers],
     qos: sealed && Number(sealed[2]) as QoS,
     turn: bridge === "" && sealed?.[4] ? { own: +sealed[4], after: +sealed[5] } : undefined,
+    receivedMs: sealed && timeIn(userProperties!, RECEIVED_HEADER),
   };
 }
 

@@ -1,0 +1,33 @@
+/**
+ * Negotiates the extensions that two saguin brokers use on a bridge connection. The bridge lists
+ * its extensions in a User Property of CONNECT. The broker answers in CONNACK with the listed
+ * extensions that it also knows. An older saguin ignores the property, so no extension is used.
+ */
+import type { Headers } from "../../storage/record.ts";
+
+const FEATURES_HEADER = "bridge-features";
+
+/**
+ * The extensions that this broker knows.
+ * - `received`: each message carries the time at which the first broker received it.
+ */
+const KNOWN_FEATURES = ["received"] as const;
+
+export type BridgeFeature = (typeof KNOWN_FEATURES)[number];
+export type BridgeFeatures = ReadonlySet<BridgeFeature>;
+
+export const NO_FEATURES: BridgeFeatures = new Set();
+
+/** Returns the User Property that lists `features`. By default it lists all known extensions. */
+export function featuresHeader(
+  features: Iterable<BridgeFeature> = KNOWN_FEATURES,
+): Headers[number] {
+  return [FEATURES_HEADER, [...features].join(",")];
+}
+
+/** Returns the known extensions that the User Properties of a CONNECT or CONNACK list. */
+export function featuresIn(userProperties: Headers = []): BridgeFeatures {
+  const listed = userProperties.find(([name]) => name === FEATURES_HEADER)?.[1].split(",");
+  if (listed === undefined) return NO_FEATURES;
+  return new Set(KNOWN_FEATURES.filter((feature) => listed.includes(feature)));
+}
