@@ -3,6 +3,7 @@ import { parseArgs } from "node:util";
 import { nearestName } from "../config/unknown.ts";
 import { plain } from "../config/finding.ts";
 import type { AclCommand } from "./acl.ts";
+import type { BackupCommand } from "./backup.ts";
 import { type Flag, FLAGS } from "./flags.ts";
 import { type MigrateCommand, readMigration } from "./migrate.ts";
 import { type PasswdCommand, readPasswd } from "./passwd.ts";
@@ -22,6 +23,7 @@ export type Command =
   | { readonly kind: "check-storage"; readonly path: string | Target }
   | PostgresqlMigration
   | AclCommand
+  | BackupCommand
   | FromMosquittoCommand
   | MigrateCommand
   | PasswdCommand
@@ -89,6 +91,13 @@ function command(
   }
   const file = given.get(chosen)?.value ?? "";
   if (chosen === "passwd") return readPasswd(file, operands);
+  if (chosen === "backup" || chosen === "restore") {
+    const [to] = operands;
+    if (file !== "" && to && operands.length === 1) return { kind: chosen, from: file, to };
+    return {
+      refusal: `--${chosen} takes two paths; write --${chosen} ${commands[0].flag.operands}`,
+    };
+  }
   if (chosen === "snapshots-to-sqlite" || chosen === "sqlite-to-snapshots") {
     return readMigration(chosen, [file, ...operands]);
   }

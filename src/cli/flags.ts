@@ -73,6 +73,18 @@ export const FLAGS: readonly Flag[] = [
     doc: "translate an installation of mosquitto, with what it has stored",
   },
   {
+    name: "backup",
+    operands: "DATABASE FILE",
+    command: true,
+    doc: "make a checked copy of a database, also while the broker runs",
+  },
+  {
+    name: "restore",
+    operands: "FILE DATABASE",
+    command: true,
+    doc: "replace the database of a stopped broker by a backup, and keep the old files",
+  },
+  {
     name: "snapshots-to-sqlite",
     operands: "DIRECTORY DATABASE",
     command: true,

@@ -116,6 +116,9 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
           return "configuration" in loaded && loaded.findings === "" ? loaded : undefined;
         },
       });
+    case "backup":
+    case "restore":
+      return await (await import("./backup.ts")).backupCommand(command, on);
     case "migrate":
       return await (await import("./migrate.ts")).migrate(command, on);
     case "sqlite-to-postgresql":

@@ -1,0 +1,184 @@
+/** Makes a consistent and checked copy of a SQLite database, also while a broker writes to it. */
+import { statfsSync } from "node:fs";
+import { dirname } from "node:path/posix";
+import { backup, DatabaseSync } from "node:sqlite";
+import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.ts";
+import { checkDatabase } from "../check/check_database.ts";
+import type { CheckedCounts } from "../check/report.ts";
+import { BESIDE_DATABASE, freeForDatabase, refusal, sourceDatabase } from "../migrate/places.ts";
+import { freeSpaceOf } from "../sqlite/free_space.ts";
+import { openToInspect, pragma } from "../sqlite/workers/connection.ts";
+import { schemaFault } from "../sqlite/workers/schema.ts";
+
+const MIB = 1024 * 1024;
+
+/** A copy has this suffix until it is complete, checked and flushed to the disk. */
+export const PARTIAL = ".partial";
+
+/**
+ * The copy is flushed after each step of this size. One large flush at the end would delay the
+ * commits of a broker that uses the same disk.
+ */
+const STEP_BYTES = 8 * MIB;
+
+/** A copy on the disk of its source must leave this much space, so that a broker can go on. */
+const LEFT_FOR_BROKER_BYTES = 32 * MIB;
+
+/** Receives the progress of a copy. A callback can throw an error to cancel the copy. */
+export interface CopyProgress {
+  copied(bytes: number, total: number): void;
+  /** Reports which part of the finished copy is being checked. The source is closed by then. */
+  checking(part: string): void;
+}
+
+/** The size and the contents of a finished copy. */
+export interface CopySummary extends CheckedCounts {
+  readonly bytes: number;
+}
+
+/**
+ * Copies the database `source` to the new file `target`, which only its owner can read. The copy
+ * holds every transaction that was committed before the call. The function blocks its thread.
+ *
+ * @throws StorageFailure, or an error of SQLite or the operating system. `target` is then absent.
+ */
+export async function backUp(
+  source: string,
+  target: string,
+  progress: CopyProgress,
+): Promise<CopySummary> {
+  sourceDatabase(source);
+  freeForDatabase(target);
+  const real = Deno.realPathSync(source);
+  const wanted = `${Deno.realPathSync(dirname(target))}/${target.split("/").at(-1)}`;
+  if ([...BESIDE_DATABASE, ".lock", ".disk-reserve"].some((side) => real + side === wanted)) {
+    throw refusal(`the broker needs the name ${target} for itself; name another file`);
+  }
+  return await copyChecked(source, target, progress, (partial) => {
+    freeForDatabase(target);
+    Deno.renameSync(partial, target);
+  });
+}
+
+/**
+ * Copies the database `source` to a temporary file beside `target`, and checks that file. Then
+ * calls `install`, which must rename the temporary file to `target`. Removes the temporary file if
+ * a step fails.
+ */
+export async function copyChecked(
+  source: string,
+  target: string,
+  progress: CopyProgress,
+  install: (partial: string) => void,
+): Promise<CopySummary> {
+  const partial = target + PARTIAL;
+  if (source.endsWith(PARTIAL) || behindLinks(source).endsWith(PARTIAL)) {
+    throw refusal(`${source} is left from a copy that did not finish; name another file`);
+  }
+  using file = createPartial(partial);
+  try {
+    await copyPages(source, partial, file, progress);
+    progress.checking("the copy");
+    leaveWalMode(partial);
+    const counts = check(source, partial, progress);
+    file.syncSync();
+    install(partial);
+    syncDirectory(dirname(target));
+    return { ...counts, bytes: file.statSync().size };
+  } catch (error) {
+    removePartial(partial);
+    throw error;
+  }
+}
+
+/** Removes an unfinished copy and the files that SQLite keeps beside it. */
+export function removePartial(partial: string): void {
+  for (const suffix of [...BESIDE_DATABASE, ""]) removeIfThere(partial + suffix);
+}
+
+/**
+ * Creates and locks the temporary file of a copy. Replaces a file that a killed copy has left. The
+ * lock tells such a file from the file of a copy that still runs.
+ */
+function createPartial(partial: string): Deno.FsFile {
+  try {
+    using left = Deno.openSync(partial);
+    if (!left.tryLockSync(true)) throw refusal(`another process is writing ${partial}`);
+    removePartial(partial);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  }
+  const file = Deno.openSync(partial, { createNew: true, write: true, mode: 0o600 });
+  file.lockSync(true);
+  return file;
+}
+
+async function copyPages(
+  source: string,
+  partial: string,
+  file: Deno.FsFile,
+  progress: CopyProgress,
+): Promise<void> {
+  const database = openToInspect(source);
+  try {
+    // SQLite starts a copy again after each write to the source, unless the source is in a read
+    // transaction. The transaction sees one state of the database, and does not block the writer.
+    database.prepare("BEGIN").run();
+    const fault = schemaFault(database);
+    if (fault === "new") throw refusal(`${source} is empty; name a database of saguin`);
+    if (fault !== undefined) throw refusal(`${source}: ${fault}`);
+    const pageSize = Number(pragma(database, "page_size").page_size);
+    const total = Number(pragma(database, "page_count").page_count) * pageSize;
+    requireSpace(source, dirname(partial), total);
+    progress.copied(0, total);
+    await backup(database, partial, {
+      rate: STEP_BYTES / pageSize,
+      progress: ({ remainingPages }) => {
+        file.syncDataSync();
+        progress.copied(total - remainingPages * pageSize, total);
+      },
+    });
+    progress.copied(total, total);
+  } finally {
+    database.close();
+  }
+}
+
+/** Refuses a copy that does not fit into `folder`, before the copy can fill a broker's disk. */
+function requireSpace(source: string, folder: string, bytes: number): void {
+  const { available } = freeSpaceOf(statfsSync(folder));
+  const shared = Deno.statSync(source).dev === Deno.statSync(folder).dev;
+  const needed = bytes + (shared ? Math.min(bytes, LEFT_FOR_BROKER_BYTES) : 0);
+  if (available >= needed) return;
+  throw refusal(
+    `the disk of ${folder} is too full: the copy needs ${needed} bytes, and ${available} are free`,
+  );
+}
+
+/**
+ * Switches a copy to the rollback journal. The copy can then be read on a read-only disk, and a
+ * reader leaves no files beside it. A broker switches the file back when it opens it.
+ */
+function leaveWalMode(path: string): void {
+  const database = new DatabaseSync(path);
+  try {
+    pragma(database, "journal_mode=DELETE");
+  } finally {
+    database.close();
+  }
+}
+
+/** Checks a copy as `--check-storage` does, and throws at the first finding. */
+function check(source: string, partial: string, progress: CopyProgress): CheckedCounts {
+  return checkDatabase(partial, {
+    finding(sentence) {
+      throw refusal(
+        `the copy fails its check: ${sentence.replaceAll(partial, "the copy")}; ` +
+          `run saguin --check-storage ${source}`,
+      );
+    },
+    // A note is no damage. The broker logs the same warning when it opens the database.
+    note() {},
+    progress: (part) => progress.checking(part),
+  });
+}

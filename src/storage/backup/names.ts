@@ -1,0 +1,35 @@
+/** Names the files of scheduled backups, and reads such names. */
+
+/** The name of the worker thread that makes a scheduled backup. */
+export const BACKUP_WORKER = "saguin-backup";
+
+/** A scheduled backup, as its file name describes it. */
+export interface BackupName {
+  readonly name: string;
+  /** The number of the backup. It orders backups, because a clock can be set back. */
+  readonly sequence: number;
+  /** When the backup began, in Unix milliseconds. */
+  readonly time: number;
+}
+
+/** Formats Unix milliseconds for a file name, as in `20260131T235959Z`. */
+export function fileTime(ms: number): string {
+  return new Date(ms).toISOString().replace(/[-:]|\.\d+/g, "");
+}
+
+/** Returns a file name such as `disk-000012-20260131T235959Z.db`. */
+export function backupName(provider: string, sequence: number, ms: number): string {
+  return `${encodeURIComponent(provider)}-${String(sequence).padStart(6, "0")}-${fileTime(ms)}.db`;
+}
+
+const NAME = /^(.+)-(\d{6,15})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.db$/;
+
+/** Returns the backups of `provider` among the file names `names`, oldest first. */
+export function backupsAmong(names: readonly string[], provider: string): BackupName[] {
+  return names.flatMap((name) => {
+    const [, owner, sequence, year, month, day, hour, minute, second] = NAME.exec(name) ?? [];
+    const time = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
+    if (owner !== encodeURIComponent(provider) || Number.isNaN(time)) return [];
+    return [{ name, sequence: Number(sequence), time }];
+  }).sort((a, b) => a.sequence - b.sequence);
+}

@@ -1,0 +1,86 @@
+/** Replaces a SQLite database by a backup, and keeps the replaced files. */
+import { basename, dirname } from "node:path/posix";
+import { behindLinks, syncDirectory } from "../../platform/files.ts";
+import { ProviderLock } from "../lock.ts";
+import { BESIDE_DATABASE, lookAt, refusal, sourceDatabase } from "../migrate/places.ts";
+import { copyChecked, type CopyProgress, type CopySummary } from "./copy.ts";
+import { fileTime } from "./names.ts";
+
+export interface RestoreSummary extends CopySummary {
+  /** The directory that holds the replaced files. It is undefined if there was no database. */
+  readonly setAside: string | undefined;
+}
+
+/**
+ * Copies the backup `file` to `database`. The old database is moved away only after the copy has
+ * passed its check. The restored file gets the owner, group and mode of the old database.
+ *
+ * @throws StorageFailure if a broker uses the database or the backup is damaged, or an error of
+ *   SQLite or the operating system. The old database is then unchanged.
+ */
+export async function restore(
+  file: string,
+  database: string,
+  progress: CopyProgress,
+): Promise<RestoreSummary> {
+  sourceDatabase(file);
+  const path = behindLinks(database);
+  const old = lookAt(path);
+  if (old?.isFile === false) throw refusal(`${database} is no file; name the database file`);
+  if (old !== undefined && Deno.realPathSync(file) === Deno.realPathSync(path)) {
+    throw refusal(`${file} and ${database} are the same file; name the backup first`);
+  }
+  Deno.mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  const owner = old ?? Deno.statSync(dirname(path));
+  const lock = ProviderLock.takeFor(`${path}.lock`, `${database} cannot be replaced`);
+  try {
+    let setAside: string | undefined;
+    const summary = await copyChecked(file, path, progress, (partial) => {
+      // The broker's user must be able to open the files that root has restored.
+      if (Deno.uid() === 0) {
+        for (const made of [partial, lock.path]) Deno.chownSync(made, owner.uid, owner.gid);
+      }
+      if (old !== undefined) Deno.chmodSync(partial, old.mode! & 0o777 | 0o600);
+      setAside = replace(path, partial);
+    });
+    lock.release();
+    return { ...summary, setAside };
+  } catch (error) {
+    lock.abandon();
+    throw error;
+  }
+}
+
+/**
+ * Moves the database at `path` and its write-ahead log into a new directory, and renames `partial`
+ * to `path`. Returns that directory, or undefined if there was nothing to move. Moves the files
+ * back if a step fails.
+ */
+function replace(path: string, partial: string): string | undefined {
+  // A write-ahead log that stayed in place would be applied to the restored database.
+  const files = [...BESIDE_DATABASE, ""].map((suffix) => path + suffix).filter(lookAt);
+  const folder = files.length === 0 ? undefined : makeFolder(`${path}.before-restore`);
+  const moved: string[] = [];
+  try {
+    for (const file of files) {
+      Deno.renameSync(file, `${folder}/${basename(file)}`);
+      moved.push(file);
+    }
+    Deno.renameSync(partial, path);
+  } catch (error) {
+    for (const file of moved) Deno.renameSync(`${folder}/${basename(file)}`, file);
+    if (folder !== undefined) Deno.removeSync(folder);
+    throw error;
+  }
+  if (folder !== undefined) syncDirectory(folder);
+  return folder;
+}
+
+/** Creates a private directory whose name is `prefix` followed by the current time. */
+function makeFolder(prefix: string): string {
+  const name = `${prefix}-${fileTime(Date.now())}`;
+  let folder = name;
+  for (let n = 2; lookAt(folder) !== undefined; n++) folder = `${name}-${n}`;
+  Deno.mkdirSync(folder, { mode: 0o700 });
+  return folder;
+}
