@@ -43,19 +43,21 @@ function heading(text: string): string {
   return `${text}\n${"=".repeat(text.length)}`;
 }
 
-/** Returns the npm packages that main.ts imports, directly or indirectly, sorted. */
+/** Returns the npm packages that the process or its threads import, directly or not, sorted. */
 async function bundledPackages(root: string): Promise<readonly NpmPackage[]> {
-  const graph = JSON.parse(
-    await output(Deno.execPath(), ["info", "--json", "--frozen", "main.ts"], { cwd: root }),
-  ) as Graph;
-  const found = new Set<string>();
-  const reach = (id: string) => {
-    if (found.has(id)) return;
-    found.add(id);
-    graph.npmPackages[id].dependencies.forEach(reach);
-  };
-  for (const { npmPackage } of graph.modules) if (npmPackage !== undefined) reach(npmPackage);
-  return [...found].sort().map((id) => graph.npmPackages[id]);
+  const found = new Map<string, NpmPackage>();
+  for (const entry of ["main.ts", "worker.ts"]) {
+    const graph = JSON.parse(
+      await output(Deno.execPath(), ["info", "--json", "--frozen", entry], { cwd: root }),
+    ) as Graph;
+    const reach = (id: string) => {
+      if (found.has(id)) return;
+      found.set(id, graph.npmPackages[id]);
+      graph.npmPackages[id].dependencies.forEach(reach);
+    };
+    for (const { npmPackage } of graph.modules) if (npmPackage !== undefined) reach(npmPackage);
+  }
+  return [...found.keys()].sort().map((id) => found.get(id)!);
 }
 
 /**
