@@ -19,9 +19,10 @@ import { type BuildKind, VERSION } from "../src/version.ts";
 import { filesBelow, filesBeside, put } from "./beside.ts";
 import { writeChecksums } from "./checksums.ts";
 import { output } from "./command.ts";
+import { compile, runFlags } from "./compile.ts";
 import { compileLauncher, shellLauncher } from "./launchers.ts";
 import { thirdPartyNotices } from "./notices.ts";
-import { bundle, ENTRY, type Program, removeTree } from "./program.ts";
+import { bundle, type Program, removeTree } from "./program.ts";
 import { type Revision, revisionOf } from "./revision.ts";
 import { compileBase, requirePinnedRuntime, runtimeOf } from "./runtimes.ts";
 import { shellFile, singleFile } from "./single_file.ts";
@@ -43,7 +44,7 @@ async function main(): Promise<void> {
   const forced = readKind(values.kind);
   requirePinnedRuntime();
   const revision = await revisionOf(ROOT);
-  const flags = Deno.readTextFileSync(`${ROOT}/packaging/run_flags`).trim().split("\n");
+  const flags = runFlags(ROOT);
   Deno.mkdirSync(WORK, { recursive: true });
   const notices = await thirdPartyNotices(ROOT);
   const programs = new Map<BuildKind, Program>();
@@ -88,25 +89,6 @@ function readKind(given: string | undefined): "compiled" | "portable" | undefine
   if (given === undefined || given === "") return undefined;
   if (given === "compiled" || given === "portable") return given;
   throw new Error(`--kind "${given}" is neither compiled nor portable`);
-}
-
-async function compile(
-  target: Target,
-  program: Program,
-  flags: readonly string[],
-  executable: string,
-  denortBin: string | undefined,
-): Promise<void> {
-  const { DENORT_BIN: _, ...environment } = Deno.env.toObject();
-  if (denortBin !== undefined) environment.DENORT_BIN = denortBin;
-  await output(Deno.execPath(), [
-    ...["compile", "--quiet", "--no-check", "--no-config", "--no-lock", "--no-npm"],
-    ...flags,
-    `--target=${target.triple}`,
-    `--output=${executable}`,
-    ...program.files.filter((file) => file !== ENTRY).map((file) => `--include=${file}`),
-    ENTRY,
-  ], { cwd: program.directory, env: environment, clearEnv: true });
 }
 
 async function pack(

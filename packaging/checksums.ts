@@ -1,6 +1,5 @@
 /** Generates dist/checksums.txt, which has the SHA-256 of every download of one version. */
 import { createHash } from "node:crypto";
-import { debianVersion } from "./debian_version.ts";
 
 /**
  * Writes checksums.txt in the format that `sha256sum -c` reads. Returns the file names that it
@@ -19,5 +18,5 @@ export function writeChecksums(dist: string, version: string): readonly string[]
 
 function isDownload(name: string, version: string): boolean {
   return (name.startsWith(`saguin-${version}-`) && name.endsWith(".tar.gz")) ||
-    (name.startsWith(`saguin_${debianVersion(version)}_`) && name.endsWith(".deb"));
+    (name.startsWith(`saguin_${version}_`) && name.endsWith(".deb"));
 }

@@ -10,7 +10,7 @@ import { VERSION } from "../src/version.ts";
 import { documents, filesBelow, put } from "./beside.ts";
 import { writeChecksums } from "./checksums.ts";
 import { output } from "./command.ts";
-import { debianVersion } from "./debian_version.ts";
+import { debianFileName, debianVersion } from "./debian_version.ts";
 import { manualPage } from "./manual_page.ts";
 import { removeTree } from "./program.ts";
 import { type Revision, revisionOf } from "./revision.ts";
@@ -35,7 +35,7 @@ async function main(): Promise<void> {
     .filter((target) => target.debian !== undefined && isBuilt(target));
   if (targets.length === 0) throw new Error('nothing is built for Linux: run "make build" first');
   const revision = await revisionOf(ROOT);
-  for (const target of targets) console.log(await packageOf(target, revision));
+  for (const target of targets) console.log(await packageOf(target, built(target), DIST, revision));
   writeChecksums(DIST, VERSION);
 }
 
@@ -68,12 +68,17 @@ function debianDocuments(written: Date): Record<string, string> {
   };
 }
 
-/** Builds the Debian package of one target and returns its path. */
-async function packageOf(target: Target, { writtenAt }: Revision): Promise<string> {
-  const tree = `${DIST}/.deb-${target.name}`;
+/** Packs the files of the directory `source` into a package in `into`. Returns the package's path. */
+export async function packageOf(
+  target: Target,
+  source: string,
+  into: string,
+  { writtenAt }: Revision,
+): Promise<string> {
+  const tree = `${into}/.deb-${target.name}`;
   removeTree(tree);
   for (const [from, to, mode] of FILES) {
-    put(`${tree}/${to}`, Deno.readFileSync(`${built(target)}/${from}`), mode);
+    put(`${tree}/${to}`, Deno.readFileSync(`${source}/${from}`), mode);
   }
   for (const { name, path } of documents(ROOT)) {
     put(`${tree}/${DOC}/${name}`, Deno.readFileSync(`${ROOT}/${path}`), 0o644);
@@ -94,7 +99,7 @@ async function packageOf(target: Target, { writtenAt }: Revision): Promise<strin
     const mode = name === "conffiles" ? 0o644 : 0o755;
     put(`${tree}/DEBIAN/${name}`, Deno.readFileSync(`${ROOT}/packaging/debian/${name}`), mode);
   }
-  const path = `${DIST}/saguin_${debianVersion(VERSION)}_${target.debian}.deb`;
+  const path = `${into}/${debianFileName(VERSION, target.debian!)}`;
   // Use gzip. The contents barely compress any further, so a slower method is not worth the time.
   await output("dpkg-deb", ["--root-owner-group", "-Zgzip", "--build", tree, path], {
     env: { SOURCE_DATE_EPOCH: String(writtenAt) },

@@ -5,3 +5,11 @@
 export function debianVersion(version: string): string {
   return version.replace("-", "~");
 }
+
+/**
+ * Returns the file name of a Debian package. The name has the semantic version, because GitHub
+ * replaces a tilde in the name of a download with a dot.
+ */
+export function debianFileName(version: string, architecture: string): string {
+  return `saguin_${version}_${architecture}.deb`;
+}

@@ -44,6 +44,7 @@ for what in "$@"; do
     need lintian lintian
     need unshare util-linux
     need mmdebstrap mmdebstrap
+    need /usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
     need systemd-analyze systemd
     need qemu-aarch64-static qemu-user-static
     need /usr/aarch64-linux-gnu/lib/libc.so.6 libc6-arm64-cross
@@ -64,4 +65,5 @@ fi
 # Lists that are there may do; if they do not, installing fails and says so.
 apt-get update -qq || true
 # shellcheck disable=SC2086 # one word a package
-DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends $missing >/dev/null
+DEBIAN_FRONTEND=noninteractive \
+  apt-get install -qq -y --no-install-recommends -o DPkg::Lock::Timeout=300 $missing >/dev/null

@@ -10,5 +10,5 @@ fi
 mkdir -p "$(dirname "$1")"
 mmdebstrap --quiet --mode=root --variant=essential --include=adduser --format=tar \
   --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
-  bookworm "$1.new"
+  --keyring=/usr/share/keyrings/debian-archive-keyring.gpg bookworm "$1.new"
 mv "$1.new" "$1"

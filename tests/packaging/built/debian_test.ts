@@ -5,16 +5,16 @@
  */
 import assert from "node:assert/strict";
 import { filesBelow } from "../../../packaging/beside.ts";
-import { debianVersion } from "../../../packaging/debian_version.ts";
+import { debianFileName } from "../../../packaging/debian_version.ts";
 import { output } from "../../../packaging/command.ts";
 import { VERSION } from "../../../src/version.ts";
 import { freePort } from "../../support/ports.ts";
 import { WireClient } from "../../support/wire.ts";
 import { deadLinks } from "../links.ts";
-import { ARCHITECTURE, Debian } from "./support/debian.ts";
+import { ARCHITECTURE, Debian, expectLintianPasses } from "./support/debian.ts";
 
 const ROOT = new URL("../../../", import.meta.url).pathname;
-const PACKAGE = `${ROOT}dist/saguin_${debianVersion(VERSION)}_${ARCHITECTURE}.deb`;
+const PACKAGE = `${ROOT}dist/${debianFileName(VERSION, ARCHITECTURE)}`;
 /** Of systemd-analyze(1), in tenths: 100 is a service that may do anything. */
 const MOST_EXPOSED = 20;
 
@@ -77,10 +77,7 @@ async function served(debian: Debian, port: number, use: () => Promise<void>): P
 }
 
 Deno.test("lintian finds no error in the package, and no command without a manual page", async () => {
-  const { code, stdout } = await new Deno.Command("lintian", { args: ["--allow-root", PACKAGE] })
-    .output();
-  assert.doesNotMatch(new TextDecoder().decode(stdout), /^E: |manual-page|groff/m);
-  assert.equal(code, 0);
+  await expectLintianPasses(PACKAGE);
 });
 
 Deno.test("a Debian package installs, starts, upgrades and purges cleanly", async () => {

@@ -103,3 +103,11 @@ async function answers(port: number): Promise<boolean> {
     throw error;
   }
 }
+
+/** Fails if lintian finds an error in the package, or a command without a manual page. */
+export async function expectLintianPasses(path: string): Promise<void> {
+  const { code, stdout } = await new Deno.Command("lintian", { args: ["--allow-root", path] })
+    .output();
+  assert.doesNotMatch(new TextDecoder().decode(stdout), /^E: |manual-page|groff/m);
+  assert.equal(code, 0);
+}

@@ -1,0 +1,58 @@
+/**
+ * `deno compile` with the flags of a release. The pinned `deno` stands in for the base binary, so the
+ * output cannot serve. It has the same embedded files and links the same libraries as a real one.
+ */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { put } from "../../../packaging/beside.ts";
+import { compile, runFlags } from "../../../packaging/compile.ts";
+import { packageOf } from "../../../packaging/deb.ts";
+import { bundle } from "../../../packaging/program.ts";
+import { revisionOf } from "../../../packaging/revision.ts";
+import { hostTarget } from "../../../packaging/targets.ts";
+import { temporaryPlace } from "../../support/broker_process.ts";
+import { expectLintianPasses } from "./support/debian.ts";
+
+const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
+
+Deno.test("a compiled executable", async (t) => {
+  const { directory } = temporaryPlace();
+  try {
+    const [target, revision] = [hostTarget()!, await revisionOf(ROOT)];
+    const program = await bundle(ROOT, directory, "compiled", revision.text, "notices");
+    await compile(target, program, runFlags(ROOT), `${directory}/saguin`, Deno.execPath());
+    const executable = Buffer.from(Deno.readFileSync(`${directory}/saguin`).buffer);
+
+    await t.step("embeds the worker entry and every chunk that is loaded later", () => {
+      const texts = program.files.map((file) =>
+        Deno.readTextFileSync(`${program.directory}/${file}`)
+      );
+      const lazy = texts.flatMap((text) => [...text.matchAll(/\bimport\("\.\/([^"]+)"\)/g)]);
+      assert.ok(lazy.length > 0);
+      for (const file of ["worker.js", ...lazy.map(([, file]) => file)]) {
+        assert.ok(program.files.includes(file), `${file} is not bundled`);
+      }
+      program.files.forEach((file, i) => {
+        assert.ok(executable.lastIndexOf(texts[i]) >= 0, `${file} is not embedded`);
+      });
+    });
+
+    await t.step("loads no bytecode from the shared temporary folder", () => {
+      assert.ok(executable.includes('"code_cache_key":null'));
+    });
+
+    await t.step("makes a package that passes lintian", async () => {
+      const beside = {
+        "saguin.service": "packaging/systemd/saguin.service",
+        "saguin.yaml": "packaging/saguin.yaml",
+        "THIRD-PARTY-NOTICES.txt": "LICENSE",
+      };
+      for (const [name, path] of Object.entries(beside)) {
+        put(`${directory}/${name}`, Deno.readFileSync(`${ROOT}/${path}`), 0o644);
+      }
+      await expectLintianPasses(await packageOf(target, directory, directory, revision));
+    });
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});
