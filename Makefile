@@ -3,7 +3,7 @@
 #   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
 #   make test     unit, contract and wire tests; make test-long  kills, fuzzing and load
 #   make build    executables in dist/; make deb, make npm  packages
-#   make ci       what .ci/run calls: check, test-executable, test-built, interop, compat-executable, bench-smoke
+#   make ci       what .ci/run calls: check, test-executable, interop, compat-executable, test-built, bench-smoke
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
 # nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes of
@@ -20,7 +20,9 @@ export DENO_NO_UPDATE_CHECK := 1
 
 # Every *_test.ts is run by one of `test`, `test-long`, `interop` and `test-built`; `check` sees to that.
 ALL_TESTS := $(sort $(shell find tests -name '*_test.ts'))
-INTEROP_TESTS := $(filter tests/interop/%,$(ALL_TESTS))
+# The ledger test takes longest, so it starts first.
+INTEROP_TESTS := $(filter tests/interop/ledger/%,$(ALL_TESTS))
+INTEROP_TESTS += $(filter-out $(INTEROP_TESTS),$(filter tests/interop/%,$(ALL_TESTS)))
 BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
 OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
 LONG_TESTS := $(filter $(shell grep '^[%t]' tests/long_tests.txt),$(OWN_TESTS))
@@ -46,7 +48,8 @@ HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
 .PHONY: run test test-long check peers interop compat bench bench-smoke campaign build deb npm test-executable \
-	compat-executable test-built release-check ci clean dependencies
+	compat-executable test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
+	ci built-and-benches clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
@@ -106,22 +109,37 @@ deb: build
 npm: dependencies
 	$(DENO) run --allow-all --cached-only packaging/npm.ts
 
-# The executables of `deb`, where people bring them: alone in a small Debian, installed as a package, on
-# arm64 under an emulator. Takes root, for users and mounts of their own.
+# The executables of `deb`, where people bring them: installed as a package, alone in a small Debian, on
+# arm64 under an emulator. Takes root, for users and mounts of their own. The three parts have their own
+# ports, so that they can run side by side. With DOWNLOADS empty they test the files that dist/ has.
+DOWNLOADS := deb npm
 SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
-test-built: deb npm
+test-built: test-arm64 test-packages test-alone
+
+small-debian: $(DOWNLOADS)
 	packaging/tools.sh test
 	packaging/debian/root.sh .packaging/debian.tar
-	$(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
+
+test-packages: small-debian
+	SAGUIN_PORTS=20000-21000 $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
+
+test-alone: small-debian
 	rm -rf run/debian && mkdir -p run/debian run/tests
 	tar -xf .packaging/debian.tar -C run/debian
 	install -D -m 0755 $(BUILT)-$(HOST)/saguin run/debian/srv/alone/saguin
-	SAGUIN_ROOT=$(CURDIR)/run/debian \
+	SAGUIN_PORTS=21000-22000 SAGUIN_ROOT=$(CURDIR)/run/debian \
 	  SAGUIN_BIN=$(CURDIR)/tests/packaging/built/support/in_debian.sh $(SMOKE)
-	rm -rf run/debian .packaging/cache-arm64
-	SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 SAGUIN_CACHE=$(CURDIR)/.packaging/cache-arm64 \
-	  SAGUIN_FILE=$(BUILT)-linux-arm64/saguin \
+	rm -rf run/debian
+
+test-arm64: small-debian
+	rm -rf .packaging/cache-arm64
+	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 \
+	  SAGUIN_CACHE=$(CURDIR)/.packaging/cache-arm64 SAGUIN_FILE=$(BUILT)-linux-arm64/saguin \
 	  SAGUIN_BIN=$(CURDIR)/tests/packaging/built/support/on_arm64.sh $(SMOKE)
+
+# Starts the executable that `build` made for this machine, with no variable of the runtime set.
+smoke: dependencies
+	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin $(SMOKE)
 
 # `test` and `test-long`, with the built executable wherever they start a broker. If it cannot be
 # built they run from source, so that one failure does not hide the others; it stays a failure.
@@ -142,7 +160,17 @@ release-check: dependencies
 	$(DENO) run --allow-read --allow-write=.packaging --cached-only packaging/release_check.ts \
 	  "$(TAG)" .packaging/notes.md
 
-ci: check test-executable test-built interop compat-executable bench-smoke
+# Builds every download once and tests these very files. The sums show that no test changed one.
+release: deb npm
+	$(MAKE) test test-long $(EXECUTABLE)
+	$(MAKE) test-built DOWNLOADS=
+	cd dist && sha256sum --check checksums.txt
+
+ci: check test-executable interop compat-executable built-and-benches
+
+# Each of these mostly uses one core, so they run side by side.
+built-and-benches:
+	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built
 
 clean:
 	rm -rf bin run dist node_modules .deno/deno-* .interop .bench .packaging

@@ -27,9 +27,7 @@ jobs:
       # As root: the tests make a small Debian and users of their own. The executables are made once,
       # tested, and are what is attached.
       - name: Build, and test on x86_64 and under emulation on arm64
-        run: sudo --preserve-env=PATH make KIND=compiled TARGETS="$TARGETS" test-executable test-built
-      - name: Compare the checksums
-        run: cd dist && sha256sum --check checksums.txt
+        run: sudo --preserve-env=PATH make KIND=compiled TARGETS="$TARGETS" release
       - name: Attach
         env:
           GH_TOKEN: ${{ github.token }}

@@ -26,6 +26,18 @@ jobs:
       - run: make check
       - run: make test
 
+  # A release is made with `deno compile`, which downloads its base binary.
+  compiled:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: make build KIND=compiled TARGETS=linux-x86_64
+      - run: make smoke
+
   # Everything else installs Debian's clients and servers and mounts file systems, so it runs as root in Debian.
   ci:
     runs-on: ubuntu-24.04

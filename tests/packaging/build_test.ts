@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { documents, filesBeside } from "../../packaging/beside.ts";
 import { writeChecksums } from "../../packaging/checksums.ts";
 import { output } from "../../packaging/command.ts";
+import { debianFileName } from "../../packaging/debian_version.ts";
 import { cratesNamedIn } from "../../packaging/notices.ts";
 import { noticesModule, stamped } from "../../packaging/program.ts";
 import { executableOf } from "../../packaging/runtimes.ts";
@@ -147,15 +148,31 @@ Deno.test("01 7 checksums are of everything of the version that is there to down
     for (
       const name of [
         "saguin-1.0.0-rc.1-linux-x86_64.tar.gz",
-        "saguin_1.0.0~rc.1_amd64.deb",
+        debianFileName("1.0.0-rc.1", "amd64"),
         "saguin-0.9.0-linux-x86_64.tar.gz",
         "saguin_0.9.0_amd64.deb",
         "notes.md",
       ]
     ) Deno.writeTextFileSync(`${directory}/${name}`, name);
     Deno.mkdirSync(`${directory}/saguin-1.0.0-rc.1-linux-x86_64`);
-    const expected = ["saguin-1.0.0-rc.1-linux-x86_64.tar.gz", "saguin_1.0.0~rc.1_amd64.deb"];
+    // GitHub would rename a download whose name has a tilde.
+    const expected = ["saguin-1.0.0-rc.1-linux-x86_64.tar.gz", "saguin_1.0.0-rc.1_amd64.deb"];
     assert.deepEqual(writeChecksums(directory, "1.0.0-rc.1"), expected);
     const checked = await output("sha256sum", ["-c", "checksums.txt"], { cwd: directory });
     assert.equal(checked, expected.map((name) => `${name}: OK\n`).join(""));
   }));
+
+Deno.test("a release builds its files once, before any test, and checks their sums last", async () => {
+  const plan = await output("make", ["--dry-run", "--no-print-directory", "release"], {
+    cwd: ROOT,
+    env: { MAKEFLAGS: "" },
+  });
+  const steps = plan.match(/packaging\/(build|deb)\.ts|_test\.ts|sha256sum --check/g)!;
+  assert.deepEqual(steps.filter((step, i) => step !== "_test.ts" || steps[i - 1] !== step), [
+    "packaging/build.ts",
+    "packaging/deb.ts",
+    "_test.ts",
+    "sha256sum --check",
+  ]);
+  assert.match(Deno.readTextFileSync(`${ROOT}.github/workflows/release.yml`), / make .* release\n/);
+});
