@@ -14,6 +14,8 @@ export interface Address {
   readonly port: number;
   /** The address as it is written in the configuration file, for use in messages. */
   readonly text: string;
+  /** True if the listener at this address closes the connections that arrive over IPv4. */
+  readonly ipv6Only?: boolean;
 }
 
 /**

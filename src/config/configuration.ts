@@ -62,7 +62,17 @@ export type MqttListenerConfiguration =
   | WsListenerConfiguration
   | UnixListenerConfiguration;
 
+/** The settings with which one MQTT listener restricts or changes a CONNECT. */
+export interface ListenerConnectRules {
+  readonly clientIdFromUser?: boolean;
+  readonly requireClientId?: boolean;
+  readonly clientIdPrefix?: string;
+  /** The accepted protocol levels. Undefined means that the listener accepts all levels. */
+  readonly protocolLevels?: readonly (3 | 4 | 5)[];
+}
+
 interface ListenerBase {
+  readonly connectRules?: ListenerConnectRules;
   /**
    * The name that identifies the listener in logs and HTTP routes. It is unique among the MQTT
    * listeners.
@@ -153,6 +163,11 @@ export interface TlsConfiguration {
   readonly minVersion: "1.2" | "1.3";
   readonly clientCaFile: string | undefined;
   readonly crlFile?: string;
+  readonly chainFile?: string;
+  /** True if a client certificate needs an unexpired revocation list from its issuer. */
+  readonly requireCrl?: boolean;
+  /** The part of a client certificate that gives the user name. Undefined means `auto`. */
+  readonly nameFrom?: "auto" | "common_name" | "subject";
   /**
    * Whether a client must present a certificate. It is always false if no client CA file is
    * configured.

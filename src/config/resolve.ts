@@ -3,7 +3,7 @@ import { type PostgresqlUrl, readUrl } from "./postgresql_url.ts";
 import { expandBraces } from "../topics/braces.ts";
 import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../topics/dead_letter.ts";
 import { isFault } from "../topics/filter.ts";
-import { parseAddress } from "./address.ts";
+import { type Address, parseAddress } from "./address.ts";
 import { resolveBridge } from "./bridges.ts";
 import { type ListenerBlock, listenersOf } from "./checks/listeners.ts";
 import { resolveTable } from "./resolve_table.ts";
@@ -88,12 +88,13 @@ function resolveListener(
     path: block.path,
     ...credentials(block, mqtt),
     ...block.flag("user_from_certificate") === false && { ignoresProvedName: true },
+    ...connectRulesOf(block),
   };
   switch (kind) {
     case "tcp":
-      return { ...base, kind, address: parseAddress(text(block, "address")), tls: tlsOf(block) };
+      return { ...base, kind, address: addressOf(block), tls: tlsOf(block) };
     case "ws": {
-      const address = parseAddress(text(block, "address"));
+      const address = addressOf(block);
       const allowedOrigins = block.texts("allowed_origins");
       // If `allowed_origins` has an origin on the listener's own port, the user is choosing among
       // this machine's host names. `same_origin` then defaults to false, because it would allow all
@@ -210,7 +211,7 @@ function resolveOperationsListener(
     return {
       ...base,
       kind: "tcp",
-      address: parseAddress(text(block, "address")),
+      address: addressOf(block),
       tls: tlsOf(block),
     };
   }
@@ -223,6 +224,23 @@ function resolveOperationsListener(
   };
 }
 
+function addressOf(listener: Block): Address {
+  const address = parseAddress(text(listener, "address"));
+  return listener.flag("ipv6_only") ? { ...address, ipv6Only: true } : address;
+}
+
+/** Returns the `connectRules` field of an MQTT listener, or no field if the listener sets no rule. */
+function connectRulesOf(listener: Block): Pick<MqttListenerConfiguration, "connectRules"> {
+  const versions = listener.texts("protocol_versions");
+  const connectRules = {
+    clientIdFromUser: listener.flag("client_id_from_user"),
+    requireClientId: listener.flag("require_client_id"),
+    clientIdPrefix: listener.text("client_id_prefix"),
+    protocolLevels: versions.length > 0 ? versions.map(protocolLevel) : undefined,
+  };
+  return Object.values(connectRules).some(Boolean) ? { connectRules } : {};
+}
+
 function tlsOf(listener: Block): TlsConfiguration | undefined {
   const tls = listener.blocks.get("tls");
   if (tls === undefined) return undefined;
@@ -231,6 +249,10 @@ function tlsOf(listener: Block): TlsConfiguration | undefined {
     keyFile: text(tls, "key_file"),
     minVersion: tls.text("min_version") === "1.3" ? "1.3" : "1.2",
     crlFile: tls.text("crl_file"),
+    ...tls.settings.has("chain_file") && { chainFile: tls.text("chain_file") },
+    ...tls.flag("require_crl") && { requireCrl: true },
+    ...tls.settings.has("name_from") &&
+      { nameFrom: tls.text("name_from") as TlsConfiguration["nameFrom"] },
     clientCaFile: tls.text("client_ca_file"),
     requireCertificate: tls.flag("require_certificate") === true,
   };

@@ -9,6 +9,8 @@ import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "../platform/t
 import { verifyChain } from "../platform/tls/verifier.ts";
 
 const INTEGER = 0x02;
+/** The DER tags of UTCTime and GeneralizedTime. */
+const TIME_TAGS = [0x17, 0x18];
 const REVOCATION_LIST = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;
 
 /**
@@ -35,6 +37,16 @@ export interface VerifiedCertificate {
   readonly notAfter: number;
 }
 
+/** The contents of a file of certificate revocation lists. */
+export interface Revocations {
+  /** The issuer and serial number of each revoked certificate. */
+  readonly serials: ReadonlySet<string>;
+  /** The time at which each issuer's newest list expires, in milliseconds since 1970. */
+  readonly expiries: ReadonlyMap<string, number>;
+}
+
+export const NO_REVOCATIONS: Revocations = { serials: new Set(), expiries: new Map() };
+
 export class ClientTrust {
   /**
    * The digests of the public keys of the trusted CAs. Keys are compared, and not certificates, so
@@ -44,7 +56,8 @@ export class ClientTrust {
 
   constructor(
     private readonly authorities: readonly Certificate[],
-    private readonly revoked: ReadonlySet<string>,
+    private readonly revoked: Revocations,
+    private readonly requireCrl = false,
   ) {
     this.#keys = new Set(authorities.map(({ der }) => fieldsOf(der).key));
   }
@@ -76,9 +89,20 @@ export class ClientTrust {
     };
   }
 
+  /**
+   * Returns the reason for refusing a certificate under `require_crl`, or undefined if the
+   * certificate's issuer has an unexpired revocation list.
+   */
+  withoutList({ serials: [own] }: CertificateProof, nowMs: number): string | undefined {
+    if (!this.requireCrl) return undefined;
+    const expiry = this.revoked.expiries.get(own.split(":")[0]);
+    if (expiry === undefined) return "crl_file has no list from the issuer of the certificate";
+    return nowMs <= expiry ? undefined : "the issuer's list in crl_file has expired";
+  }
+
   /** Returns the reason why a certificate is no longer trusted, or undefined if it still is. */
   withdrawn({ authorities, serials }: CertificateProof): string | undefined {
-    if (serials.some((serial) => this.revoked.has(serial))) {
+    if (serials.some((serial) => this.revoked.serials.has(serial))) {
       return "the certificate is revoked by crl_file";
     }
     return authorities.every((key) => this.#keys.has(key))
@@ -88,21 +112,36 @@ export class ClientTrust {
 }
 
 /**
- * Returns the issuer and serial number of every revoked certificate in a PEM text of revocation
- * lists (CRLs). Returns undefined if the text has no list, or has a damaged list. The operator
- * provides the file, so the signatures and dates of the lists are not checked.
+ * Reads a PEM text of revocation lists (CRLs). Returns undefined if the text has no list, or has a
+ * damaged list. The operator provides the file, so the signatures of the lists are not checked.
  */
-export function revokedBy(pem: string): Set<string> | undefined {
+export function revokedBy(pem: string): Revocations | undefined {
   const lists = [...pem.matchAll(REVOCATION_LIST)].map(([, text]) => Buffer.from(text, "base64"));
   if (lists.length === 0 || lists.length < pem.split("-----BEGIN X509 CRL").length - 1) {
     return undefined;
   }
   try {
-    return new Set(lists.flatMap(serialsOf));
+    const expiries = new Map(lists.map(expiryOf).sort(([, a], [, b]) => a < b ? -1 : 1));
+    return { serials: new Set(lists.flatMap(serialsOf)), expiries };
   } catch (error) {
     if (error instanceof NotDer) return undefined;
     throw error;
   }
+}
+
+/** Returns the issuer of a revocation list and the list's `nextUpdate`, which may be absent. */
+function expiryOf(list: Uint8Array): [issuer: string, expiryMs: number] {
+  const fields = signedFields(list);
+  const [_algorithm, issuer] = fields.filter(({ tag }) => tag === SEQUENCE);
+  const [_thisUpdate, next] = fields.filter(({ tag }) => TIME_TAGS.includes(tag));
+  return [digest(list, expect(issuer, SEQUENCE)), next ? timeOf(list, next) : Infinity];
+}
+
+/** Converts a DER time to milliseconds since 1970. A UTCTime has a year from 1950 to 2049. */
+function timeOf(der: Uint8Array, { from, to }: DerValue): number {
+  const text = new TextDecoder().decode(der.subarray(from, to));
+  const full = text.length === 13 ? (text < "50" ? "20" : "19") + text : text;
+  return Date.parse(full.replace(/^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)/, "$1-$2-$3T$4:$5:"));
 }
 
 function serialsOf(list: Uint8Array): string[] {

@@ -201,11 +201,23 @@ export class Listener {
   async #next(listener: Deno.Listener): Promise<AcceptedSocket> {
     for (;;) {
       try {
-        return this.#accepted(await listener.accept());
+        const conn = await listener.accept();
+        if (this.#refusesFamily(conn)) conn.close();
+        else return this.#accepted(conn);
       } catch (error) {
         if (!PEER_GONE.some((kind) => error instanceof kind)) throw error;
       }
     }
+  }
+
+  /**
+   * Returns true for an IPv4 connection to a listener with `ipv6_only`. Deno cannot set the socket
+   * option IPV6_V6ONLY, so the listener has to accept such a connection before it can close it.
+   */
+  #refusesFamily(conn: Deno.Conn): boolean {
+    const { configuration } = this;
+    return configuration.kind !== "unix" && configuration.address.ipv6Only === true &&
+      (conn.remoteAddr as Deno.NetAddr).hostname.includes(".");
   }
 
   /**

@@ -7,7 +7,7 @@ import { unreadable } from "../config/walk.ts";
 import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
 import { certificatesIn } from "../platform/tls/certificate.ts";
-import { ClientTrust, revokedBy } from "./client_trust.ts";
+import { ClientTrust, NO_REVOCATIONS, type Revocations, revokedBy } from "./client_trust.ts";
 
 /** The validated certificates and key of a listener, ready to be used. */
 export interface TlsMaterial {
@@ -21,7 +21,7 @@ export interface TlsMaterial {
  * A problem with one of a listener's TLS files: the certificate, key, client CA or revocation list.
  */
 interface TlsFault {
-  readonly key: "cert_file" | "key_file" | "client_ca_file" | "crl_file";
+  readonly key: "cert_file" | "chain_file" | "key_file" | "client_ca_file" | "crl_file";
   readonly file: string;
   /** The problem, as a phrase that follows the file name in the error message. */
   readonly says: string;
@@ -88,7 +88,8 @@ export class TlsFiles {
     const own = cert !== undefined && this.#certificates("cert_file", tls.certFile, cert)?.[0];
     const privateKey = key !== undefined && this.#key(tls.keyFile, key);
     if (ca !== undefined) this.#certificates("client_ca_file", tls.clientCaFile!, ca);
-    const revoked = tls.crlFile === undefined ? new Set<string>() : this.#revoked(tls.crlFile);
+    const revoked = tls.crlFile === undefined ? NO_REVOCATIONS : this.#revoked(tls.crlFile);
+    const intermediates = own && tls.chainFile ? this.#intermediates(cert, tls.chainFile) : "";
     if (own && privateKey && !isKeyOf(own, privateKey)) {
       this.#fault(
         "key_file",
@@ -99,13 +100,13 @@ export class TlsFiles {
     if (this.faults.length > 0) return;
     const material: TlsMaterial = {
       context: {
-        cert,
+        cert: cert + intermediates,
         key,
         minVersion: tls.minVersion === "1.3" ? "TLSv1.3" : "TLSv1.2",
         ...ca === undefined ? {} : { ca: ca.match(CERTIFICATE)! },
       },
       expires: (own as X509Certificate).validToDate,
-      trust: new ClientTrust(certificatesIn(ca ?? ""), revoked!),
+      trust: new ClientTrust(certificatesIn(ca ?? ""), revoked!, tls.requireCrl),
     };
     try {
       // Try it now, because a reload makes the same call at a point where it must not fail.
@@ -128,7 +129,26 @@ export class TlsFiles {
     }
   }
 
-  #revoked(file: string): Set<string> | undefined {
+  /**
+   * Returns the certificates of `file` that continue the chain in `cert` towards its root, as PEM
+   * text. The root itself and unrelated certificates are left out.
+   */
+  #intermediates(cert: string, file: string): string {
+    const text = this.#text("chain_file", file);
+    const unused = new Set(text === undefined ? [] : this.#certificates("chain_file", file, text));
+    let last = new X509Certificate(cert.match(CERTIFICATE)!.at(-1)!);
+    let chain = "";
+    for (;;) {
+      const issuers = [...unused].filter((each) => each.subject === last.issuer);
+      // A renewed CA can be in the file twice. The certificate that expires last is the current one.
+      const [issuer] = issuers.sort((a, b) => +b.validToDate - +a.validToDate);
+      if (issuer === undefined || issuer.subject === issuer.issuer) return chain;
+      chain += `\n${issuer.toString()}`;
+      unused.delete(last = issuer);
+    }
+  }
+
+  #revoked(file: string): Revocations | undefined {
     const text = this.#text("crl_file", file);
     if (text === undefined) return undefined;
     const says = "holds no whole revocation list in PEM; write one with openssl ca -gencrl";

@@ -160,9 +160,9 @@ export class TlsTerminator {
     const found = verifyClient(socket, chain, trust, verified);
     if (typeof found === "string") return refuse(found);
     const { proof } = found;
-    const withdrawn = this.trust.withdrawn(proof);
+    const withdrawn = this.trust.withdrawn(proof) ?? this.trust.withoutList(proof, Date.now());
     return withdrawn === undefined
-      ? { ...secured(certificateName(der), true), proof }
+      ? { ...secured(certificateName(der, this.tls.nameFrom), true), proof }
       : refuse(withdrawn);
   }
 }

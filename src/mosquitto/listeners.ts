@@ -184,6 +184,7 @@ export class Listeners {
     );
     const lines = {
       cert_file: cert,
+      chain_file: file ?? folder,
       key_file: key,
       client_ca_file: file ?? folder,
       crl_file: list,

@@ -1,5 +1,6 @@
 import { unreadProperty } from "../broker/session/delivery.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
+import type { ListenerConnectRules } from "../config/configuration.ts";
 import type { Login, StoredWill } from "../storage/contract.ts";
 import { NO_HEADERS, NO_PROPERTIES, utf8Length } from "../storage/record.ts";
 import { isSystem } from "../topics/filter.ts";
@@ -17,7 +18,7 @@ const LARGEST_RECEIVE_MAXIMUM = 65_535;
 /** The number of random bytes in a client id that the broker assigns. */
 const ASSIGNED_ID_BYTES = 12;
 
-export interface ConnectRules {
+export interface ConnectRules extends ListenerConnectRules {
   /**
    * The lowest accepted protocol level, from `broker.mqtt.min_protocol_version`: 3 is MQTT 3.1, 4
    * is MQTT 3.1.1 and 5 is MQTT 5.
@@ -55,6 +56,12 @@ export function admitConnect(
       }`,
     };
   }
+  if (rules.protocolLevels?.includes(packet.level) === false) {
+    return {
+      code: Reason.UnsupportedProtocolVersion,
+      reason: "this listener does not admit this MQTT version",
+    };
+  }
   const level = packet.level === 5 ? 5 : 4;
   if (packet.authenticationMethod !== undefined) {
     return {
@@ -68,7 +75,8 @@ export function admitConnect(
       reason: "a CONNECT carries a saguin- User Property, and none is defined",
     };
   }
-  const idRefusal = clientIdRefusal(packet, level, rules.maxClientIdLength);
+  const idRefusal = clientIdRefusal(packet, level, rules.maxClientIdLength) ??
+    listenerIdRefusal(packet.clientId, rules);
   if (idRefusal !== undefined) return idRefusal;
   const assignedClientId = packet.clientId === ""
     ? "auto-" + rules.token(ASSIGNED_ID_BYTES)
@@ -94,6 +102,42 @@ export function admitConnect(
 export function identified(request: ConnectRequest, login: Login): ConnectRequest {
   const { user } = login;
   return { ...request, user, login, will: request.will && { ...request.will, user } };
+}
+
+/**
+ * Replaces the client id of a CONNECT with the authenticated user's name, for a listener with
+ * `client_id_from_user`. Returns a refusal if there is no name, or if the name is too long for an id.
+ */
+export function withUserAsClientId(
+  { request, assignedClientId }: AdmittedConnect,
+  user: string,
+  rules: ConnectRules,
+): AdmittedConnect | Refusal {
+  if (user === "") return { code: Reason.NotAuthorized, reason: "this listener needs a user name" };
+  if (utf8Length(user) > rules.maxClientIdLength) {
+    return {
+      code: Reason.ClientIdentifierNotValid,
+      reason:
+        `the user name is longer than limits.max_client_id_length (${rules.maxClientIdLength})`,
+    };
+  }
+  return {
+    request: { ...request, clientId: user, sentClientId: user },
+    assignedClientId: assignedClientId && user,
+  };
+}
+
+function listenerIdRefusal(clientId: string, rules: ListenerConnectRules): Refusal | undefined {
+  const code = Reason.ClientIdentifierNotValid;
+  if (rules.requireClientId && clientId === "") {
+    return { code, reason: "this listener needs a client id" };
+  }
+  if (clientId.startsWith(rules.clientIdPrefix ?? "")) return undefined;
+  return {
+    code,
+    reason: "this listener does not admit this client id",
+    cause: "the client id does not begin with the listener's client_id_prefix",
+  };
 }
 
 function clientIdRefusal(

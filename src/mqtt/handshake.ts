@@ -8,7 +8,7 @@ import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import type { ConnectRequest, PassedOver, SessionClaim } from "../broker/lifecycle/claim.ts";
 import { keepAliveSeconds } from "./connack.ts";
-import { admitConnect, type ConnectRules, identified } from "./connect.ts";
+import { admitConnect, type ConnectRules, identified, withUserAsClientId } from "./connect.ts";
 import type { ConnectPacket } from "./packet.ts";
 import type { Login } from "../storage/contract.ts";
 
@@ -76,11 +76,14 @@ export async function decideConnect(
   gone: () => boolean,
 ): Promise<Welcome | Rejection | undefined> {
   const { clientId, userName } = packet;
-  const admitted = admitConnect(packet, context.rules);
-  if ("code" in admitted) return { clientId, user: userName, refusal: admitted };
+  const { rules } = context;
+  const sent = admitConnect(packet, rules);
+  if ("code" in sent) return { clientId, user: userName, refusal: sent };
   const login = await logIn(packet, context, arrival, gone);
   if (gone()) return undefined;
   if ("code" in login) return { clientId, user: userName, refusal: login };
+  const admitted = rules.clientIdFromUser ? withUserAsClientId(sent, login.user, rules) : sent;
+  if ("code" in admitted) return { clientId, user: login.user, refusal: admitted };
   const request = context.broker.permit(identified(admitted.request, login));
   if ("code" in request) return { clientId, user: login.user, refusal: request };
   const claim = await context.broker.connect(request);
@@ -103,7 +106,7 @@ async function logIn(
       ...identity,
       listener: context.listener,
       keepAlive: keepAliveSeconds(packet, context.broker.context.limits),
-      assignedId: packet.clientId === "" || undefined,
+      assignedId: (packet.clientId === "" && !context.rules.clientIdFromUser) || undefined,
       certificate: arrival.certificate,
     };
   }

@@ -26,12 +26,14 @@ for (
 ) {
   Object.assign(BESIDE, {
     [`${listener}.tls.require_certificate`]: { client_ca_file: "/ca" },
+    [`${listener}.tls.require_crl`]: { client_ca_file: "/ca", crl_file: "/crl" },
     [`${listener}.tls.crl_file`]: { client_ca_file: "/ca" },
     [`${listener}.allow_anonymous`]: { password_file: "/p" },
   });
 }
 Object.assign(BESIDE, {
   "broker.amqp.listen.tcp.tls.require_certificate": { client_ca_file: "/ca" },
+  "broker.amqp.listen.tcp.tls.require_crl": { client_ca_file: "/ca", crl_file: "/crl" },
   "broker.amqp.listen.tcp.tls.crl_file": { client_ca_file: "/ca" },
   "broker.amqp.listen.tcp.allow_anonymous": { password_file: "/p" },
   "broker.mqtt.listen.unix.allow_anonymous": { password_file: "/p" },

@@ -130,6 +130,11 @@ function checkSockets(listeners: readonly ListenerBlock[], findings: Findings): 
 function checkCertificateRule(listener: Block, findings: Findings): void {
   const tls = listener.blocks.get("tls");
   if (tls === undefined) return;
+  const list = tls.settings.get("require_crl");
+  if (list?.value === true && tls.text("crl_file") === undefined && !tls.refused("crl_file")) {
+    const says = "stands without crl_file, so that every certificate would be refused; write both";
+    findings.add(list.place, list.path, says, list.text);
+  }
   if (tls.text("client_ca_file") !== undefined || tls.refused("client_ca_file")) return;
   const says = "stands without client_ca_file, so that no certificate could be checked; write both";
   for (const key of ["require_certificate", "crl_file"]) {

@@ -2,7 +2,17 @@
  * The configuration keys of the MQTT listeners, and of the listeners of the operations HTTP API.
  */
 import type { Key } from "./key.ts";
-import { address, block, file, flag, listeners, optionalBlock, seconds, word } from "./kinds.ts";
+import {
+  address,
+  block,
+  file,
+  flag,
+  listeners,
+  optionalBlock,
+  seconds,
+  text,
+  word,
+} from "./kinds.ts";
 
 /**
  * The address that the broker listens on if no MQTT listener is configured: plain TCP on all
@@ -20,6 +30,13 @@ function tcpKeys(listener: string): readonly Key[] {
         "any free port.",
     },
     {
+      path: `${listener}.ipv6_only`,
+      kind: flag,
+      default: { says: "false" },
+      doc: "Whether the listener closes connections that arrive over IPv4. Without `ipv6_only`, " +
+        "the address `[::]` serves both IPv6 and IPv4.",
+    },
+    {
       path: `${listener}.tls`,
       kind: optionalBlock,
       doc: "Enables TLS. Without a `tls` block, the listener is not encrypted.",
@@ -30,6 +47,13 @@ function tcpKeys(listener: string): readonly Key[] {
       required: true,
       doc: "The certificate chain in PEM format. Put the listener's certificate first, and leave " +
         "out the root certificate.",
+    },
+    {
+      path: `${listener}.tls.chain_file`,
+      kind: file,
+      doc: "A PEM file with CA certificates, such as `chain.pem` of Let's Encrypt. The broker " +
+        "takes the intermediate certificates that `cert_file` lacks from this file, and sends " +
+        "them to clients.",
     },
     {
       path: `${listener}.tls.key_file`,
@@ -54,6 +78,21 @@ function tcpKeys(listener: string): readonly Key[] {
       kind: file,
       doc: "Certificate revocation lists in PEM format. A reload disconnects the clients whose " +
         "certificates are revoked.",
+    },
+    {
+      path: `${listener}.tls.require_crl`,
+      kind: flag,
+      default: { says: "false" },
+      doc: "Whether a client certificate is refused if `crl_file` has no unexpired revocation " +
+        "list from the certificate's issuer.",
+    },
+    {
+      path: `${listener}.tls.name_from`,
+      kind: word("a part of a certificate", "auto", "common_name", "subject"),
+      default: { says: "auto" },
+      doc: "The part of a client certificate that is used as the user name. `auto` takes the " +
+        "Common Name, or else the first DNS name. `subject` takes the whole subject, such as " +
+        "`CN=pump,O=Plant`.",
     },
     {
       path: `${listener}.tls.require_certificate`,
@@ -129,6 +168,44 @@ function mqttKeys(listener: string): readonly Key[] {
   ];
 }
 
+/** Returns the keys with which an MQTT listener restricts or changes a CONNECT. */
+function connectKeys(listener: string): readonly Key[] {
+  return [
+    {
+      path: `${listener}.client_id_from_user`,
+      kind: flag,
+      default: { says: "false" },
+      doc: "Whether the broker replaces each client's id with the client's user name. The " +
+        "listener then refuses anonymous clients.",
+    },
+    {
+      path: `${listener}.require_client_id`,
+      kind: flag,
+      default: { says: "false" },
+      doc: "Whether the listener refuses a client that sends an empty client id.",
+    },
+    {
+      path: `${listener}.client_id_prefix`,
+      kind: text,
+      doc: "The listener refuses a client if the id that the client sends does not begin with " +
+        "this text.",
+    },
+    {
+      path: `${listener}.protocol_versions`,
+      kind: { of: "texts", fault: versionFault },
+      default: { says: "all versions" },
+      doc: "The MQTT versions that the listener accepts: any of `3.1`, `3.1.1` and `5`. " +
+        "`broker.mqtt.min_protocol_version` applies too.",
+    },
+  ];
+}
+
+function versionFault(version: string): string | undefined {
+  return /^(3\.1|3\.1\.1|5)$/.test(version)
+    ? undefined
+    : "is no MQTT version; write 3.1, 3.1.1 or 5";
+}
+
 const OPERATOR_FILE =
   "The listener's own password file, used instead of `broker.operations.password_file`.";
 
@@ -160,6 +237,7 @@ export const LISTENER_KEYS = [
   nameKey("broker.mqtt.listen.tcp"),
   ...tcpKeys("broker.mqtt.listen.tcp"),
   ...mqttKeys("broker.mqtt.listen.tcp"),
+  ...connectKeys("broker.mqtt.listen.tcp"),
   {
     path: "broker.mqtt.listen.ws",
     kind: listeners,
@@ -168,6 +246,7 @@ export const LISTENER_KEYS = [
   nameKey("broker.mqtt.listen.ws"),
   ...tcpKeys("broker.mqtt.listen.ws"),
   ...mqttKeys("broker.mqtt.listen.ws"),
+  ...connectKeys("broker.mqtt.listen.ws"),
   {
     path: "broker.mqtt.listen.ws.same_origin",
     kind: flag,
@@ -191,6 +270,7 @@ export const LISTENER_KEYS = [
   nameKey("broker.mqtt.listen.unix"),
   ...unixKeys("broker.mqtt.listen.unix"),
   ...mqttKeys("broker.mqtt.listen.unix"),
+  ...connectKeys("broker.mqtt.listen.unix"),
   {
     path: "broker.operations",
     kind: optionalBlock,

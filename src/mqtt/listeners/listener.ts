@@ -70,7 +70,7 @@ export class MqttListener {
     const { clock, limits, log, counters } = broker.context;
     const context: OpeningContext = {
       broker,
-      rules,
+      rules: { ...rules, ...this.configuration.connectRules },
       identify,
       listener: this.configuration.name,
       layers: this.#layers,

@@ -26,15 +26,44 @@ const COMMON_NAME = "55 04 03";
 /** The object identifier 2.5.29.17 (subjectAltName), as DER bytes. */
 const SUBJECT_ALT_NAME = "55 1d 11";
 
+/** OpenSSL's short names for the usual attributes of a subject, by object identifier. */
+const ATTRIBUTE_NAMES: ReadonlyMap<string, string> = new Map([
+  [COMMON_NAME, "CN"],
+  ["55 04 04", "SN"],
+  ["55 04 05", "serialNumber"],
+  ["55 04 06", "C"],
+  ["55 04 07", "L"],
+  ["55 04 08", "ST"],
+  ["55 04 09", "street"],
+  ["55 04 0a", "O"],
+  ["55 04 0b", "OU"],
+  ["55 04 0c", "title"],
+  ["55 04 0d", "description"],
+  ["55 04 11", "postalCode"],
+  ["55 04 29", "name"],
+  ["55 04 2a", "GN"],
+  ["55 04 2e", "dnQualifier"],
+  ["2a 86 48 86 f7 0d 01 09 01", "emailAddress"],
+  ["09 92 26 89 93 f2 2c 64 01 01", "UID"],
+  ["09 92 26 89 93 f2 2c 64 01 19", "DC"],
+]);
+
 /**
  * Returns the certificate's first Common Name, or else its first DNS name, exactly as written.
  * Returns undefined if it has neither or cannot be parsed.
  *
  * @param der one certificate, as in `getPeerCertificate().raw`
+ * @param from with `common_name`, a DNS name does not count. With `subject`, the result is the
+ *   whole subject.
  */
-export function certificateName(der: Uint8Array): string | undefined {
+export function certificateName(
+  der: Uint8Array,
+  from: "auto" | "common_name" | "subject" = "auto",
+): string | undefined {
   try {
-    return new SubjectReader(der).name();
+    const reader = new SubjectReader(der);
+    if (from === "subject") return reader.subject() || undefined;
+    return from === "auto" ? reader.name() : reader.commonNames().next().value;
   } catch (error) {
     if (error instanceof NotDer) return undefined;
     throw error;
@@ -65,11 +94,29 @@ class SubjectReader {
     return valuesIn(this.bytes, expect(tbs, SEQUENCE));
   }
 
-  *commonNames(): Generator<string> {
+  #subjectParts(): DerValue[] {
     const fields = this.#fields();
     // [version], serialNumber, signature, issuer, validity, subject, ...
-    const subject = expect(fields[fields[0]?.tag === VERSION ? 5 : 4], SEQUENCE);
-    for (const set of valuesIn(this.bytes, subject)) {
+    return valuesIn(this.bytes, expect(fields[fields[0]?.tag === VERSION ? 5 : 4], SEQUENCE));
+  }
+
+  /**
+   * Returns the subject in the form of RFC 2253, as OpenSSL prints it.
+   * @throws NotDer if the subject has an attribute that is not in `ATTRIBUTE_NAMES`
+   */
+  subject(): string {
+    return this.#subjectParts().map((set) =>
+      valuesIn(this.bytes, expect(set, SET)).map((attribute) => {
+        const [type, value] = valuesIn(this.bytes, expect(attribute, SEQUENCE));
+        const name = ATTRIBUTE_NAMES.get(this.#identifier(type));
+        if (name === undefined) throw new NotDer();
+        return `${name}=${escaped(this.#text(value))}`;
+      }).reverse().join("+")
+    ).reverse().join(",");
+  }
+
+  *commonNames(): Generator<string> {
+    for (const set of this.#subjectParts()) {
       for (const attribute of valuesIn(this.bytes, expect(set, SET))) {
         const [type, value] = valuesIn(this.bytes, expect(attribute, SEQUENCE));
         if (this.#identifier(type) !== COMMON_NAME) continue;
@@ -120,6 +167,13 @@ class SubjectReader {
         throw new NotDer();
     }
   }
+}
+
+/** Escapes the value of an attribute, so that the value cannot look like a further attribute. */
+function escaped(value: string): string {
+  const hex = (byte: number) => `\\${byte.toString(16).padStart(2, "0").toUpperCase()}`;
+  return value.replace(/[,+"\\<>;]|^[ #]| $/g, "\\$&")
+    .replace(/[^ -~]+/g, (text) => Array.from(new TextEncoder().encode(text), hex).join(""));
 }
 
 function utf8(bytes: Uint8Array): string {
