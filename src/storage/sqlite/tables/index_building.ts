@@ -14,8 +14,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
 import { indexesOf, type IngestTable, type TableIndex } from "../../../config/ingest_table.ts";
 import type { IndexProgress } from "../../ingest.ts";
-import { pragma } from "../workers/connection.ts";
-import { indexOn, isInSchema } from "./index_list.ts";
+import { editSchema, indexOn, isInSchema } from "./index_list.ts";
 
 const SCAFFOLD = "saguin_scaffold_";
 const EVENTS = ["INSERT", "UPDATE", "DELETE"] as const;
@@ -140,9 +139,7 @@ class Scaffold {
   }
 
   #handOver(): number {
-    const { table, index } = this;
-    // The runtime has this method, but its type declarations do not list it yet.
-    const database = this.database as DatabaseSync & { enableDefensive(on: boolean): void };
+    const { database, table, index } = this;
     // A row that REPLACE deletes because of a user's unique index fires no trigger, so remove its
     // copy now.
     if (database.prepare('SELECT 1 FROM pragma_index_list(?) WHERE "unique"').get(table)) {
@@ -152,15 +149,10 @@ class Scaffold {
     }
     // This also raises the schema version, so that all other connections reload the schema.
     dropTriggers(database, this.#name);
-    database.enableDefensive(false);
-    try {
-      pragma(database, "writable_schema=ON");
+    editSchema(database, () => {
       database.prepare("UPDATE sqlite_schema SET name = ?, tbl_name = ?, sql = ? WHERE name = ?")
         .run(index.name, table, `CREATE INDEX ${indexOn(table, index)}`, this.#tree);
-    } finally {
-      pragma(database, "writable_schema=RESET");
-      database.enableDefensive(true);
-    }
+    });
     // An ordinary schema change makes this connection prepare its statements again, now with the
     // index.
     this.#run(`CREATE VIEW ${quoted(this.#tree)} AS SELECT 1`);

@@ -1,6 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
 import type { TableIndex } from "../../../config/ingest_table.ts";
+import { pragma } from "../workers/connection.ts";
 
 /** Returns the text `name ON table(columns)` for a CREATE INDEX statement. */
 export function indexOn(table: string, { name, columns }: TableIndex): string {
@@ -21,6 +22,20 @@ export function storedIndexes(database: DatabaseSync, table: string): TableIndex
     name: name as string,
     columns: JSON.parse(columns as string),
   }));
+}
+
+/** Runs `edit`, which may write to the table `sqlite_schema`, and then reads the schema again. */
+export function editSchema(database: DatabaseSync, edit: () => void): void {
+  // The runtime has this method, but its type declarations do not list it yet.
+  const guarded = database as DatabaseSync & { enableDefensive(on: boolean): void };
+  guarded.enableDefensive(false);
+  try {
+    pragma(database, "writable_schema=ON");
+    edit();
+  } finally {
+    pragma(database, "writable_schema=RESET");
+    guarded.enableDefensive(true);
+  }
 }
 
 export function isInSchema(database: DatabaseSync, name: string): boolean {

@@ -7,6 +7,7 @@ import {
   type IngestTable,
   type TableIndex,
 } from "../../../config/ingest_table.ts";
+import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { definitionOf, isMadeHere } from "./column_sql.ts";
 import { dropScaffolds } from "./index_building.ts";
 import { indexOn, isInSchema, Mismatch, storedIndexes } from "./index_list.ts";
@@ -36,8 +37,12 @@ export function createIngestTables(database: DatabaseSync, tables: readonly Inge
   try {
     const wanted = tables.flatMap(indexesOf).map(({ name }) => name);
     dropScaffolds(database, (index) => wanted.includes(index));
-    for (const table of tables) {
-      making(table.name, () => new TableMaker(database, table).make());
+    const makers = tables.map((table) => new TableMaker(database, table));
+    const additions = makers.flatMap((maker) => making(maker.table.name, () => maker.prepare()));
+    appendColumns(database, additions);
+    for (const maker of makers) {
+      const { table } = maker;
+      making(table.name, () => maker.finish());
       for (const rollup of table.rollups ?? []) {
         making(rollup.name, () => createRollup(database, table, rollup));
       }
@@ -49,9 +54,9 @@ export function createIngestTables(database: DatabaseSync, tables: readonly Inge
   }
 }
 
-function making(table: string, make: () => void): void {
+function making<T>(table: string, make: () => T): T {
   try {
-    make();
+    return make();
   } catch (error) {
     if (!isMismatch(error)) throw error;
     throw new Error(
@@ -81,20 +86,24 @@ class TableMaker {
   readonly #columns: Map<string, string>;
   readonly #indexes: readonly TableIndex[];
 
-  constructor(private readonly database: DatabaseSync, private readonly table: IngestTable) {
+  constructor(private readonly database: DatabaseSync, readonly table: IngestTable) {
     this.#name = table.name;
     this.#columns = new Map(columnsOf(table).map((column) => [column.name, definitionOf(column)]));
     this.#indexes = indexesOf(table);
   }
 
-  make(): void {
+  /**
+   * Creates the table if it is missing, and drops its outdated columns and indexes. Returns the
+   * columns that the caller must add before it calls `finish`.
+   */
+  prepare(): NewColumns[] {
     const { database } = this;
     const name = this.#name;
     const table = quoted(name);
     this.#run(
       `CREATE TABLE IF NOT EXISTS ${table}(_id INTEGER PRIMARY KEY AUTOINCREMENT, ` +
         "_topic TEXT NOT NULL, _received_at INTEGER NOT NULL, _message_id TEXT, " +
-        "doc TEXT NOT NULL)",
+        `${["doc TEXT NOT NULL", ...this.#columns.values()].join(", ")})`,
     );
     // If an existing table lacks the broker's columns, fail at startup and not at the first
     // publish.
@@ -105,7 +114,14 @@ class TableMaker {
     this.#keepWhatOthersUse();
     this.#dropIndexes();
     this.#dropColumns();
-    for (const [column, definition] of this.#columns) this.#column(column, definition);
+    return this.#missingColumns();
+  }
+
+  /** Creates the table's configured indexes and its view. */
+  finish(): void {
+    const { database } = this;
+    const name = this.#name;
+    const table = quoted(name);
     const isSmall =
       database.prepare(`SELECT 1 FROM ${table} LIMIT 1 OFFSET ${INDEXED_AT_ONCE}`).get() ===
         undefined;
@@ -120,13 +136,24 @@ class TableMaker {
     );
   }
 
-  #column(name: string, definition: string): void {
-    const lower = name.toLowerCase();
-    const there = this.#tableColumns().some((column) => column.name.toLowerCase() === lower);
-    if (!there) this.#run(`ALTER TABLE ${quoted(this.#name)} ADD COLUMN ${definition}`);
-    else if (!this.#tableSql().includes(definition)) {
-      throw new Mismatch(`its column ${name} is somebody else's`);
+  #missingColumns(): NewColumns[] {
+    const there = new Set(this.#tableColumns().map(({ name }) => name.toLowerCase()));
+    const sql = this.#tableSql();
+    const definitions: string[] = [];
+    for (const [name, definition] of this.#columns) {
+      if (!there.has(name.toLowerCase())) definitions.push(definition);
+      else if (!sql.includes(definition)) {
+        throw new Mismatch(`its column ${name} is somebody else's`);
+      }
     }
+    if (definitions.length === 0) return [];
+    if (canAppend(sql, there.size + definitions.length)) {
+      return [{ table: this.#name, sql, definitions }];
+    }
+    for (const each of definitions) {
+      this.#run(`ALTER TABLE ${quoted(this.#name)} ADD COLUMN ${each}`);
+    }
+    return [];
   }
 
   #index(name: string, statement: string): void {
@@ -145,9 +172,10 @@ class TableMaker {
    * and SQLite cannot drop a column that is in use.
    */
   #keepWhatOthersUse(): void {
+    const sql = this.#tableSql();
     for (const column of columnsOf(this.table)) {
       const earlier = definitionOf(column, false);
-      if (column.type === "TEXT" || !this.#tableSql().includes(earlier)) continue;
+      if (column.type === "TEXT" || !sql.includes(earlier)) continue;
       this.#run("SAVEPOINT trial");
       try {
         this.#dropIndexes();

@@ -1,0 +1,45 @@
+/**
+ * Adds virtual columns to many tables in one step. SQLite reads the whole schema again after each
+ * `ALTER TABLE`, so one statement for each column takes minutes for a few hundred tables.
+ *
+ * A virtual column takes no space in a row. It is therefore enough to change the table's stored
+ * CREATE statement, as section 7 of https://sqlite.org/lang_altertable.html describes.
+ */
+import type { DatabaseSync } from "node:sqlite";
+import { editSchema } from "./index_list.ts";
+
+/** SQLite's limit on the number of columns in one table. */
+const MOST_COLUMNS = 2_000;
+
+export interface NewColumns {
+  readonly table: string;
+  /** The table's stored CREATE statement. */
+  readonly sql: string;
+  /** The SQL definitions of the virtual columns to add. */
+  readonly definitions: readonly string[];
+}
+
+/**
+ * Returns true if column definitions can be written at the end of the CREATE statement `sql`. The
+ * statement must end with one of the broker's columns, and not with a constraint or a comment.
+ * @param columns the number of columns that the table will have
+ */
+export function canAppend(sql: string, columns: number): boolean {
+  return columns <= MOST_COLUMNS && /(, doc TEXT NOT NULL|\) VIRTUAL)\)$/.test(sql);
+}
+
+/** Adds the columns to their tables. The caller manages the transaction. */
+export function appendColumns(database: DatabaseSync, additions: readonly NewColumns[]): void {
+  if (additions.length === 0) return;
+  editSchema(database, () => {
+    const update = database.prepare(
+      "UPDATE sqlite_schema SET sql = ? WHERE type = 'table' AND name = ? COLLATE NOCASE",
+    );
+    for (const { table, sql, definitions } of additions) {
+      update.run(`${[sql.slice(0, -1), ...definitions].join(", ")})`, table);
+    }
+  });
+  // An ordinary schema change checks the new statements, and makes other connections read them.
+  database.prepare('CREATE VIEW "saguin new columns" AS SELECT 1').run();
+  database.prepare('DROP VIEW "saguin new columns"').run();
+}
