@@ -5,6 +5,7 @@ import { DatabaseSync } from "node:sqlite";
 import { columnsOf } from "../../src/config/ingest_table.ts";
 import { writeOut } from "../../src/config/output.ts";
 import { Sparkplug } from "../../src/ingest/payloads/sparkplug.ts";
+import { cellMaker } from "../../src/storage/postgresql/tables/cells.ts";
 import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { columnValue, foundAt } from "../../src/storage/tables/column_values.ts";
 import { accepted, findings, LEAST, load } from "../config/support.ts";
@@ -173,4 +174,43 @@ Deno.test("N15 the packed arrays of Sparkplug B become arrays", () => {
   );
   const { metrics } = JSON.parse(new Sparkplug().asJson(payload, "spBv1.0/g/NBIRTH/e"));
   assert.deepEqual(metrics, { i: [-1, 2], b: [true, false, true], s: ["a", "b"] });
+});
+
+Deno.test("new columns need no ALTER TABLE, and give the same table as at a first start", () => {
+  const tablesWith = (columns: string) => accepted(route(`columns: {${columns}}`)).ingest!.tables;
+  const schemaAfter = (...starts: string[]) => {
+    using database = new DatabaseSync(":memory:");
+    const prepare = database.prepare.bind(database);
+    database.prepare = (sql) => (assert.doesNotMatch(sql, /ADD COLUMN/), prepare(sql));
+    for (const columns of starts) {
+      createIngestTables(database, tablesWith(columns));
+      database.exec(`INSERT INTO t (_topic, _received_at, doc) VALUES ('a', 0, '{"z": 7}')`);
+    }
+    assert.equal(database.prepare("SELECT z FROM t").get()!.z, 7);
+    assert.equal(database.prepare("PRAGMA integrity_check").get()!.integrity_check, "ok");
+    return database.prepare("SELECT sql FROM sqlite_schema").all();
+  };
+  const all = "x: TEXT, y: TIMESTAMP, z: REAL";
+  assert.deepEqual(schemaAfter("x: TEXT", all), schemaAfter(all));
+});
+
+Deno.test("long integers keep their digits for PostgreSQL, with two parses of the document", () => {
+  const [table] = accepted(route("columns: {a: INTEGER, b: INTEGER, c: TEXT, d: INTEGER}")).ingest!
+    .tables;
+  const doc = String.raw`{"s":"\\\" 12345678901234567890\\","a":9007199254740993,` +
+    `"b":-9007199254740995,"c":123456789012345678901234,"d":1e20}`;
+  const { parse } = JSON;
+  let parses = 0;
+  JSON.parse = (...given) => (parses++, parse(...given));
+  try {
+    assert.deepEqual(cellMaker(table)("a/b/c", doc), [
+      "9007199254740993",
+      "-9007199254740995",
+      "123456789012345678901234",
+      1e20,
+    ]);
+  } finally {
+    JSON.parse = parse;
+  }
+  assert.equal(parses, 2);
 });

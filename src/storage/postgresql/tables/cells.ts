@@ -75,12 +75,14 @@ export function cellMaker(
   const indexed = new Set(indexesOf(table).flatMap((index) => index.columns));
   return (topic, doc) => {
     const parsed = columns.length === 0 ? undefined : JSON.parse(doc);
+    let exact: unknown;
     return columns.map((column) => {
       const found = foundAt(column.source, topic, parsed);
       const cell = columnValue(column, found);
       const number = column.type === "TEXT" ? found : column.type === "INTEGER" && cell;
       if (Number.isInteger(number) && !Number.isSafeInteger(number)) {
-        const written = String(foundAt(column.source, topic, withDigits(doc)));
+        exact ??= withDigits(doc);
+        const written = String(foundAt(column.source, topic, exact));
         if (/^-?\d+$/.test(written)) return written;
       }
       return storable(cell, indexed.has(column.name));
@@ -88,10 +90,31 @@ export function cellMaker(
   };
 }
 
-/** Parses a JSON document and keeps each number as its source text, so that no digits are lost. */
+/** Every integer with fewer characters than this fits a JavaScript number exactly. */
+const LONG_INTEGER = 16;
+
+/**
+ * Parses a valid JSON document, and returns each number that can be very large as its source text.
+ * No digits are lost in this way.
+ */
 function withDigits(doc: string): unknown {
-  return JSON.parse(
-    doc,
-    (_, value, context?: { source: string }) => typeof value === "number" ? context!.source : value,
-  );
+  let quoted = "";
+  let copied = 0;
+  for (let at = 0; at < doc.length; at++) {
+    if (doc[at] === '"') {
+      for (at++; doc[at] !== '"'; at++) if (doc[at] === "\\") at++;
+    } else if (doc[at] === "-" || isDigit(doc[at])) {
+      const start = at;
+      while (isDigit(doc[at + 1]) || "+-.eE".includes(doc[at + 1])) at++;
+      const number = doc.slice(start, at + 1);
+      if (number.length < LONG_INTEGER && !/e/i.test(number)) continue;
+      quoted += `${doc.slice(copied, start)}"${number}"`;
+      copied = at + 1;
+    }
+  }
+  return JSON.parse(quoted + doc.slice(copied));
+}
+
+function isDigit(character: string): boolean {
+  return character >= "0" && character <= "9";
 }
