@@ -43,12 +43,18 @@ export class Ingest implements Copying {
     private readonly configuration: IngestConfiguration,
     private readonly provider: Provider,
     context: Context,
+    temporaryFolder?: string,
   ) {
     const { tables } = configuration;
     this.store = provider.ingest();
     this.tables = tables.map((table) => new TableCounts(table, context.log));
     this.maintenance = new IngestMaintenance(configuration, this.store, context);
-    this.queries = new TableQueries(this.store, this.maintenance.rollups, context.clock);
+    this.queries = new TableQueries(
+      this.store,
+      this.maintenance.rollups,
+      context.clock,
+      temporaryFolder,
+    );
     this.#retention = new IngestRetention(
       tables,
       this.store,

@@ -14,54 +14,67 @@ import type {
   ScannedRow,
 } from "../storage/ingest.ts";
 import { BUCKET, figureColumns, type Figures, readFigures } from "../storage/tables/figures.ts";
-import { type Figure, QueryLimitExceeded, type QueryResult, type TableQuery } from "./query.ts";
+import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
+import {
+  type AnswerRow,
+  type Figure,
+  QueryLimitExceeded,
+  type QueryResult,
+  type TableQuery,
+} from "./query.ts";
+import { type HeldPoints, ResultMemory } from "./result_memory.ts";
 import type { KeptRollup } from "./rollup.ts";
-import { Groups, Tally } from "./tally.ts";
+import type { Entry } from "./sorted_runs.ts";
+import type { Kept } from "./tally.ts";
 
+/** How long a query may run. The time starts again whenever the query writes rows to a file. */
 const LONGEST_MS = 20_000;
 
-/**
- * The size limit of one query result, in data points. A point is one column's value in one row, or
- * one column's aggregates in one time interval. A text counts as one more point for every 128
- * characters.
- */
-const MOST_POINTS = 200_000;
-const MOST_POINTS_OF_ALL = 600_000;
-const CHARACTERS_OF_A_POINT = 128;
+type AggregateMemory = ResultMemory<(Kept | undefined)[], Aggregates>;
 
 export class TableQueries {
-  readonly #held = { points: 0 };
+  readonly #held: HeldPoints = { points: 0 };
 
+  /** @param folder the folder for temporary files, or undefined for the system's temporary folder */
   constructor(
     private readonly store: IngestStore,
     private readonly rollups: readonly (readonly KeptRollup[])[],
     private readonly clock: Pick<Clock, "monotonic">,
+    readonly folder: string | undefined,
   ) {}
 
   /**
-   * Runs a query and passes its result to `use`. All running queries share one memory limit, and
-   * the result counts against that limit until `use` has finished.
-   * @throws QueryLimitExceeded, StorageFailure
+   * Runs a query and returns its result, which the caller must dispose. All results share one
+   * memory limit.
+   * @param progress is called whenever a large query has finished another part of its work
+   * @throws QueryLimitExceeded, StorageFailure, TemporaryFileFailure
    */
-  async ask<T>(query: TableQuery, use: (answer: QueryResult) => Promise<T>): Promise<T> {
-    using inquiry = new Inquiry(query, this.store, this.clock, this.#held);
+  async ask(query: TableQuery, progress: () => void): Promise<QueryResult> {
+    const inquiry = new Inquiry(query, this.store, this.clock, this.#held, this.folder, progress);
     const { kind, every, table, zone } = query;
-    if (kind === "last") return await use(await inquiry.last());
-    if (every === undefined) return await use(await inquiry.readings());
-    return await use(await inquiry.figures(new Buckets(every, zone), this.rollups[table]));
+    try {
+      if (kind === "last") return await inquiry.last();
+      if (every === undefined) return await inquiry.readings();
+      return await inquiry.figures(new Buckets(every, zone), this.rollups[table]);
+    } catch (error) {
+      inquiry.discard();
+      throw error;
+    }
   }
 }
 
-class Inquiry implements Disposable {
+class Inquiry {
   readonly #scan: IngestScan;
-  readonly #deadline: number;
-  #points = 0;
+  #deadline: number;
+  #memory: (Disposable & { makeRoom(): Promise<boolean> }) | undefined;
 
   constructor(
     private readonly query: TableQuery,
     private readonly store: IngestStore,
     private readonly clock: Pick<Clock, "monotonic">,
-    private readonly held: { points: number },
+    private readonly held: HeldPoints,
+    private readonly folder: string | undefined,
+    private readonly progress: () => void,
   ) {
     const { choice, table, time, from, to, by, values } = query;
     this.#scan = {
@@ -75,45 +88,43 @@ class Inquiry implements Disposable {
     this.#deadline = clock.monotonic() + LONGEST_MS;
   }
 
-  [Symbol.dispose](): void {
-    this.#release();
+  /** Frees the rows that the query has collected. */
+  discard(): void {
+    this.#memory?.[Symbol.dispose]();
   }
 
   async last(): Promise<QueryResult> {
     const { by, values, skipsNull } = this.query;
     const scans = skipsNull ? values.map((value) => [value]) : [values];
-    const groups = new Groups<ScannedRow[]>(() => []);
+    const memory = this.#collect<ScannedRow[], NewestRows>(NewestRows);
     for (const [index, some] of scans.entries()) {
       const scan = {
         columns: [...by, ...some],
         newestBy: by,
         present: skipsNull ? some[0] : undefined,
       };
-      await this.#read({ ...this.#scan, ...scan }, (row) => {
-        const newest = groups.of(this.#groupOf(row));
-        if (newest[index] === undefined) this.#charge(row, some.length);
-        else if (inOrder(row, newest[index]) < 0) return;
-        newest[index] = row;
-      });
+      await this.#read(
+        { ...this.#scan, ...scan },
+        (row) => memory.collector.add(this.#groupOf(row), index, row),
+      );
     }
-    const rows = groups.sorted().values().map(([group, newest]) => {
+    return await resultOf(this.#scan.table, this.#scan.columns, memory, ([group, , , newest]) => {
       const time = Math.max(...newest.flatMap((row) => row[1]));
       const cells = scans.flatMap((_, index) => newest[index]?.slice(2 + by.length) ?? null);
-      return [time, ...group, ...cells] as const;
+      return [time, ...group, ...cells];
     });
-    return { source: this.#scan.table, columns: this.#scan.columns, rows };
   }
 
   async readings(): Promise<QueryResult> {
-    const groups = new Groups<ScannedRow[]>(() => []);
-    await this.#read(this.#scan, (row) => {
-      this.#charge(row);
-      groups.of(this.#groupOf(row)).push(row);
-    });
-    const rows = groups.sorted().values().flatMap(([, rows]) => rows.sort(inOrder)).map((
-      [, ...row],
-    ) => row);
-    return { source: this.#scan.table, columns: this.#scan.columns, rows };
+    const { table, columns } = this.#scan;
+    const memory = this.#collect<Cell[], EveryRow>(EveryRow);
+    await this.#read(this.#scan, (row) => memory.collector.add(this.#groupOf(row), row));
+    return await resultOf(
+      table,
+      columns,
+      memory,
+      ([group, time, , cells]) => [time, ...group, ...cells],
+    );
   }
 
   async figures(buckets: Buckets, rollups: readonly KeptRollup[]): Promise<QueryResult> {
@@ -125,13 +136,12 @@ class Inquiry implements Disposable {
         by.every((column) => rollup.by.includes(column)) &&
         values.every((column) => rollup.values.includes(column));
       if (choice === undefined || !serves || kept.filling) continue;
-      const tally = await kept.reading((state) => this.#fromRollup(buckets, kept, choice, state));
-      if (tally !== undefined) return this.#answerOf(rollup.name, tally);
-      this.#release();
+      const memory = await kept.reading((state) => this.#fromRollup(buckets, kept, choice, state));
+      if (memory !== undefined) return await this.#answerOf(rollup.name, memory);
     }
-    const tally = new Tally((group) => this.#charge(group));
-    await this.#read({ ...this.#scan, from, to }, this.#adding(tally, buckets));
-    return this.#answerOf(this.#scan.table, tally);
+    const memory: AggregateMemory = this.#collect(Aggregates);
+    await this.#read({ ...this.#scan, from, to }, this.#adding(memory.collector, buckets));
+    return await this.#answerOf(this.#scan.table, memory);
   }
 
   /**
@@ -147,12 +157,12 @@ class Inquiry implements Disposable {
     { rollup, buckets: stored }: KeptRollup,
     choice: RowChoice,
     { upTo, since = EARLIEST }: RollupState,
-  ): Promise<Tally | undefined> {
+  ): Promise<AggregateMemory | undefined> {
     const { time, by, values, from: first = EARLIEST, to: end = LATEST } = this.query;
     const from = first <= since ? since : stored.end(first - 1);
     const to = end >= LATEST ? LATEST : stored.start(end);
     if (from >= to) return undefined;
-    const tally = new Tally((group) => this.#charge(group));
+    const memory: AggregateMemory = this.#collect(Aggregates);
     const columns = [...by, ...figureColumns(values).map(({ name }) => name)];
     for await (
       const rows of this.#pieces({ ...choice, table: rollup.name, time: BUCKET, from, to, columns })
@@ -160,14 +170,14 @@ class Inquiry implements Disposable {
       for (const row of rows) {
         const bucket = buckets.start(row[1]);
         if (bucket !== buckets.start(stored.end(row[1]) - 1)) return undefined;
-        tally.addFigures({
+        memory.collector.tally.addFigures({
           group: this.#groupOf(row),
           bucket,
           figures: readFigures(row.slice(2 + by.length)),
         });
       }
     }
-    const add = this.#adding(tally, buckets);
+    const add = this.#adding(memory.collector, buckets);
     if (first < from) await this.#read({ ...this.#scan, to: from }, add);
     if (to < end) await this.#read({ ...this.#scan, from: to }, add);
     const fresh = {
@@ -179,30 +189,41 @@ class Inquiry implements Disposable {
     await this.#read({ ...this.#scan, ...fresh }, ([id, , at, ...cells]) => {
       if (typeof at === "number" && at >= from && at < to) add([id, at, ...cells]);
     });
-    return tally;
+    return memory;
   }
 
-  #adding(tally: Tally, buckets: Buckets): (row: ScannedRow) => void {
+  #adding(aggregates: Aggregates, buckets: Buckets): (row: ScannedRow) => void {
     const valuesAt = 2 + this.query.by.length;
     return (row) => {
       if (row[1] < EARLIEST || row[1] >= LATEST) return;
+      const { tally } = aggregates;
       tally.addRow(this.#groupOf(row), buckets.start(row[1]), row[0], row[1], row.slice(valuesAt));
     };
   }
 
-  #answerOf(source: string, tally: Tally): QueryResult {
+  #answerOf(source: string, memory: AggregateMemory): Promise<QueryResult> {
     const { by, values, figures: wanted } = this.query;
-    return {
-      source,
-      columns: [...by, ...values.flatMap((value) => wanted.map((figure) => `${value}_${figure}`))],
-      rows: tally.rows().map(({ bucket, group, figures }) =>
-        [
-          bucket,
-          ...group,
-          ...figures.flatMap((each) => wanted.map((name) => figureOf(each, name))),
-        ] as const
-      ),
-    };
+    const columns = values.flatMap((value) => wanted.map((figure) => `${value}_${figure}`));
+    return resultOf(source, [...by, ...columns], memory, ([group, bucket, , figures]) => [
+      bucket,
+      ...group,
+      ...figures.flatMap((each) => wanted.map((name) => figureOf(each, name))),
+    ]);
+  }
+
+  /** Starts an empty result, and frees the rows that the query has collected before. */
+  #collect<T, C extends Collector<T>>(kind: new (charge: Charge) => C): ResultMemory<T, C> {
+    this.discard();
+    const { query, held, folder } = this;
+    const memory = new ResultMemory<T, C>(
+      kind,
+      this.#scan.table,
+      query.values.length,
+      held,
+      folder,
+    );
+    this.#memory = memory;
+    return memory;
   }
 
   #groupOf(row: ScannedRow): Cell[] {
@@ -226,38 +247,31 @@ class Inquiry implements Disposable {
         );
       }
       yield rows;
+      if (!await this.#memory!.makeRoom()) continue;
+      this.#deadline = this.clock.monotonic() + LONGEST_MS;
+      this.progress();
     }
-  }
-
-  #charge(cells: readonly Cell[], values = this.query.values.length): void {
-    let points = values || 1;
-    for (const cell of cells) {
-      if (typeof cell === "string") points += Math.floor(cell.length / CHARACTERS_OF_A_POINT);
-    }
-    this.#points += points;
-    this.held.points += points;
-    if (this.#points > MOST_POINTS) {
-      throw new QueryLimitExceeded(
-        "size",
-        `the answer has more than ${MOST_POINTS} points; ask for a shorter span, fewer series, or wider buckets with every`,
-      );
-    }
-    if (this.held.points > MOST_POINTS_OF_ALL) {
-      throw new QueryLimitExceeded(
-        "room",
-        "too many large answers are being made at once; ask again",
-      );
-    }
-  }
-
-  #release(): void {
-    this.held.points -= this.#points;
-    this.#points = 0;
   }
 }
 
-function inOrder(a: ScannedRow, b: ScannedRow): number {
-  return a[1] - b[1] || a[0] - b[0];
+/** Ends a query, and returns a result that converts the collected entries with `rowOf`. */
+async function resultOf<T>(
+  source: string,
+  columns: readonly string[],
+  memory: ResultMemory<T, Collector<T>>,
+  rowOf: (entry: Entry<T>) => AnswerRow,
+): Promise<QueryResult> {
+  const entries = await memory.finish();
+  async function* batches() {
+    for await (const batch of entries) yield batch.map(rowOf);
+  }
+  return {
+    source,
+    columns,
+    batches: batches(),
+    large: memory.large,
+    [Symbol.dispose]: () => memory[Symbol.dispose](),
+  };
 }
 
 function figureOf(figures: Figures | undefined, name: Figure): number | null {

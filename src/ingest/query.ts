@@ -34,7 +34,8 @@ export interface TableQuery {
   readonly figures: readonly Figure[];
 }
 
-export interface QueryResult {
+/** The result of a query. It holds memory or a temporary file until it is disposed. */
+export interface QueryResult extends Disposable {
   /**
    * The name of the table that was read: either the queried table or one of its tables of
    * precomputed aggregates.
@@ -45,8 +46,13 @@ export interface QueryResult {
    * listed here.
    */
   readonly columns: readonly string[];
-  readonly rows: Iterable<readonly [time: number, ...cells: Cell[]]>;
+  /** The rows in sorted batches. They can be read only once. */
+  readonly batches: AsyncIterable<readonly AnswerRow[]>;
+  /** True if the rows are read from a temporary file. The result then holds little memory. */
+  readonly large: boolean;
 }
+
+export type AnswerRow = readonly [time: number, ...cells: Cell[]];
 
 /**
  * Thrown when a query exceeds its limit of size or time. No partial result is returned, because a

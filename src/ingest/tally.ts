@@ -21,19 +21,44 @@ export class Groups<T> {
 
   /** Returns the groups in SQL order: NULL, then numbers, then texts. */
   sorted(): (readonly [group: readonly Cell[], kept: T])[] {
-    const rank = (cell: Cell) => cell === null ? 0 : typeof cell === "number" ? 1 : 2;
-    return [...this.#all.values()].sort(([a], [b]) => {
-      const i = a.findIndex((cell, i) => cell !== b[i]);
-      return rank(a[i]) - rank(b[i]) || (a[i]! < b[i]! ? -1 : 1);
-    });
+    return [...this.#all.values()].sort(([a], [b]) => compareGroups(a, b));
   }
+}
+
+/** Compares the values of two rows' GROUP BY columns in SQL order: NULL, numbers, texts. */
+export function compareGroups(a: readonly Cell[], b: readonly Cell[]): number {
+  for (let i = 0; i < a.length; i++) {
+    if (a[i] !== b[i]) return rank(a[i]) - rank(b[i]) || (a[i]! < b[i]! ? -1 : 1);
+  }
+  return 0;
+}
+
+function rank(cell: Cell): number {
+  return cell === null ? 0 : typeof cell === "number" ? 1 : 2;
 }
 
 /**
  * The aggregates of one time interval, with the ids of its first and last rows. The ids break ties
  * between rows that have the same time.
  */
-type Kept = Figures & { firstId?: number; lastId?: number };
+export type Kept = Figures & { firstId?: number; lastId?: number };
+
+/** Adds the aggregates in `later` to those in `into`. Both lists have one item for each column. */
+export function combineFigures(into: (Kept | undefined)[], later: (Kept | undefined)[]): void {
+  later.forEach((other, i) => {
+    const kept = into[i];
+    if (kept === undefined || other === undefined) {
+      into[i] ??= other;
+      return;
+    }
+    const startsFirst = other.first_at - kept.first_at ||
+      (other.firstId ?? 0) - (kept.firstId ?? 0);
+    const endsLast = other.last_at - kept.last_at || (other.lastId ?? 0) - (kept.lastId ?? 0);
+    const { first, firstId } = startsFirst < 0 ? other : kept;
+    const { last, lastId } = endsLast >= 0 ? other : kept;
+    Object.assign(merged(kept, other)!, { first, firstId, last, lastId });
+  });
+}
 
 /**
  * Accumulates the aggregates of table rows in memory, separately for each GROUP BY group and time
@@ -47,8 +72,7 @@ export class Tally {
   readonly groups = new Groups(() => new Map<number, (Kept | undefined)[]>());
 
   /**
-   * @param grows called before a new time bucket is added to a group. It may throw to enforce a
-   *   size limit.
+   * @param grows called before a new time bucket is added to a group
    */
   constructor(private readonly grows?: (group: readonly Cell[]) => void) {}
 

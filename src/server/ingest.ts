@@ -2,8 +2,9 @@
  * Starts and stops ingest, the feature that writes published messages into SQL tables, and provides
  * its metrics.
  */
+import { dirname } from "node:path";
 import type { Broker } from "../broker/broker.ts";
-import type { IngestConfiguration } from "../config/configuration.ts";
+import type { IngestConfiguration, StorageConfiguration } from "../config/configuration.ts";
 import { Ingest } from "../ingest/ingest.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
 import type { Scrape } from "../operations/metrics/family.ts";
@@ -12,7 +13,10 @@ import type { Provider } from "../storage/contract.ts";
 export class IngestService {
   #ingest: Ingest | undefined;
 
-  constructor(private readonly configuration: IngestConfiguration) {}
+  constructor(
+    private readonly configuration: IngestConfiguration,
+    private readonly storage?: StorageConfiguration,
+  ) {}
 
   /**
    * Starts writing published messages into the configured SQL tables. Call it after storage is open
@@ -21,7 +25,15 @@ export class IngestService {
    */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { storage, routes } = this.configuration;
-    this.#ingest = new Ingest(this.configuration, providers.get(storage)!, broker.context);
+    // The system's temporary folder is often in memory, so the database's folder is preferred.
+    const provider = this.storage?.providers.get(storage);
+    const temporaryFolder = provider?.type === "sqlite" ? dirname(provider.filePath) : undefined;
+    this.#ingest = new Ingest(
+      this.configuration,
+      providers.get(storage)!,
+      broker.context,
+      temporaryFolder,
+    );
     await this.#ingest.join(broker.publisher);
     for (const { filter, table } of routes) {
       broker.context.log.info("publishes become rows of a table", { filter, table, storage });

@@ -85,7 +85,7 @@ export async function startBroker(
     );
   const ingest = configuration.ingest === undefined
     ? undefined
-    : new (await import("./ingest.ts")).IngestService(configuration.ingest);
+    : new (await import("./ingest.ts")).IngestService(configuration.ingest, configuration.storage);
   const bridges = configuration.bridges.length === 0
     ? undefined
     : new (await import("./bridges.ts")).BridgeService(configuration);

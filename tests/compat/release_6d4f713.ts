@@ -3,7 +3,18 @@ import { type Exception, fewer } from "./exception.ts";
 import { NOT_BLACK_BOX, SHARED_EXCEPTIONS } from "./first_two_releases.ts";
 import type { Release } from "./release.ts";
 
-const CHANGES_OF_THE_BROKER: readonly Exception[] = [];
+const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
+  file: "ingest/questions_test.ts",
+  reason: "input that is newly accepted",
+  detail: "An answer of more than 200,000 points is streamed, and is no longer refused.",
+  replace: [[
+    `[
+        "series?values=site,device,ts,value,note,topic,received_at",
+        /more than 200000 points; ask for/,
+      ],`,
+    "",
+  ]],
+}];
 
 const CHANGES_OF_THE_TESTS: readonly Exception[] = [
   fewer("crash/dead_letters_test.ts", "KILLS", "10", "3"),

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Buckets, Zone } from "../../src/platform/buckets.ts";
 import { type Random, seeded } from "../support/random.ts";
 import { until } from "../support/wait.ts";
+import { assertLargeAnswers, MANY_ROWS } from "./large_answers.ts";
 import { Plant, type Reading, readings } from "./plant.ts";
 
 const HOUR = 3_600_000;
@@ -174,7 +175,7 @@ Deno.test("N17 buckets follow the clocks and the calendar of their zone", () => 
   }
 });
 
-Deno.test("N18 text stays text in CSV, a bound ends a question by name, and twenty panels are served", async () => {
+Deno.test("N18 text stays text in CSV, a large answer arrives whole, and twenty panels are served", async () => {
   await using plant = await Plant.start({
     ingest: readings("index: [[note, ts], [device, ts, value]]"),
   });
@@ -192,13 +193,11 @@ Deno.test("N18 text stays text in CSV, a bound ends a question by name, and twen
   // Text that no well-formed string spells must not derail the walk through an index.
   await plant.publish(["q\ud800", "r\0a", "s"].map((note) => ["plant/a/x", { ts: T0, note }]));
   assert.equal((await plant.ask("last?by=note")).rows.length, 8);
-  plant.fill(30_000);
+  plant.sql("DELETE FROM readings");
+  plant.fill(MANY_ROWS);
+  await assertLargeAnswers(plant);
   for (
     const [query, says] of [
-      [
-        "series?values=site,device,ts,value,note,topic,received_at",
-        /more than 200000 points; ask for/,
-      ],
       ["series?every=1h&values=note", /values takes value/],
       ["series?by=doc", /by takes site, device/],
       ["series?every=hour", /every is no width/],

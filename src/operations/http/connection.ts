@@ -10,7 +10,7 @@ import type { Clock } from "../../platform/clock.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 import { type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
-import { encodeResponse, hasBody, readRequest, staysOpen } from "./wire.ts";
+import { encodeResponse, endsByClosing, hasBody, readRequest, staysOpen } from "./wire.ts";
 
 /**
  * The maximum size of the request line and headers. Scrapers send a few hundred bytes, and browsers
@@ -24,8 +24,8 @@ export const IDLE_MS = 75_000;
 /** How long the request line and headers may take to arrive, counted from their first byte. */
 export const HEAD_MS = 10_000;
 /**
- * The timeout for producing an HTTP response. Writing the response to the socket has a separate
- * timeout of the same length.
+ * The timeout for producing an HTTP response. Writing each piece of the response to the socket has
+ * a separate timeout of the same length.
  */
 export const ANSWER_MS = 30_000;
 
@@ -97,14 +97,15 @@ export class HttpConnection {
       await this.#passOver();
       return false;
     }
-    const open = staysOpen(request.head);
     let unread = hasBody(request.head);
     const body = async () => {
       const read = await this.#readBody(request.head);
       unread = "status" in read;
       return read;
     };
-    const response = await this.#answer({ ...request, body });
+    const progress = () => this.#within(ANSWER_MS);
+    const response = await this.#answer({ ...request, body, progress });
+    const open = staysOpen(request.head) && !endsByClosing(response, request.head);
     await this.#write(response, request.head, open);
     if (unread) await this.#passOver();
     return open;
@@ -183,9 +184,22 @@ export class HttpConnection {
     request: RequestHead | undefined,
     open: boolean,
   ): Promise<void> {
-    this.#within(ANSWER_MS);
     const now = new Date(toMilliseconds(this.on.clock.wall()));
-    await this.link.write(encodeResponse(response, request, open, now));
+    let writing = false;
+    try {
+      for await (const piece of encodeResponse(response, request, open, now)) {
+        this.#within(ANSWER_MS);
+        writing = true;
+        await this.link.write(piece);
+        writing = false;
+      }
+    } catch (error) {
+      // A failed write only means that the client has left. Any other error comes from the body.
+      if (!writing) this.on.failed(error);
+      throw error;
+    } finally {
+      if (!(response.body instanceof Uint8Array)) response.body.close();
+    }
   }
 
   /**

@@ -13,6 +13,8 @@ export interface HttpRequest {
    * this.
    */
   body(): Promise<Uint8Array | BadRequest>;
+  /** Restarts the timeout for producing the response. A route calls this while long work goes on. */
+  progress(): void;
 }
 
 /**
@@ -22,10 +24,19 @@ export interface HttpRequest {
 export interface HttpResponse {
   readonly status: number;
   readonly contentType: string;
-  readonly body: Uint8Array;
+  readonly body: Uint8Array | BodyStream;
   /** The gzip-compressed body, for clients that accept it. */
   readonly gzipped?: Uint8Array;
   readonly headers?: readonly (readonly [name: string, value: string])[];
+}
+
+/** A response body that is sent in pieces, as fast as the client reads them. */
+export interface BodyStream {
+  /** The size of the body in bytes, or undefined if the size is not known in advance. */
+  readonly length: number | undefined;
+  readonly pieces: AsyncIterable<Uint8Array>;
+  /** Frees the body. The connection calls this once, whether or not the body was sent. */
+  close(): void;
 }
 
 const encoder = new TextEncoder();

@@ -2,8 +2,11 @@
  * Validates HTTP/1.1 requests and encodes responses (RFC 9112). Only the features that the broker's
  * monitoring server needs are implemented.
  */
+import { Buffer } from "node:buffer";
 import { type BadRequest, listed, type RequestHead, single } from "../../listeners/request_head.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
+
+const BYTES_A_WRITE = 128 * 1024;
 
 const REASONS: ReadonlyMap<number, string> = new Map([
   [200, "OK"],
@@ -29,7 +32,9 @@ const REASONS: ReadonlyMap<number, string> = new Map([
  * Checks the HTTP version, Host header and target, and returns the request or the reason to refuse
  * it. HTTP/1.0 needs no Host.
  */
-export function readRequest(head: RequestHead): Omit<HttpRequest, "body"> | BadRequest {
+export function readRequest(
+  head: RequestHead,
+): Omit<HttpRequest, "body" | "progress"> | BadRequest {
   if (head.version !== "1.1" && head.version !== "1.0") {
     return { status: 505, reason: "this listener speaks HTTP/1.1" };
   }
@@ -88,19 +93,33 @@ export function acceptsGzip(head: RequestHead): boolean {
   return byWildcard;
 }
 
-/** Encodes a response into bytes. `request` is undefined if the request could not be parsed. */
-export function encodeResponse(
+/**
+ * Returns true if the end of the response's body can be marked only by closing the connection.
+ * HTTP/1.0 has no other way to end a body of unknown size.
+ */
+export function endsByClosing({ body }: HttpResponse, request: RequestHead): boolean {
+  return body.length === undefined && request.version === "1.0";
+}
+
+/**
+ * Encodes a response, and yields it in pieces for the socket. `request` is undefined if the request
+ * could not be parsed.
+ */
+export async function* encodeResponse(
   response: HttpResponse,
   request: RequestHead | undefined,
   open: boolean,
   now: Date,
-): Uint8Array {
+): AsyncGenerator<Uint8Array> {
   const zip = response.gzipped !== undefined && request !== undefined && acceptsGzip(request);
   const body = zip ? response.gzipped! : response.body;
+  const chunked = body.length === undefined && request?.version === "1.1";
+  const sized = body.length !== undefined && response.status !== 204;
   let head = `HTTP/1.1 ${response.status} ${REASONS.get(response.status) ?? ""}\r\n` +
     `Date: ${now.toUTCString()}\r\n` +
     `Content-Type: ${response.contentType}\r\n` +
-    (response.status === 204 ? "" : `Content-Length: ${body.length}\r\n`) +
+    (sized ? `Content-Length: ${body.length}\r\n` : "") +
+    (chunked ? "Transfer-Encoding: chunked\r\n" : "") +
     "Cache-Control: no-store\r\n" +
     "X-Content-Type-Options: nosniff\r\n";
   if (response.gzipped !== undefined) head += "Vary: Accept-Encoding\r\n";
@@ -109,9 +128,19 @@ export function encodeResponse(
   if (!open) head += "Connection: close\r\n";
   else if (request?.version === "1.0") head += "Connection: keep-alive\r\n";
   head += "\r\n";
-  const bare = request?.method === "HEAD";
-  const bytes = new Uint8Array(head.length + (bare ? 0 : body.length));
-  new TextEncoder().encodeInto(head, bytes);
-  if (!bare) bytes.set(body, head.length);
-  return bytes;
+  if (request?.method === "HEAD") return yield Buffer.from(head);
+  // The head is written together with the first piece, so that a small response is one packet.
+  let before: Uint8Array[] = [Buffer.from(head)];
+  for await (const whole of body instanceof Uint8Array ? [body] : body.pieces) {
+    for (let at = 0; at < whole.length; at += BYTES_A_WRITE) {
+      const piece = whole.subarray(at, at + BYTES_A_WRITE);
+      const framed = chunked
+        ? [Buffer.from(`${piece.length.toString(16)}\r\n`), piece, Buffer.from("\r\n")]
+        : [piece];
+      yield Buffer.concat([...before, ...framed]);
+      before = [];
+    }
+  }
+  if (chunked) before.push(Buffer.from("0\r\n\r\n"));
+  if (before.length > 0) yield Buffer.concat(before);
 }

@@ -9,6 +9,7 @@ import type { QueryResult } from "../../ingest/query.ts";
 import { EARLIEST, LATEST, type Zone } from "../../platform/buckets.ts";
 import type { Cell } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../http/message.ts";
+import type { Spool } from "../http/spool.ts";
 
 /** The number of characters that are formatted before yielding to the event loop. */
 const CHARACTERS_A_TURN = 64 * 1024;
@@ -20,10 +21,30 @@ export interface Presentation {
   readonly csv: boolean;
 }
 
+/**
+ * Returns the response for a query result, and takes over the duty to dispose the result.
+ *
+ * A result in a temporary file is formatted while the client reads. A result in memory is formatted
+ * at once, because its text takes much less memory than its rows.
+ */
 export async function answerResponse(
   answer: QueryResult,
-  { table, types, zone, csv }: Presentation,
+  presentation: Presentation,
+  spool: Spool,
 ): Promise<HttpResponse> {
+  const contentType = presentation.csv ? "text/csv; charset=utf-8" : "application/json";
+  const pieces = textOf(answer, presentation);
+  const close = () => answer[Symbol.dispose]();
+  const body = answer.large
+    ? { length: undefined, pieces, close }
+    : await spool.store(presentation.table, pieces).finally(close);
+  return { status: 200, contentType, body };
+}
+
+async function* textOf(
+  answer: QueryResult,
+  { table, types, zone, csv }: Presentation,
+): AsyncGenerator<Uint8Array> {
   const columns = [answer.columns.includes("time") ? "_time" : "time", ...answer.columns];
   const isTime = columns.map((column, i) => i === 0 || types.get(column) === "TIMESTAMP");
   const keys = columns.map((column) => `${JSON.stringify(column)}:`);
@@ -31,29 +52,26 @@ export async function answerResponse(
     isTime[i] && typeof cell === "number" && cell >= EARLIEST && cell < LATEST
       ? zone.text(cell)
       : cell;
-  const parts: Uint8Array[] = [];
   let text = csv
     ? `${columns}\r\n`
     : `${JSON.stringify({ table, source: answer.source }).slice(0, -1)},"rows":[`;
   let returned = 0;
-  for (const row of answer.rows) {
-    const cells = row.map(shown);
-    if (csv) text += `${cells.map(csvCell)}\r\n`;
-    else {text += `${returned > 0 ? "," : ""}{${
-        cells.map((cell, i) => keys[i] + JSON.stringify(cell))
-      }}`;}
-    returned++;
-    if (text.length < CHARACTERS_A_TURN) continue;
-    parts.push(Buffer.from(text));
-    text = "";
-    await nextTurn();
+  for await (const rows of answer.batches) {
+    for (const row of rows) {
+      const cells = row.map(shown);
+      if (csv) text += `${cells.map(csvCell)}\r\n`;
+      else {
+        const fields = cells.map((cell, i) => keys[i] + JSON.stringify(cell));
+        text += `${returned > 0 ? "," : ""}{${fields}}`;
+      }
+      returned++;
+      if (text.length < CHARACTERS_A_TURN) continue;
+      yield Buffer.from(text);
+      text = "";
+      await nextTurn();
+    }
   }
-  parts.push(Buffer.from(csv ? text : `${text}],"returned":${returned}}`));
-  return {
-    status: 200,
-    contentType: csv ? "text/csv; charset=utf-8" : "application/json",
-    body: Buffer.concat(parts),
-  };
+  yield Buffer.from(csv ? text : `${text}],"returned":${returned}}`);
 }
 
 /**

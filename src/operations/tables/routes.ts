@@ -11,6 +11,7 @@ import { QueryLimitExceeded } from "../../ingest/query.ts";
 import { EVERY_ROW } from "../../ingest/removal.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
+import { TemporaryFileFailure } from "../../platform/temporary_file.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Actions } from "../actions.ts";
 import {
@@ -19,6 +20,7 @@ import {
   jsonResponse,
   textResponse,
 } from "../http/message.ts";
+import { Spool } from "../http/spool.ts";
 import type { HttpRoute } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { BadParameter, readChoice, readFilter, readTableQuery, single } from "./parameters.ts";
@@ -32,6 +34,8 @@ import type { TopicsRoute } from "../topics/route.ts";
 const ANSWER_WITHIN_MS = 20_000;
 
 export class TableRoutes {
+  readonly #spool: Spool;
+
   /**
    * @param ingest the SQL tables that store published messages, or undefined if none is configured
    */
@@ -40,7 +44,9 @@ export class TableRoutes {
     private readonly ingest: Ingest | undefined,
     private readonly actions: Actions,
     private readonly topics: TopicsRoute | undefined,
-  ) {}
+  ) {
+    this.#spool = new Spool(ingest?.queries.folder);
+  }
 
   /**
    * The HTTP route that reads or deletes rows of an ingest table (an SQL table of published
@@ -86,7 +92,11 @@ export class TableRoutes {
     }
     const now = toMilliseconds(this.broker.context.clock.wall());
     if (kind === undefined) {
-      return rowsResponse(name, await ingest.store.query(readQuery(place, table, query, now)));
+      return rowsResponse(
+        name,
+        await ingest.store.query(readQuery(place, table, query, now)),
+        this.#spool,
+      );
     }
     if (kind !== "last" && kind !== "series") {
       return textResponse(404, "a table is asked for last or series\n");
@@ -103,7 +113,8 @@ export class TableRoutes {
       zone: tableQuery.zone,
       csv: format === "csv",
     };
-    return await ingest.queries.ask(tableQuery, (answer) => answerResponse(answer, presentation));
+    const answer = await ingest.queries.ask(tableQuery, () => request.progress());
+    return await answerResponse(answer, presentation, this.#spool);
   }
 
   #eraseTopics(request: HttpRequest, operator: string | undefined): Promise<HttpResponse> {
@@ -159,6 +170,7 @@ async function answered(answer: () => Promise<HttpResponse>): Promise<HttpRespon
     if (error instanceof StorageFailure) {
       return textResponse(503, `the table cannot be read: ${error.message}\n`);
     }
+    if (error instanceof TemporaryFileFailure) return textResponse(503, `${error.message}\n`);
     if (error instanceof BadParameter) return textResponse(400, `${error.message}\n`);
     if (!(error instanceof QueryLimitExceeded)) throw error;
     const again = error.bound === "room" ? [["Retry-After", "1"] as const] : [];

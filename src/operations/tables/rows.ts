@@ -14,6 +14,7 @@ import type {
   IngestTable,
 } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../http/message.ts";
+import type { Spool } from "../http/spool.ts";
 import { BadParameter, boundOf, conditionOf, MOST_CONDITIONS, single } from "./parameters.ts";
 
 const ROWS = 100;
@@ -78,7 +79,11 @@ function placeOf(text: string): IngestPlace {
  * Builds the JSON response with a table's rows. The stored JSON payloads are copied into the
  * response as text, because parsing them would round large numbers.
  */
-export function rowsResponse(table: string, { rows, next }: IngestAnswer): HttpResponse {
+export async function rowsResponse(
+  table: string,
+  { rows, next }: IngestAnswer,
+  spool: Spool,
+): Promise<HttpResponse> {
   const list = rows.map(rowOf).join(",");
   const where = next === undefined ? null : `${next.receivedAt}.${next.id}`;
   const text = `{"table":${JSON.stringify(table)},"rows":[${list}],"returned":${rows.length},` +
@@ -86,7 +91,7 @@ export function rowsResponse(table: string, { rows, next }: IngestAnswer): HttpR
   return {
     status: 200,
     contentType: "application/json",
-    body: new TextEncoder().encode(text),
+    body: await spool.store(table, [new TextEncoder().encode(text)]),
   };
 }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { assertLargeAnswers, MANY_ROWS } from "../../ingest/large_answers.ts";
 import { Plant, type Reading, readings } from "../../ingest/plant.ts";
 import { assertRemovesInPieces } from "../../ingest/removal_in_pieces.ts";
 import { WITH_COLUMNS } from "../../storage/sqlite/support/ingest.ts";
@@ -50,6 +51,18 @@ Deno.test("Q1 questions, rollups and a deletion over HTTP come to the same as on
   };
   assert.deepEqual(...await Promise.all([answersOf(server.url), answersOf()]));
   assert.deepEqual(await findingsIn(server, "saguin"), []);
+});
+
+Deno.test("Q1 N18 an answer that is too large for memory arrives whole", async () => {
+  await using server = await Server.start();
+  await using plant = await Plant.start({ ingest: readings(), url: server.url });
+  await server.sql(
+    "saguin",
+    `INSERT INTO readings (_topic, _received_at, doc, device, ts, value)
+    SELECT 'plant/a/d' || i % 12, i, '{}', 'd' || i % 12, 1767225600000 + 1000 * i, i % 97
+    FROM generate_series(${MANY_ROWS}, 1, -1) i`,
+  );
+  await assertLargeAnswers(plant);
 });
 
 Deno.test("Q1 N21 a deletion goes through a table piece by piece", async () => {

@@ -1,0 +1,87 @@
+/** Collects the rows that a query reads, in the form that each kind of query needs. */
+import type { Cell, ScannedRow } from "../storage/ingest.ts";
+import type { Entry } from "./sorted_runs.ts";
+import { combineFigures, Groups, type Kept, Tally } from "./tally.ts";
+
+/** Holds one part of a query's result in memory. */
+export interface Collector<T> {
+  /** Returns the collected entries in sorted order, and empties the collector. */
+  take(): Iterable<Entry<T>>;
+  /** Adds `later` to `into`. Both belong to the same result row, but to different parts. */
+  combine(into: T, later: T): void;
+}
+
+/** Counts the memory of a new entry with the given cells, of which `values` are data points. */
+export type Charge = (cells: readonly Cell[], values?: number) => void;
+
+/** Collects every row, for a time series without aggregates. */
+export class EveryRow implements Collector<Cell[]> {
+  #groups = new Groups<ScannedRow[]>(() => []);
+
+  constructor(private readonly charge: Charge) {}
+
+  add(group: readonly Cell[], row: ScannedRow): void {
+    this.charge(row);
+    this.#groups.of(group).push(row);
+  }
+
+  take(): Iterable<Entry<Cell[]>> {
+    const sorted = this.#groups.sorted();
+    this.#groups = new Groups(() => []);
+    return sorted.values().flatMap(([group, rows]) =>
+      rows.sort(inOrder).values().map((row) =>
+        [group, row[1], row[0], row.slice(2 + group.length)] as const
+      )
+    );
+  }
+
+  /** Does nothing, because a scan returns each row only once. */
+  combine(): void {}
+}
+
+/** Collects the newest row of each group, separately for each of the query's scans. */
+export class NewestRows implements Collector<ScannedRow[]> {
+  #groups = new Groups<ScannedRow[]>(() => []);
+
+  constructor(private readonly charge: Charge) {}
+
+  add(group: readonly Cell[], scan: number, row: ScannedRow): void {
+    const newest = this.#groups.of(group);
+    if (newest[scan] === undefined) this.charge(row, row.length - 2 - group.length);
+    keepNewer(newest, scan, row);
+  }
+
+  take(): Iterable<Entry<ScannedRow[]>> {
+    const sorted = this.#groups.sorted();
+    this.#groups = new Groups(() => []);
+    return sorted.values().map(([group, newest]) => [group, 0, 0, newest] as const);
+  }
+
+  combine(into: ScannedRow[], later: ScannedRow[]): void {
+    later.forEach((row, scan) => keepNewer(into, scan, row));
+  }
+}
+
+/** Collects the aggregates of each group and time interval. */
+export class Aggregates implements Collector<(Kept | undefined)[]> {
+  tally: Tally;
+  readonly combine = combineFigures;
+
+  constructor(private readonly charge: Charge) {
+    this.tally = new Tally(charge);
+  }
+
+  take(): Iterable<Entry<(Kept | undefined)[]>> {
+    const rows = this.tally.rows();
+    this.tally = new Tally(this.charge);
+    return rows.map(({ group, bucket, figures }) => [group, bucket, 0, [...figures]] as const);
+  }
+}
+
+function keepNewer(newest: ScannedRow[], scan: number, row: ScannedRow): void {
+  if (newest[scan] === undefined || inOrder(row, newest[scan]) >= 0) newest[scan] = row;
+}
+
+function inOrder(a: ScannedRow, b: ScannedRow): number {
+  return a[1] - b[1] || a[0] - b[0];
+}

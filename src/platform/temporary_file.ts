@@ -1,0 +1,87 @@
+/** Temporary files for data that is too large to keep in memory. */
+import { statfs } from "node:fs/promises";
+import { dirname } from "node:path";
+import { errorText } from "./log.ts";
+
+/** Thrown when a temporary file cannot be created, written or read. */
+export class TemporaryFileFailure extends Error {}
+
+/** The total size of the temporary files that this process has open. */
+let bytesOfAllFiles = 0;
+
+/**
+ * A file that is written at its end and read at any position. The file's name is removed at once,
+ * so the operating system frees the space even if the process is killed.
+ *
+ * All temporary files together take at most half of the free disk space. The other half stays free
+ * for the broker's stored data.
+ */
+export class TemporaryFile implements Disposable {
+  #size = 0;
+  #closed = false;
+
+  private constructor(private readonly file: Deno.FsFile, private readonly folder: string) {}
+
+  /** @param folder the folder for the file, or undefined for the system's temporary folder */
+  static async create(folder: string | undefined): Promise<TemporaryFile> {
+    try {
+      const path = await Deno.makeTempFile({ dir: folder, prefix: ".saguin-" });
+      try {
+        return new TemporaryFile(await Deno.open(path, { read: true, write: true }), dirname(path));
+      } finally {
+        await Deno.remove(path);
+      }
+    } catch (error) {
+      throw failure(error);
+    }
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Writes `bytes` at the end of the file. No other read or write of the file may be pending. */
+  async append(bytes: Uint8Array): Promise<void> {
+    try {
+      const { bavail, bsize } = await statfs(this.folder);
+      if (bytesOfAllFiles + 2 * bytes.length > bavail * bsize) {
+        throw new Error(`${this.folder} has too little free space`);
+      }
+      this.file.seekSync(this.#size, Deno.SeekMode.Start);
+      this.#size += bytes.length;
+      bytesOfAllFiles += bytes.length;
+      for (let at = 0; at < bytes.length;) at += await this.file.write(bytes.subarray(at));
+    } catch (error) {
+      throw failure(error);
+    }
+  }
+
+  /** Reads `length` bytes from `position`. No other read or write of the file may be pending. */
+  async read(position: number, length: number): Promise<Uint8Array> {
+    try {
+      const bytes = new Uint8Array(length);
+      this.file.seekSync(position, Deno.SeekMode.Start);
+      for (let at = 0; at < length;) {
+        const count = await this.file.read(bytes.subarray(at));
+        if (count === null) throw new Error("the file ended early");
+        at += count;
+      }
+      return bytes;
+    } catch (error) {
+      throw failure(error);
+    }
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    bytesOfAllFiles -= this.#size;
+    this.file.close();
+  }
+}
+
+function failure(cause: unknown): TemporaryFileFailure {
+  return new TemporaryFileFailure(`a temporary file cannot be used: ${errorText(cause)}`, {
+    cause,
+  });
+}
