@@ -3,6 +3,7 @@ import type { BridgeConfiguration } from "../config/bridges.ts";
 import { PacketType } from "../mqtt/packet.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { Headers, Message } from "../storage/record.ts";
+import { isSystem } from "../topics/filter.ts";
 import { DISCONNECT } from "./client/client_packets.ts";
 import {
   type ConnectionEvents,
@@ -14,6 +15,7 @@ import type { Incoming, PeerAcknowledgement } from "./client/server_packets.ts";
 import { Inbox } from "./inbound/inbox.ts";
 import { PeerSubscriptions } from "./inbound/subscriptions.ts";
 import { retainedText } from "./notes.ts";
+import { Notification } from "./notification.ts";
 import type { BridgeLane } from "./outbound/lane.ts";
 import { BridgeOutbox } from "./outbound/outbox.ts";
 import { OutboundRule } from "./outbound/rule.ts";
@@ -66,6 +68,7 @@ export class Bridge implements ConnectionEvents {
   changedAt: number;
   #connection: PeerConnection | undefined;
   readonly #status: BridgeLane;
+  readonly #notification: Notification;
   #announcing = false;
   readonly #said = new Set<string>();
   #carriedBefore = 0;
@@ -90,6 +93,7 @@ export class Bridge implements ConnectionEvents {
     this.subscriptions = new PeerSubscriptions(this.deps, home);
     this.retry = new Retry(settings, context.timers, () => this.#connect());
     this.changedAt = context.clock.monotonic();
+    this.#notification = new Notification(this.deps, broker);
     this.#status = this.outbox.lane(settings.statusTopic ?? "", false);
   }
 
@@ -98,6 +102,8 @@ export class Bridge implements ConnectionEvents {
    * @throws StorageFailure
    */
   async open(): Promise<void> {
+    // Restored sessions may subscribe to the topic under `$SYS`, so it must exist before them.
+    if (isSystem(this.deps.settings.notificationTopic ?? "")) this.#notification.show("0");
     await this.subscriptions.load();
     await this.inbox.load();
     for (const settings of this.deps.settings.rules) {
@@ -114,6 +120,7 @@ export class Bridge implements ConnectionEvents {
       this.#tick();
       this.deps.context.timers.after(TICK_MS, tick);
     };
+    this.#notification.show("0");
     tick();
     this.#connect();
   }
@@ -147,6 +154,7 @@ export class Bridge implements ConnectionEvents {
   }
 
   #tick(): void {
+    this.#notification.tick();
     for (const { sources } of this.rules) for (const source of sources) source.tick();
   }
 
@@ -246,6 +254,7 @@ export class Bridge implements ConnectionEvents {
   #change(connected: boolean): number {
     const before = this.changedAt;
     this.deps.connected = connected;
+    this.#notification.show(connected ? "1" : "0");
     this.changedAt = this.deps.context.clock.monotonic();
     return Math.round(this.changedAt - before);
   }

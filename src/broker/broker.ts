@@ -60,6 +60,7 @@ export class Broker {
   readonly shares: Shares;
   readonly groups: ConsumerGroups;
   readonly budgets: PublishBudgets;
+  readonly system: SystemTopics;
   readonly #subscriptions: Subscriptions;
   readonly #control: ControlTopics;
   readonly #broadcastLog: BroadcastLog;
@@ -124,9 +125,7 @@ export class Broker {
     );
     const { sysIntervalMs } = configuration.mqtt;
     const counted = { sessions: () => this.sessions.values(), retained: () => retained.size() };
-    const system = sysIntervalMs === undefined
-      ? undefined
-      : new SystemTopics(context, sysIntervalMs, broadcast, counted);
+    const system = this.system = new SystemTopics(context, sysIntervalMs, broadcast, counted);
     const joins = new Joins(context, this.routes, broadcast, shares, {
       store: retained,
       order: broadcast.order,

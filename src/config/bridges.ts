@@ -23,6 +23,8 @@ export interface BridgeConfiguration extends Fields<"bridges.*"> {
    */
   readonly level: 4 | 5 | undefined;
   readonly maxQos: 1 | 2;
+  /** The local topic that shows whether the link is up, or undefined if there is no such topic. */
+  readonly notificationTopic: string | undefined;
   /**
    * The rules that say which topics the bridge forwards, in the order of the configuration file. A
    * filter such as `a/{b,c}` gives one rule for each alternative.
@@ -38,6 +40,8 @@ export interface BridgeRule {
    * forwards in both directions.
    */
   readonly topic: string | undefined;
+  /** True if the rule also forwards the messages that other bridges of this broker received. */
+  readonly relay: boolean;
   /**
    * The stored buffer for messages that wait to be sent to the remote broker: its name and its size
    * limit. Undefined if the bridge rule has no buffer.
@@ -57,8 +61,16 @@ export function resolveBridge(bridge: Block): BridgeConfiguration {
     peer: parsePeer(bridge.text("peer")!),
     level: version === "auto" ? undefined : version === "5" ? 5 : 4,
     maxQos: bridge.number("max_qos") === 1 ? 1 : 2,
+    notificationTopic: notificationTopicOf(bridge),
     rules: bridge.list("topics").flatMap((row) => resolveRules(bridge, row)),
   };
+}
+
+function notificationTopicOf(bridge: Block): string | undefined {
+  const written = bridge.text("notification_topic");
+  if (written !== undefined) return written === "none" ? undefined : written;
+  // A topic name must not contain a wildcard, but a client id may.
+  return `$SYS/broker/connection/${bridge.text("client_id")!.replace(/[+#]/g, "_")}/state`;
 }
 
 function resolveRules(bridge: Block, row: Block): BridgeRule[] {
@@ -68,6 +80,7 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
     direction,
     filter,
     topic: row.text("topic"),
+    relay: row.flag("relay") === true,
     keep: direction === "in" || bytes === undefined
       ? undefined
       : { store: keptStore(bridge.name, filter), bytes },

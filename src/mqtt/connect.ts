@@ -1,3 +1,4 @@
+import { greets } from "../broker/publishing/relays.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import type { ListenerConnectRules } from "../config/configuration.ts";
@@ -90,6 +91,7 @@ export function admitConnect(
       access: undefined,
       level,
       cleanStart: packet.cleanStart,
+      bridge: packet.bridge === true || greets(packet.userProperties),
       expiry: level === 5 ? packet.sessionExpiry ?? 0 : packet.cleanStart ? 0 : NEVER_SECONDS,
       receiveMaximum: packet.receiveMaximum ?? LARGEST_RECEIVE_MAXIMUM,
       will: will === undefined || isSystem(will.topic) ? undefined : storedWill(will),

@@ -267,10 +267,10 @@ function collectChannelStats(channel: Channel, settings: Settings): ChannelStats
   switch (channel.kind) {
     case "append": {
       const { store, retentionRemoved, positionsLost } = channel;
-      const lowestPosition = store.lowestPosition();
-      const passed = lowestPosition < store.floor()
-        ? Iterator.from(store.readers()).find(([, offset]) => offset === lowestPosition)
-        : undefined;
+      const slowest = channel.slowestReader();
+      // If only removed bridge rules have positions, no record waits for a reader.
+      const lowestPosition = slowest?.[1] ?? (channel.readerCount === 0 ? 0 : store.next());
+      const passed = lowestPosition < store.floor() ? slowest : undefined;
       return {
         ...base,
         type: "append",

@@ -95,8 +95,8 @@ class AclReader {
     private readonly aclContext: AclContext,
     private readonly findings: Findings,
   ) {
-    const { channels, limits, mqtt } = aclContext;
-    const systemTopics = mqtt.sysIntervalMs !== undefined;
+    const { bridges, channels, limits, mqtt } = aclContext;
+    const systemTopics = mqtt.sysIntervalMs !== undefined || bridges.length > 0;
     this.#rules = new RuleReader(
       { channels, maxTopicLevels: limits.maxTopicLevels, systemTopics },
       findings,

@@ -30,6 +30,11 @@ export interface BridgeSource {
   tick(): void;
 }
 
+/** Returns true if the bridge named `bridge` has received `message` from its peer. */
+export function cameOver(bridge: string, { bridge: mark }: Message): boolean {
+  return mark.startsWith(bridge) && (mark.length === bridge.length || mark[bridge.length] === "@");
+}
+
 /**
  * One outbound bridge rule. It decides which messages to forward and maps their topics for the
  * peer.
@@ -70,9 +75,19 @@ export class OutboundRule {
    */
   takes(message: Message): boolean {
     if (!this.carries(message.topic)) return false;
-    if (this.relays.mayLeave(message)) return true;
+    if (this.mayLeave(message)) return true;
     this.deps.loopsSkipped++;
     return false;
+  }
+
+  /**
+   * Returns true if forwarding `message` cannot cause a loop. A relay rule forwards a message that
+   * another bridge has received, unless the message has passed through this broker before.
+   */
+  mayLeave(message: Message): boolean {
+    if (this.relays.mayLeave(message)) return true;
+    return this.settings.relay && !cameOver(this.deps.settings.name, message) &&
+      !this.relays.returned(message.bridge);
   }
 
   /** Returns true if this is the first outbound rule of its bridge that matches `topic`. */

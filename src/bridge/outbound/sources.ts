@@ -30,6 +30,7 @@ export async function openSources(
   for (const channel of routes.touched(filter)) {
     if (channel.kind === "append") {
       const source = await LogSource.open(rule, readable(rule, channel), outbox.lane(filter, true));
+      channel.bridgeReaders.add(rule.reader);
       channel.watch([filter], () => source.fill());
       rule.sources.push(source);
     } else if (channel.kind === "latest") {

@@ -23,22 +23,37 @@ export interface SystemTopicSources {
 /**
  * Publishes the `$SYS/broker` topics that dashboards for mosquitto read. They behave like retained
  * QoS 0 messages but are never stored. No value is computed before the first client subscribes.
+ * The states of bridges are also published here, even if `sys_interval` is not set.
  */
 export class SystemTopics {
   readonly #startedAt: number;
   /** The last value that was sent to all subscribers of each topic. */
   readonly #lastSent = new Map<string, string>();
   #values: [topic: string, value: string][] = [];
+  /** The values that other components have set, by topic. */
+  readonly #given = new Map<string, string>();
   #countedAt = -Infinity;
   #timer: Timer | undefined;
 
   constructor(
     private readonly context: Context,
-    private readonly intervalMs: number,
+    private readonly intervalMs: number | undefined,
     private readonly broadcast: Broadcast,
     private readonly counted: SystemTopicSources,
   ) {
     this.#startedAt = context.clock.monotonic();
+  }
+
+  /** True if the broker publishes any topic under `$SYS`. */
+  get exist(): boolean {
+    return this.intervalMs !== undefined || this.#given.size > 0;
+  }
+
+  /** Sets the value of a `$SYS` topic and sends it to the subscribers. An empty value deletes it. */
+  set(topic: string, value: string): void {
+    if (value === "") this.#given.delete(topic);
+    else this.#given.set(topic, value);
+    this.broadcast.deliver(messageOf(topic, value), this.broadcast.subscribers(topic));
   }
 
   /**
@@ -46,6 +61,7 @@ export class SystemTopics {
    * publishes the `$SYS` values that have changed.
    */
   watched(): void {
+    if (this.intervalMs === undefined) return;
     this.#timer ??= this.context.timers.after(this.intervalMs, () => {
       this.#timer = undefined;
       this.watched();
@@ -62,7 +78,7 @@ export class SystemTopics {
     const own = filters.filter(isSystem);
     if (own.length === 0) return;
     const fresh = this.context.clock.monotonic() - this.#countedAt < FRESH_MS;
-    for (const [topic, value] of fresh ? this.#values : this.#count()) {
+    for (const [topic, value] of [...fresh ? this.#values : this.#count(), ...this.#given]) {
       const message = messageOf(topic, value);
       const grant = session.grant(message);
       if (grant === undefined || !own.some((filter) => matches(filter, topic))) continue;
@@ -72,6 +88,7 @@ export class SystemTopics {
   }
 
   #count(): readonly [topic: string, value: string][] {
+    if (this.intervalMs === undefined) return [];
     const { clock, counters } = this.context;
     let total = 0;
     let connected = 0;

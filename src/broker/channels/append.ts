@@ -47,6 +47,8 @@ export class AppendChannel {
   /** The number of times that retention deleted records before a subscriber had read them. */
   positionsLost = 0;
   readonly tail = new Tail();
+  /** The reader names of the configured bridge rules that forward this channel. */
+  readonly bridgeReaders = new Set<string>();
   /**
    * The lowest offset at which a new consumer group may start. It is set only if the channel was
    * upgraded from an older storage format. The value is the end of the channel at the time of that
@@ -258,6 +260,20 @@ export class AppendChannel {
   /** The number of subscribers that have a stored read position in this channel. */
   get readerCount(): number {
     return this.store.positionCount() - (this.#groupStart === undefined ? 0 : 1);
+  }
+
+  /**
+   * Returns the name and the stored position of the reader that is furthest behind. A removed
+   * bridge rule keeps its position, but does not count as a reader.
+   */
+  slowestReader(): readonly [reader: string, offset: Offset] | undefined {
+    let slowest: readonly [string, Offset] | undefined;
+    for (const each of this.store.readers()) {
+      const [name, offset] = each;
+      if (name === GROUP_START || (slowest !== undefined && slowest[1] <= offset)) continue;
+      if (!name.startsWith("bridge:") || this.bridgeReaders.has(name)) slowest = each;
+    }
+    return slowest;
   }
 
   consumer(session: Session): AppendConsumer | undefined {

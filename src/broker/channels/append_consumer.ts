@@ -303,7 +303,9 @@ export class AppendConsumer implements DeliverySource {
    */
   detached(): void {
     this.#cursor.drop();
-    this.#standStill();
+    // The position of an offline bridge moves on until a record matches its filters. Retention of
+    // the records for other sites is then no loss for this bridge.
+    if (!this.session.lifetime.bridge) this.#standStill();
     this.#open.detached();
     if (this.position !== this.#position.stored.offset) this.touch();
   }

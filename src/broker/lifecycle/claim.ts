@@ -21,6 +21,8 @@ export interface ConnectRequest {
   readonly access: SessionAccess | undefined;
   readonly level: 4 | 5;
   readonly cleanStart: boolean;
+  /** True if the client is the bridge of another broker. */
+  readonly bridge?: boolean;
   /**
    * The requested session expiry in seconds. For MQTT 3.1.1 it is 0 with Clean Session, and "never"
    * without.
@@ -65,9 +67,10 @@ export function logIn(session: Session, { user, access, login }: ConnectRequest)
 
 export function noteConnection(
   session: Session,
-  { login, cleanStart }: ConnectRequest,
+  { login, cleanStart, bridge }: ConnectRequest,
   { listener, address }: ClientLink,
 ): void {
+  session.lifetime.bridge = bridge === true;
   session.lifetime.lastConnection = {
     listener,
     address,

@@ -210,7 +210,8 @@ export class Sessions {
     if (held !== undefined && held.durable && !request.cleanStart && right === "resume") {
       await this.#joinStored(held);
       const passed = this.#passedPositions(held);
-      if (passed.size === 0) return this.#resume(held, request, expiry, settle);
+      // A bridge carries many channels and topics. A loss in one must not cost it all the others.
+      if (passed.size === 0 || request.bridge) return this.#resume(held, request, expiry, settle);
       this.#logPassed(held, passed);
       return this.#begin(request, expiry, held, passed, settle);
     }

@@ -36,6 +36,8 @@ const NO_CONNECTION: LastConnection = {
 export class Lifetime {
   /** The session's most recent connection since the broker started. */
   lastConnection: LastConnection = NO_CONNECTION;
+  /** True if the most recent connection came from the bridge of another broker. */
+  bridge = false;
   /**
    * The granted Session Expiry Interval in seconds. With 0, the session ends when its connection
    * closes.

@@ -39,7 +39,7 @@ export class FilterAdmission {
   constructor(
     private readonly routes: Routes<Channel>,
     private readonly limits: Limits,
-    private readonly systemTopics: boolean,
+    private readonly systemTopics: { readonly exist: boolean },
   ) {}
 
   /**
@@ -114,8 +114,8 @@ export class FilterAdmission {
       if (!inside && SEEK_REPLY.test(filter)) return { qos: asked.qos };
       return notAllowed("nothing is delivered under that topic of $saguin/");
     }
-    if (isSystem(filter) && (inside || !this.systemTopics)) {
-      return notAllowed(this.systemTopics ? "$SYS is not shared" : "there is no $SYS tree");
+    if (isSystem(filter) && (inside || !this.systemTopics.exist)) {
+      return notAllowed(this.systemTopics.exist ? "$SYS is not shared" : "there is no $SYS tree");
     }
     const queue = inside ? undefined : this.routes.insideQueue(filter);
     if (queue !== undefined) {

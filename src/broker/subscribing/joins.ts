@@ -38,7 +38,7 @@ export class Joins {
     private readonly broadcast: Broadcast,
     private readonly shares: Shares,
     private readonly retained: RetainedDependencies,
-    readonly system: SystemTopics | undefined,
+    readonly system: SystemTopics,
   ) {}
 
   /**
@@ -75,7 +75,7 @@ export class Joins {
       }
     }
     for (const [channel, requests] of latest) channel.join(session, requests);
-    this.system?.serve(session, scans);
+    this.system.serve(session, scans);
     if (scans.length > 0) serveRetained(session, scans, this.retained, this.context);
   }
 
@@ -100,7 +100,7 @@ export class Joins {
     session.subscribe(subscription, several);
     if (plain) {
       this.broadcast.add(filter, session);
-      if (isSystem(filter)) this.system?.watched();
+      if (isSystem(filter)) this.system.watched();
       this.#declare(session, subscription);
     } else if (isShared(filter)) this.shares.join(session, subscription);
   }

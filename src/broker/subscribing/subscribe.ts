@@ -90,7 +90,7 @@ export class Subscriptions {
     private readonly joins: Joins,
     private readonly store: SessionStore,
   ) {
-    this.#admission = new FilterAdmission(routes, context.limits, joins.system !== undefined);
+    this.#admission = new FilterAdmission(routes, context.limits, joins.system);
     this.#tooMany = {
       code: Reason.QuotaExceeded,
       reason: `more filters than limits.max_subscriptions (${context.limits.maxSubscriptions})`,

@@ -76,6 +76,9 @@ class BridgeChecks {
     const written = row.text("filter");
     const template = direction === "both" ? undefined : row.text("topic");
     this.#keep(row);
+    if (direction === "in" && row.flag("relay")) {
+      this.#refuse(row, "relay", "is for what goes out; move it to the other bridge's out rule");
+    }
     if (direction === "both") {
       const says = "does not go with direction both, which keeps every topic as it is; " +
         "remove it, or write one rule in and one out";

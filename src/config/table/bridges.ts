@@ -2,7 +2,7 @@
 import { topicFault } from "../../topics/filter.ts";
 import { peerFault } from "../peer.ts";
 import type { Key } from "./key.ts";
-import { count, file, filter, milliseconds, seconds, size, text, word } from "./kinds.ts";
+import { count, file, filter, flag, milliseconds, seconds, size, text, word } from "./kinds.ts";
 
 const keep = size("1KiB", undefined, "broadcasts do not wait for the link");
 
@@ -107,6 +107,21 @@ export const BRIDGE_KEYS = [
       "`offline`.",
   },
   {
+    path: "bridges.*.notification_topic",
+    field: false,
+    kind: { of: "text", fault: notificationTopicFault },
+    default: { says: "`$SYS/broker/connection/<client_id>/state`" },
+    doc: "A topic on this broker with the retained message `1` while the link is up and `0` " +
+      "while the link is down. Write `none` for no such topic.",
+  },
+  {
+    path: "bridges.*.send_existing_values",
+    kind: flag,
+    default: "false",
+    doc: "Whether a new outbound rule also sends the retained messages and `latest` values that " +
+      "were stored before the rule was added.",
+  },
+  {
     path: "bridges.*.keep",
     field: false,
     kind: keep,
@@ -182,7 +197,20 @@ export const BRIDGE_KEYS = [
       "remote broker is unreachable. Messages that a channel already stores need no buffer. " +
       "When the buffer is full, the oldest messages are dropped.",
   },
+  {
+    path: "bridges.*.topics.relay",
+    kind: flag,
+    default: "false",
+    doc: "Whether this outbound rule also forwards the messages that the other bridges of this " +
+      "broker have received.",
+  },
 ] as const satisfies readonly Key[];
+
+function notificationTopicFault(topic: string): string | undefined {
+  const reserved = topic.startsWith("$") && !topic.startsWith("$SYS/");
+  const fault = topicFault(topic) ?? (reserved ? "only $SYS/ may begin with $" : undefined);
+  return fault && `is no topic: ${fault}; write one such as health/uplink, or none`;
+}
 
 function statusTopicFault(topic: string): string | undefined {
   const fault = topicFault(topic);

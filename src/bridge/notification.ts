@@ -1,0 +1,44 @@
+import type { Broker } from "../broker/broker.ts";
+import { NO_PROPERTIES } from "../storage/record.ts";
+import { isSystem } from "../topics/filter.ts";
+import type { BridgeContext } from "./context.ts";
+
+/** `1` means that the link is up, and `0` that it is down. The empty text deletes the value. */
+type LinkState = "1" | "0" | "";
+
+/** Shows local clients the state of a bridge's link, as a retained message on a local topic. */
+export class Notification {
+  #wanted: LinkState | undefined;
+  #shown: LinkState | undefined;
+  #writing = false;
+
+  constructor(private readonly deps: BridgeContext, private readonly broker: Broker) {}
+
+  show(state: LinkState): void {
+    this.#wanted = state;
+    this.tick();
+  }
+
+  /** Publishes the state if it has changed, or if storage refused the last publish. */
+  tick(): void {
+    const { notificationTopic: topic, name } = this.deps.settings;
+    const state = this.#wanted;
+    if (topic === undefined || state === undefined || state === this.#shown) return;
+    if (isSystem(topic)) return this.broker.system.set(topic, this.#shown = state);
+    if (this.#writing) return;
+    this.#writing = true;
+    const payload = new TextEncoder().encode(state);
+    const request = { topic, payload, qos: 1, retain: true, properties: NO_PROPERTIES } as const;
+    const { publisher } = this.broker;
+    publisher.publish(request, `bridge:${name}`, {
+      answered: (_token, refusal) => {
+        this.#writing = false;
+        if (refusal !== undefined) return;
+        this.#shown = state;
+        queueMicrotask(() => this.tick());
+      },
+    }, 0);
+    // No client must be paused because of this publish.
+    publisher.saturated = undefined;
+  }
+}
