@@ -56,7 +56,9 @@ const KEYS = [
 const NOBODY: Assignments = { entries: [], anonymous: undefined };
 
 /** The parts of the configuration that an ACL file is validated against. */
-export type AclContext = Pick<Configuration, "channels" | "limits" | "mqtt">;
+export type AclContext =
+  & Pick<Configuration, "channels" | "limits" | "mqtt">
+  & Partial<Pick<Configuration, "bridges">>;
 
 /**
  * Parses an ACL file. Errors are added to `findings` with line and column. The result holds the
@@ -95,7 +97,7 @@ class AclReader {
     private readonly aclContext: AclContext,
     private readonly findings: Findings,
   ) {
-    const { bridges, channels, limits, mqtt } = aclContext;
+    const { bridges = [], channels, limits, mqtt } = aclContext;
     const systemTopics = mqtt.sysIntervalMs !== undefined || bridges.length > 0;
     this.#rules = new RuleReader(
       { channels, maxTopicLevels: limits.maxTopicLevels, systemTopics },
