@@ -9,7 +9,7 @@ import { readLine } from "../auth/password_lines.ts";
 import { readScopes } from "../auth/scopes.ts";
 import { plain } from "../config/finding.ts";
 import { reason } from "../config/walk.ts";
-import { readNamedFile, replaceFile } from "../platform/files.ts";
+import { overwriteFile, readNamedFile, replaceFile } from "../platform/files.ts";
 import type { Input } from "./input.ts";
 
 export const PASSWD_VERBS = ["list", "add", "delete", "scope"] as const;
@@ -186,7 +186,7 @@ function readText(path: string): string | undefined {
 
 /**
  * Replaces the file atomically, so that a broker that reloads at the same time reads either the old
- * or the new version.
+ * or the new version. A file that cannot be replaced, such as a bind mount, is overwritten.
  */
 function writeText(path: string, text: string): void {
   const bytes = new TextEncoder().encode(text);
@@ -202,8 +202,17 @@ function writeText(path: string, text: string): void {
     return;
   }
   const { mode, uid, gid } = Deno.statSync(real);
-  replaceFile(real, bytes, NEW_FILE_MODE, (beside) => {
-    if (uid !== null && gid !== null) Deno.chownSync(beside, uid, gid);
-    if (mode !== null) Deno.chmodSync(beside, mode & 0o7777);
-  });
+  try {
+    replaceFile(real, bytes, NEW_FILE_MODE, (beside) => {
+      if (uid !== null && gid !== null) Deno.chownSync(beside, uid, gid);
+      if (mode !== null) Deno.chmodSync(beside, mode & 0o7777);
+    });
+  } catch (error) {
+    // A mount cannot be renamed over (EBUSY), and in a container the folder around it is often
+    // read-only (EROFS) or belongs to root.
+    const fixed = error instanceof Deno.errors.PermissionDenied ||
+      /\(os error (16|30)\)/.test(String(error));
+    if (!fixed) throw error;
+    overwriteFile(real, bytes);
+  }
 }

@@ -111,6 +111,30 @@ export function replaceFile(
   syncDirectory(dirname(path));
 }
 
+/**
+ * Overwrites an existing file in place, for a file that `replaceFile` cannot replace. The file
+ * grows first, so that a full disk leaves the old content unchanged.
+ *
+ * @throws the operating system's error
+ */
+export function overwriteFile(path: string, bytes: Uint8Array): void {
+  using file = Deno.openSync(path, { write: true });
+  const { size } = file.statSync();
+  const write = (from: number, to: number) => {
+    file.seekSync(from, Deno.SeekMode.Start);
+    while (from < to) from += file.writeSync(bytes.subarray(from, to));
+  };
+  try {
+    write(size, bytes.length);
+  } catch (error) {
+    file.truncateSync(size);
+    throw error;
+  }
+  write(0, Math.min(size, bytes.length));
+  file.truncateSync(bytes.length);
+  file.syncSync();
+}
+
 export function removeIfThere(path: string): void {
   try {
     Deno.removeSync(path);
