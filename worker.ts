@@ -4,6 +4,7 @@
  * import.
  */
 import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
+import { BACKUP_WORKER } from "./src/storage/backup/names.ts";
 import { DOCUMENT_WORKER } from "./src/config/worker_name.ts";
 
 const role = (globalThis as { readonly name?: string }).name ?? "";
@@ -16,6 +17,12 @@ if (isStorageWorker(role)) {
   scope.onmessage = (event) => early.push(event);
   const { runStorageWorker } = await import("./src/storage/sqlite/workers/worker.ts");
   runStorageWorker(early);
+} else if (role === BACKUP_WORKER) {
+  const scope = globalThis as unknown as Worker;
+  scope.onmessage = async ({ data }) => {
+    const { answerBackup } = await import("./src/storage/backup/worker.ts");
+    await answerBackup(data, (news) => scope.postMessage(news));
+  };
 } else if (role === DOCUMENT_WORKER) {
   const scope = globalThis as unknown as Worker;
   scope.onmessage = async ({ data }) => {

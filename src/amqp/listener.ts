@@ -12,7 +12,8 @@ import type { Access } from "./connection/login.ts";
 
 /** One AMQP listener and its connections. It uses TLS if its configuration has a `tls` section. */
 export class AmqpListener {
-  readonly #listener: Listener;
+  /** The listening socket and its TLS files. */
+  readonly socket: Listener;
   #handshakes: Handshakes | undefined;
   readonly #connections = new Set<AmqpConnection>();
   /**
@@ -26,7 +27,7 @@ export class AmqpListener {
    *   key and the file.
    */
   constructor(readonly configuration: TcpListenerConfiguration, private readonly access: Access) {
-    this.#listener = new Listener(configuration);
+    this.socket = new Listener(configuration);
   }
 
   /**
@@ -34,12 +35,12 @@ export class AmqpListener {
    * @throws Error if that fails. The message names the listener and its address.
    */
   bind(): void {
-    this.#listener.bind();
+    this.socket.bind();
   }
 
   /** The address that the socket is bound to. */
   get address(): string {
-    return this.#listener.address;
+    return this.socket.address;
   }
 
   /**
@@ -47,7 +48,7 @@ export class AmqpListener {
    * @throws if the new files cannot be used
    */
   renew(): Renewal {
-    return this.#listener.renew();
+    return this.socket.renew();
   }
 
   /**
@@ -58,7 +59,7 @@ export class AmqpListener {
     const { limits, clock, log, timers, counters } = context;
     // The TLS handshake counts towards the timeout of the AMQP handshake.
     const handshakes = this.#handshakes = new Handshakes(
-      this.#listener.layers,
+      this.socket.layers,
       {
         log,
         timers,
@@ -76,7 +77,7 @@ export class AmqpListener {
         accepted.link.close();
       }
     };
-    this.#listener.accept(take, log, new ConnectRate(limits.maxConnectRate, clock));
+    this.socket.accept(take, log, new ConnectRate(limits.maxConnectRate, clock));
   }
 
   async #run(
@@ -88,7 +89,7 @@ export class AmqpListener {
     try {
       const carried = await handshakes.carry(accepted);
       if (carried === undefined) return;
-      if (this.#listener.closed) {
+      if (this.socket.closed) {
         carried.link.close();
         return;
       }
@@ -106,7 +107,7 @@ export class AmqpListener {
       const { certificate } = carried;
       this.#lapses.set(
         connection,
-        () => (certificate && this.#listener.trust?.withdrawn(certificate)) ?? lapsed?.(),
+        () => (certificate && this.socket.trust?.withdrawn(certificate)) ?? lapsed?.(),
       );
       this.#connections.add(connection);
       await connection.run();
@@ -134,7 +135,7 @@ export class AmqpListener {
 
   /** Stops accepting connections. Calling it again has no effect. */
   stopAccepting(): void {
-    this.#listener.close();
+    this.socket.close();
     this.#handshakes?.cut();
   }
 
@@ -142,7 +143,7 @@ export class AmqpListener {
    * Sends connection.close to every client, and closes the sockets that remain after `deadlineMs`.
    */
   async drain(deadlineMs: number): Promise<void> {
-    await this.#listener.ended();
+    await this.socket.ended();
     const connections = [...this.#connections];
     for (const connection of connections) connection.stop();
     await drain(this.#connections, deadlineMs);

@@ -15,7 +15,7 @@ import { loadConfiguration } from "../config/load.ts";
 import { writeOut } from "../config/output.ts";
 import type { Settings } from "../config/settings.ts";
 import { DEFAULT_LOAD_OPTIONS, type LoadOptions } from "../config/walk.ts";
-import { checkTlsFiles } from "../listeners/tls_files.ts";
+import { certificateWarnings, checkTlsFiles } from "../listeners/tls_files.ts";
 import { systemClock } from "../platform/clock.ts";
 import { readNamedFile } from "../platform/files.ts";
 import { LogfmtLog } from "../platform/log.ts";
@@ -228,6 +228,9 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
       `warning: role ${plain(role)} has implicit AMQP rights while other users have rules; ` +
         `${IMPLICIT_RIGHTS_HINT}\n`,
     );
+  }
+  for (const sentence of certificateWarnings(configuration, on.options.readFile)) {
+    on.stderr(`warning: ${plain(sentence)}\n`);
   }
   for (const sentence of bindingWarnings(configuration, credentials.acl)) {
     on.stderr(`warning: ${plain(sentence)}\n`);

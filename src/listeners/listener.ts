@@ -1,9 +1,10 @@
+import { lookup } from "node:dns/promises";
 import type { Address, TlsConfiguration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log.ts";
 import type { ConnectRate } from "./admission.ts";
 import { ConnLink } from "./conn_link.ts";
 import { type AcceptedSocket, type Layer, proxyLayer, tlsLayer } from "./layers.ts";
-import { readTlsFiles } from "./tls_files.ts";
+import { type CertificateValidity, readTlsFiles } from "./tls_files.ts";
 import { TlsTerminator } from "./tls_terminator.ts";
 import { UnixSocket } from "./unix_socket.ts";
 import type { ClientTrust } from "./client_trust.ts";
@@ -71,7 +72,8 @@ export interface Renewal {
 }
 
 /**
- * Accepts connections on one address, for any protocol. The caller owns the accepted connections.
+ * Accepts connections on one configured address, for any protocol. A host name can stand for
+ * several IP addresses. The caller owns the accepted connections.
  *
  * Call the constructor, `bind`, `accept`, `close` and `release`, in that order. The constructor and
  * `bind` run before the broker opens its storage. A bad certificate or a port in use therefore
@@ -85,25 +87,41 @@ export class Listener {
   readonly layers: readonly Layer[];
   readonly #terminator: TlsTerminator | undefined;
   #listener: Deno.Listener | undefined;
+  /** The IP addresses of the configured host name that have not been bound yet. */
+  #unbound: string[] = [];
+  /** The sockets for the second and later IP addresses of the host name. */
+  readonly #further: Deno.Listener[] = [];
+  #validity: CertificateValidity | undefined;
   #socket: UnixSocket | undefined;
   #closed = false;
-  #accepting: Promise<void> | undefined;
+  #accepting: Promise<unknown> | undefined;
 
   /**
    * Creates the listener and reads its TLS files.
    * @throws Error if a TLS file cannot be used; the message names the listener, the configuration
    *   key and the file
    */
-  constructor(private readonly configuration: ListenerConfiguration) {
+  constructor(readonly configuration: ListenerConfiguration) {
     const layers: Layer[] = [];
     if (configuration.kind === "unix") {
       if (configuration.proxyProtocol) layers.push(proxyLayer);
     } else if (configuration.tls !== undefined) {
       const { tls, path } = configuration;
-      this.#terminator = new TlsTerminator(tls, readTlsFiles(tls, path));
+      const material = this.#validity = readTlsFiles(tls, path);
+      this.#terminator = new TlsTerminator(tls, material);
       layers.push(tlsLayer(this.#terminator));
     }
     this.layers = layers;
+  }
+
+  /** Finds the IP addresses of the configured host name. Call it before `bind`. */
+  async lookUp(): Promise<void> {
+    if (this.configuration.kind === "unix") return;
+    const { host } = this.configuration.address;
+    if (/^[\d.]*$|:/.test(host)) return;
+    // If the name is unknown, `bind` looks it up again and reports the error.
+    const found = await lookup(host, { all: true, order: "verbatim" }).catch(() => []);
+    this.#unbound = [...new Set(found.map(({ address }) => address))];
   }
 
   /**
@@ -117,7 +135,7 @@ export class Listener {
       if (configuration.kind === "unix") {
         this.#socket = UnixSocket.bind(configuration.socket, configuration.mode);
         this.#listener = this.#socket.listener;
-      } else this.#listener = listen(configuration.address);
+      } else this.#listener = this.#bindFirst(configuration.address);
     } catch (error) {
       const help = error instanceof Deno.errors.AddrInUse
         ? "; stop what listens there, or write another address"
@@ -126,6 +144,47 @@ export class Listener {
         `${configuration.path}: cannot listen on ${where}: ${errorText(error)}${help}`,
       );
     }
+  }
+
+  /** Binds the first IP address of the host name that this machine has. */
+  #bindFirst(address: Address): Deno.Listener {
+    for (const [i, host] of this.#unbound.entries()) {
+      try {
+        const listener = listen({ ...address, host });
+        this.#unbound.splice(i, 1);
+        return listener;
+      } catch (error) {
+        if (error instanceof Deno.errors.AddrInUse || i === this.#unbound.length - 1) throw error;
+      }
+    }
+    return listen(address);
+  }
+
+  /**
+   * Binds the other IP addresses of the host name, and warns of each one that cannot be bound. Call
+   * it after every listener's `bind`, because another listener may be configured for such an
+   * address. Does nothing before this listener's `bind`.
+   */
+  bindFurther(log: Log): void {
+    if (this.#listener === undefined) return;
+    const { port } = this.#listener.addr as Deno.NetAddr;
+    for (const hostname of this.#unbound.splice(0)) {
+      const fields = { listener: this.configuration.name, address: hostPort({ hostname, port }) };
+      try {
+        this.#further.push(Deno.listen({ hostname, port, tcpBacklog: BACKLOG }));
+        log.info("a host name has a further address", fields);
+      } catch (error) {
+        log.warn("cannot listen on a further address of a host name", {
+          ...fields,
+          error: errorText(error),
+        });
+      }
+    }
+  }
+
+  /** The validity period of the certificate in use. Undefined for a listener without TLS. */
+  get validity(): CertificateValidity | undefined {
+    return this.#validity;
   }
 
   /**
@@ -157,7 +216,11 @@ export class Listener {
    * @param rate limits how fast connections are accepted; without it there is no limit
    */
   accept(take: (accepted: AcceptedSocket) => void, log: Log, rate?: ConnectRate): void {
-    this.#accepting = this.#accept(this.#listener!, take, log, rate);
+    this.#accepting = Promise.all(
+      [this.#listener!, ...this.#further].map((listener) =>
+        this.#accept(listener, take, log, rate)
+      ),
+    );
   }
 
   async #accept(
@@ -247,7 +310,10 @@ export class Listener {
     const { configuration } = this;
     if (configuration.kind === "unix" || configuration.tls === undefined) return NOTHING_TO_RENEW;
     const material = readTlsFiles(configuration.tls, configuration.path);
-    return { expires: material.expires, apply: () => this.#terminator!.renew(material) };
+    return {
+      expires: material.expires,
+      apply: () => this.#terminator!.renew(this.#validity = material),
+    };
   }
 
   /**
@@ -257,6 +323,7 @@ export class Listener {
   close(): void {
     if (this.#closed || this.#listener === undefined) return;
     this.#closed = true;
+    for (const listener of this.#further) listener.close();
     if (this.#socket === undefined) this.#listener.close();
     else {
       this.#socket.close();
@@ -307,7 +374,7 @@ function listen({ host, port }: Address): Deno.TcpListener {
 }
 
 /** Formats an address as `host:port`. An IPv4-mapped IPv6 address is shown as plain IPv4. */
-function hostPort({ hostname: written, port }: Deno.NetAddr): string {
+function hostPort({ hostname: written, port }: Omit<Deno.NetAddr, "transport">): string {
   const hostname = written.replace(/^::ffff:(?=\d+\.)/, "");
   return hostname.includes(":") ? `[${hostname}]:${port}` : `${hostname}:${port}`;
 }

@@ -9,11 +9,15 @@ import { errorText } from "../platform/log.ts";
 import { certificatesIn } from "../platform/tls/certificate.ts";
 import { ClientTrust, NO_REVOCATIONS, type Revocations, revokedBy } from "./client_trust.ts";
 
-/** The validated certificates and key of a listener, ready to be used. */
-export interface TlsMaterial {
-  readonly context: SecureContextOptions;
-  /** The expiry date of the listener's own certificate. */
+/** The period in which a listener's own certificate is valid. */
+export interface CertificateValidity {
+  readonly begins: Date;
   readonly expires: Date;
+}
+
+/** The validated certificates and key of a listener, ready to be used. */
+export interface TlsMaterial extends CertificateValidity {
+  readonly context: SecureContextOptions;
   readonly trust: ClientTrust;
 }
 
@@ -73,6 +77,41 @@ export function checkTlsFiles(
   }
 }
 
+/** A certificate counts as expiring for at most this long before it expires. */
+const EXPIRING_MS = 14 * 86_400_000;
+
+/**
+ * Judges a certificate at the Unix time `nowMs`. A short-lived certificate counts as expiring only
+ * in the last fifth of its life, so that a certificate that is renewed in time never does.
+ */
+export function certificateState(
+  { begins, expires }: CertificateValidity,
+  nowMs: number,
+): "valid" | "expiring" | "expired" {
+  const leftMs = expires.getTime() - nowMs;
+  if (leftMs < 0) return "expired";
+  const lifeMs = expires.getTime() - begins.getTime();
+  return leftMs < Math.min(EXPIRING_MS, lifeMs / 5) ? "expiring" : "valid";
+}
+
+/** Returns a sentence for each listener whose certificate has expired or expires soon. */
+export function certificateWarnings(
+  { mqtt, operations, amqp }: Configuration,
+  readFile: ReadFile,
+): string[] {
+  const listeners = [...mqtt.listeners, ...operations?.listeners ?? [], ...amqp?.listeners ?? []];
+  return listeners.flatMap((listener) => {
+    if (!("tls" in listener) || listener.tls === undefined) return [];
+    const { material } = new TlsFiles(listener.tls, readFile);
+    const state = material && certificateState(material, Date.now());
+    if (material === undefined || state === "valid") return [];
+    return `${listener.path}.tls.cert_file: ${listener.tls.certFile} ` +
+      `${
+        state === "expired" ? "expired" : "expires"
+      } at ${material.expires.toISOString()}; renew it`;
+  });
+}
+
 /** Reads and validates the TLS files of one listener, and collects their problems. */
 export class TlsFiles {
   readonly faults: TlsFault[] = [];
@@ -105,6 +144,7 @@ export class TlsFiles {
         minVersion: tls.minVersion === "1.3" ? "TLSv1.3" : "TLSv1.2",
         ...ca === undefined ? {} : { ca: ca.match(CERTIFICATE)! },
       },
+      begins: (own as X509Certificate).validFromDate,
       expires: (own as X509Certificate).validToDate,
       trust: new ClientTrust(certificatesIn(ca ?? ""), revoked!, tls.requireCrl),
     };

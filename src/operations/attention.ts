@@ -57,6 +57,7 @@ export async function problems(dashboard: Dashboard): Promise<Problem[]> {
   const stats = await dashboard.stats();
   const all = [
     ...ofStorage(dashboard),
+    ...dashboard.deps.problems?.() ?? [],
     ...ofBridges(bridges?.() ?? []),
     ...ofStats(stats),
     ...amqp ? ofAmqp(amqp) : [],

@@ -33,7 +33,8 @@ export interface OperationsListenerOptions {
 
 /** One HTTP listener for monitoring and administration, with its open connections. */
 export class OperationsListener {
-  readonly #listener: Listener;
+  /** The listening socket and its TLS files. */
+  readonly socket: Listener;
   readonly #handshakes: Handshakes;
   /** The open connections, oldest first. */
   readonly #connections = new Set<HttpConnection>();
@@ -47,10 +48,10 @@ export class OperationsListener {
     readonly configuration: OperationsListenerConfiguration,
     private readonly on: OperationsListenerOptions,
   ) {
-    this.#listener = new Listener(configuration);
+    this.socket = new Listener(configuration);
     const { log, timers } = on;
     const context = { log, timers, listener: configuration.name };
-    this.#handshakes = new Handshakes(this.#listener.layers, context, HANDSHAKE_MS);
+    this.#handshakes = new Handshakes(this.socket.layers, context, HANDSHAKE_MS);
   }
 
   /**
@@ -58,12 +59,12 @@ export class OperationsListener {
    * @throws Error if that fails. The message names the listener and the address.
    */
   bind(): void {
-    this.#listener.bind();
+    this.socket.bind();
   }
 
   /** The address that the listener is bound to. */
   get address(): string {
-    return this.#listener.address;
+    return this.socket.address;
   }
 
   /** Starts accepting connections. */
@@ -72,7 +73,7 @@ export class OperationsListener {
       if (this.#makeRoom()) void this.#serve(accepted, answer);
       else accepted.link.close();
     };
-    this.#listener.accept(take, this.on.log);
+    this.socket.accept(take, this.on.log);
   }
 
   #makeRoom(): boolean {
@@ -90,7 +91,7 @@ export class OperationsListener {
     const { clock, timers, log } = this.on;
     const carried = await this.#handshakes.carry(accepted);
     if (carried === undefined) return;
-    if (this.#listener.closed) {
+    if (this.socket.closed) {
       carried.link.close();
       return;
     }
@@ -103,7 +104,7 @@ export class OperationsListener {
       timers,
       answer: (request) => {
         const withdrawn = carried.certificate &&
-          this.#listener.trust?.withdrawn(carried.certificate);
+          this.socket.trust?.withdrawn(carried.certificate);
         return withdrawn === undefined
           ? answer(request, peer)
           : Promise.resolve(textResponse(403, `${withdrawn}\n`));
@@ -125,13 +126,13 @@ export class OperationsListener {
    * @throws Error if the new files cannot be used
    */
   renew(): Renewal {
-    return this.#listener.renew();
+    return this.socket.renew();
   }
 
   /** Stops accepting connections and closes the open ones. It is safe to call more than once. */
   stop(): void {
-    this.#listener.close();
-    this.#listener.release();
+    this.socket.close();
+    this.socket.release();
     this.#handshakes.cut();
     for (const connection of this.#connections) connection.cut();
   }

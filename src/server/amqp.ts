@@ -14,6 +14,7 @@ import type {
   TcpListenerConfiguration,
 } from "../config/configuration.ts";
 import type { Admission } from "../listeners/admission.ts";
+import type { Listener } from "../listeners/listener.ts";
 import { errorText } from "../platform/log.ts";
 import type { Provider } from "../storage/contract.ts";
 import { managementRoutes } from "../amqp/management/routes.ts";
@@ -85,6 +86,11 @@ export class AmqpService {
         }
       },
     };
+  }
+
+  /** The listening sockets and their TLS files. */
+  get sockets(): Listener[] {
+    return this.#listeners.map(({ socket }) => socket);
   }
 
   /**

@@ -51,6 +51,8 @@ function* neededBy(configuration: Configuration): Generator<Needed> {
     if (provider.type === "sqlite") {
       const shared = ((provider.fileMode ?? 0) & ~PRIVATE) !== 0;
       yield around(`${key}.file_path`, provider.filePath, shared ? REACHABLE : PRIVATE);
+      const folder = provider.backupDir;
+      if (folder !== undefined) yield { by: `${key}.backup_dir ${folder}`, folder, mode: PRIVATE };
     } else if (provider.type === "memory" && provider.snapshotDir !== undefined) {
       const folder = provider.snapshotDir;
       yield { by: `${key}.snapshot_dir ${folder}`, folder, mode: PRIVATE };

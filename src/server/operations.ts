@@ -4,6 +4,7 @@
  */
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { OperationsConfiguration } from "../config/configuration.ts";
+import type { Listener } from "../listeners/listener.ts";
 import { OperationsListener, type OperationsListenerOptions } from "../operations/listener.ts";
 import { STANDBY_ROUTES } from "../operations/standby.ts";
 import { type HttpRoutes, Router } from "../operations/router.ts";
@@ -34,6 +35,11 @@ export class OperationsService {
     this.#listeners = configuration.listeners.map((listener) =>
       new OperationsListener(listener, on)
     );
+  }
+
+  /** The listening sockets and their TLS files. */
+  get sockets(): Listener[] {
+    return this.#listeners.map(({ socket }) => socket);
   }
 
   /**

@@ -1,6 +1,6 @@
 import { followClockSteps } from "./clock_steps.ts";
 import type { Credentials } from "../auth/credentials.ts";
-import { Broker } from "../broker/broker.ts";
+import { Broker, providersInUse } from "../broker/broker.ts";
 import type { Context } from "../broker/context.ts";
 import { Counters } from "../broker/counters.ts";
 import { AckDrain } from "../broker/drain.ts";
@@ -16,6 +16,7 @@ import { HeapTimers } from "../platform/timers.ts";
 import { REVISION, VERSION } from "../version.ts";
 import { removePidFile, writePidFile, writeReadyFile } from "./pid_file.ts";
 import type { AmqpService } from "./amqp.ts";
+import { CertificateWatch } from "./certificates.ts";
 import { warnOfFewDescriptors } from "./descriptors.ts";
 import { MadeFolders } from "./folders.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
@@ -89,6 +90,19 @@ export async function startBroker(
   const bridges = configuration.bridges.length === 0
     ? undefined
     : new (await import("./bridges.ts")).BridgeService(configuration);
+  const backedUp = [...providersInUse(configuration)].flatMap((name) => {
+    const provider = configuration.storage.providers.get(name)!;
+    return provider.type === "sqlite" && provider.backupDir !== undefined ? [provider] : [];
+  });
+  const backups = backedUp.length === 0
+    ? undefined
+    : new (await import("./backups.ts")).BackupService(backedUp, context, spawn);
+  const sockets = [
+    ...listeners.map(({ socket }) => socket),
+    ...amqp?.sockets ?? [],
+    ...operations?.sockets ?? [],
+  ];
+  const certificates = new CertificateWatch(sockets, context);
   // A reload runs only after the broker is open, so this is assigned before it is used.
   let broker: Broker;
   const deps = [
@@ -96,6 +110,7 @@ export async function startBroker(
     ...operations === undefined ? [] : [() => operations.reread()],
     () => identities.reread(spawn, () => broker.withdrawals.review()),
     ...amqp === undefined ? [] : [() => amqp.reread()],
+    () => ({ apply() {}, report: () => certificates.warn() }),
     reloadLogLevel(lines, configuration),
   ];
   const stop = new Signals(
@@ -108,11 +123,13 @@ export async function startBroker(
   let started = false;
   try {
     folders.make(configuration, log);
+    await Promise.all(sockets.map((socket) => socket.lookUp()));
     const bind = () => [...listeners, amqp].forEach((listener) => listener?.bind());
     // A standby broker does not bind yet, so that a client with two addresses is refused and tries
     // the other at once.
     if (!configuration.standby) bind();
     operations?.bind();
+    for (const socket of sockets) socket.bindFurther(log);
     const providers = makeProviders(configuration, {
       clock,
       timers,
@@ -130,6 +147,7 @@ export async function startBroker(
       operations?.standBy();
       if (!await standBy(providers, configuration.pidFile, stop.requested, log)) return STOPPED;
       bind();
+      for (const socket of sockets) socket.bindFurther(log);
     }
     broker = await Broker.open(
       context,
@@ -161,13 +179,18 @@ export async function startBroker(
       version: VERSION,
       startedAt,
       timers,
-      extensions: [amqp, ingest, bridges].flatMap((service) => service?.families ?? []),
+      extensions: [amqp, ingest, bridges, backups, certificates].flatMap((service) =>
+        service?.families ?? []
+      ),
+      problems: () => [...certificates.problems(), ...backups?.problems() ?? []],
       bridges: bridges && (() => bridges.reports()),
       ingest: ingest?.tables,
       amqp: amqp?.view,
       api: amqp?.api,
     });
     bridges?.start();
+    backups?.start();
+    certificates.start();
     log.info("the broker is running", { version: VERSION, revision: REVISION, pid: Deno.pid });
     started = true;
     followClockSteps([...providers.values()], timers, log);
@@ -188,6 +211,7 @@ export async function startBroker(
     // Wait for the descriptor check to release its descriptors, because shutdown needs to open
     // files.
     await tried;
+    await backups?.stop();
     operations?.stop();
     await operations?.keepHistory();
     ingest?.stop();

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText, executable } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
+import { SmallDisk } from "../support/small_disk.ts";
 import { WireClient } from "../support/wire.ts";
 
 /** The command line of a broker that sees `path` as a mount. */
@@ -59,3 +60,68 @@ for (
     assert.match(await run("--check-storage", into), /^0 .*: ok.* 1 entry/);
   });
 }
+
+Deno.test("M22 --passwd adds and deletes a user in a file that is a mount of its own", async () => {
+  const file = Deno.makeTempFileSync();
+  const passwd = async (...args: string[]) => {
+    const [program, ...before] = mounted(file, "rw");
+    const command = new Deno.Command(program, { args: [...before, "--passwd", ...args] });
+    assert.equal((await command.output()).code, 0);
+    return Deno.readTextFileSync(file);
+  };
+  try {
+    Deno.writeTextFileSync(file, "# users\n");
+    assert.match(await passwd("add", file, "ann", "secret"), /^# users\nann:\S+\n$/);
+    await passwd("add", file, "bob", "secret");
+    assert.match(await passwd("delete", file, "ann"), /^# users\nbob:\S+\n$/);
+  } finally {
+    Deno.removeSync(file);
+  }
+});
+
+Deno.test("M20 a host name binds each of its addresses that this machine has", async () => {
+  await using broker = await BrokerProcess.start(
+    (place) => configurationText(place, { listen: `tcp: {address: "gateway:${place.port}"}` }),
+    undefined,
+    (directory) => {
+      // 192.0.2.1 is reserved for documentation, so no machine has that address.
+      const addresses = ["192.0.2.1", "127.0.0.2", "127.0.0.1"];
+      Deno.writeTextFileSync(`${directory}/hosts`, addresses.map((a) => `${a} gateway\n`).join(""));
+      const script = 'mount --bind "$0" /etc/hosts && exec "$@"';
+      const namespace = ["unshare", "--map-root-user", "--mount"];
+      return [...namespace, "sh", "-c", script, `${directory}/hosts`, executable()];
+    },
+  );
+  for (const host of ["127.0.0.1", "127.0.0.2"]) {
+    using client = await WireClient.open(broker.port, 5, host);
+    await client.connect();
+    await client.expectConnack();
+  }
+  await broker.line(/level=WARN .*cannot listen on a further address.* address=192.0.2.1:/);
+  assert.equal((await broker.stop()).code, 0);
+});
+
+Deno.test("S230 a disk that is full, or fills up during a backup, is left without a file", async () => {
+  await using disk = await SmallDisk.mount("24m");
+  await using broker = await BrokerProcess.start((place) =>
+    configurationText(place, { channels: "log: {type: append}" })
+  );
+  using client = await WireClient.connected(broker.port);
+  for (let n = 0; n < 36; n++) await published(client, "log/a", "x".repeat(500_000));
+  const target = `${disk.path}/copy.db`;
+  const inside = async (...words: string[]) => {
+    const [program, ...before] = disk.command(words[0]);
+    const { stdout, stderr } = await new Deno.Command(program, {
+      args: [...before, ...words.slice(1)],
+    }).output();
+    return new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
+  };
+  const fillsUp = `
+    import { backUp } from "${import.meta.resolve("../../src/storage/backup/copy.ts")}";
+    const copied = (bytes) =>
+      bytes > 0 || Deno.writeFileSync("${disk.path}/other", new Uint8Array(12e6));
+    await backUp("${broker.database}", "${target}", { copied, checking() {} });`;
+  assert.match(await inside(Deno.execPath(), "eval", fillsUp), /disk is full/);
+  assert.match(await inside(executable(), "--backup", broker.database, target), /is too full/);
+  assert.equal(await inside("ls", disk.path), "other\n");
+});

@@ -114,6 +114,17 @@ export const INGEST_CATALOGUE: readonly Metric[] = [
   ["saguin_ingest_misfits_total", "counter", "table", "column"],
 ];
 
+/** What follows where a provider has a `backup_dir`. */
+export const BACKUP_CATALOGUE: readonly Metric[] = [
+  ["saguin_backup_age_seconds", "gauge", "provider"],
+  ["saguin_backup_failures_total", "counter", "provider"],
+];
+
+/** What follows where a listener has TLS. */
+export const CERTIFICATE_CATALOGUE: readonly Metric[] = [
+  ["saguin_certificate_expiry_timestamp_seconds", "gauge", "listener"],
+];
+
 /** Families that print nothing until their event has happened. */
 export const ON_EVENT: readonly string[] = [
   "saguin_provider_estimated_memory_bytes",

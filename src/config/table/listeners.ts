@@ -26,7 +26,8 @@ function tcpKeys(listener: string): readonly Key[] {
       path: `${listener}.address`,
       kind: address,
       required: true,
-      doc: "The host and port to listen on. An empty host means all interfaces, and port 0 means " +
+      doc: "The host and port to listen on. A host name means all its IP addresses. " +
+        "An empty host means all interfaces, and port 0 means " +
         "any free port.",
     },
     {

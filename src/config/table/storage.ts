@@ -172,6 +172,29 @@ export const STORAGE_KEYS = [
       "are not yet flushed.",
   },
   {
+    path: "broker.storage.providers.*.backup_dir",
+    kind: path,
+    only: SQLITE,
+    doc: "The directory in which the broker makes scheduled backups of the database. Without " +
+      "`backup_dir`, the broker makes no backups.",
+  },
+  {
+    path: "broker.storage.providers.*.backup_interval",
+    kind: seconds("1s"),
+    default: "1d",
+    only: SQLITE,
+    doc: "The time between two backups in `backup_dir`.",
+  },
+  {
+    path: "broker.storage.providers.*.backup_keep",
+    kind: count(1),
+    default: "7",
+    only: SQLITE,
+    doc:
+      "How many backups the broker keeps in `backup_dir`. The broker removes the oldest backup " +
+      "only after a new backup has passed its check.",
+  },
+  {
     path: "broker.storage.providers.*.url",
     field: false,
     kind: { of: "text", fault: urlFault },

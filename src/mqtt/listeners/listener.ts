@@ -16,7 +16,8 @@ import type { ClientTrust } from "../../listeners/client_trust.ts";
  * One MQTT listener (TCP, TLS, WebSocket or Unix socket) and the connections that it has accepted.
  */
 export class MqttListener {
-  readonly #listener: Listener;
+  /** The listening socket and its TLS files. */
+  readonly socket: Listener;
   readonly #layers: readonly Layer[];
   #origins: OriginRules | undefined;
   #admission: Admission | undefined;
@@ -29,8 +30,8 @@ export class MqttListener {
    *   key and the file
    */
   constructor(readonly configuration: MqttListenerConfiguration) {
-    this.#listener = new Listener(configuration);
-    const layers = [...this.#listener.layers];
+    this.socket = new Listener(configuration);
+    const layers = [...this.socket.layers];
     if (configuration.kind === "ws") {
       this.#origins = configuration;
       layers.push(webSocketLayer(() => this.#origins!));
@@ -43,16 +44,16 @@ export class MqttListener {
    * @throws Error if that fails; the message names the listener and its address
    */
   bind(): void {
-    this.#listener.bind();
+    this.socket.bind();
   }
 
   get trust(): ClientTrust | undefined {
-    return this.#listener.trust;
+    return this.socket.trust;
   }
 
   /** The address that the listener is bound to. */
   get address(): string {
-    return this.#listener.address;
+    return this.socket.address;
   }
 
   /**
@@ -88,7 +89,7 @@ export class MqttListener {
       this.#openings.add(opening);
       void this.#run(opening);
     };
-    this.#listener.accept(take, log, new ConnectRate(limits.maxConnectRate, clock));
+    this.socket.accept(take, log, new ConnectRate(limits.maxConnectRate, clock));
   }
 
   async #run(opening: OpeningConnection): Promise<void> {
@@ -106,7 +107,7 @@ export class MqttListener {
    *   and the file, and nothing has changed
    */
   renew(now: MqttListenerConfiguration | undefined): Renewal {
-    const certificates = this.#listener.renew();
+    const certificates = this.socket.renew();
     return {
       expires: certificates.expires,
       apply: () => {
@@ -121,8 +122,8 @@ export class MqttListener {
    * more than once.
    */
   stopAccepting(): void {
-    if (this.#listener.closed) return;
-    this.#listener.close();
+    if (this.socket.closed) return;
+    this.socket.close();
     this.#admission?.stop();
     for (const opening of this.#openings) opening.cut();
   }
@@ -132,9 +133,9 @@ export class MqttListener {
    * by force.
    */
   async drain(deadlineMs: number): Promise<void> {
-    await this.#listener.ended();
+    await this.socket.ended();
     await drain(this.#connections, deadlineMs);
-    this.#listener.release();
+    this.socket.release();
   }
 }
 

@@ -19,6 +19,7 @@ export function remedyOf({ kind, subject }) {
     no_consumer: ["queues", name ? { amqp: name } : { "amqp.sort": "-ready" }],
     missed: ["queues", { "amqp.sort": "-missed" }],
     suspended_binding: ["queues", { "suspended.filter": name }],
+    certificate: ["refused"],
     slow: ["clients"],
     dropped: ["clients", { "clients.sort": "-waiting" }],
     refused: ["refused", { "refused.filter": name }],

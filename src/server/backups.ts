@@ -1,0 +1,171 @@
+/** Makes the scheduled backups of SQLite providers, and reports their age. */
+import { readdir } from "node:fs/promises";
+import type { Context } from "../broker/context.ts";
+import type { SqliteProviderConfiguration } from "../config/configuration.ts";
+import type { Problem } from "../operations/attention.ts";
+import type { Family } from "../operations/metrics/exposition.ts";
+import type { Scrape } from "../operations/metrics/family.ts";
+import { toMilliseconds } from "../platform/clock.ts";
+import { errorText } from "../platform/log.ts";
+import type { Timer } from "../platform/timers.ts";
+import { BACKUP_WORKER, backupsAmong } from "../storage/backup/names.ts";
+import type { BackupNews, BackupRequest } from "../storage/backup/worker.ts";
+
+/** A backup waits at least this long after a start, because clients reconnect at that time. */
+const AFTER_START_MS = 60_000;
+
+/** A failed backup is tried again after this time, or after `backup_interval` if that is shorter. */
+const RETRY_MS = 15 * 60_000;
+
+type BackupContext = Pick<Context, "clock" | "timers" | "log">;
+
+export class BackupService {
+  readonly #schedules: readonly BackupSchedule[];
+
+  /** @param providers the providers that have a `backup_dir` */
+  constructor(
+    providers: readonly SqliteProviderConfiguration[],
+    context: BackupContext,
+    spawn: (name: string) => Worker,
+  ) {
+    this.#schedules = providers.map((provider) => new BackupSchedule(provider, context, spawn));
+  }
+
+  /** Finds the newest backup of each provider, and plans the next one. */
+  start(): void {
+    for (const schedule of this.#schedules) void schedule.start();
+  }
+
+  /** Cancels running backups. Resolves when no backup reads a database any more. */
+  async stop(): Promise<void> {
+    await Promise.all(this.#schedules.map((schedule) => schedule.stop()));
+  }
+
+  /** Returns one item for the page for each provider whose last backup failed. */
+  problems(): Problem[] {
+    return this.#schedules.filter(({ failing }) => failing).map(({ provider: { name } }) => ({
+      kind: "backup",
+      severity: "warning",
+      subject: name,
+      text: `The last backup of storage ${name} failed; the log says why`,
+    }));
+  }
+
+  get families(): readonly Family<Scrape>[] {
+    return [{
+      name: "saguin_backup_age_seconds",
+      type: "gauge",
+      labels: ["provider"],
+      help: "Age of the last good scheduled backup; without one, the time since the start.",
+      samples: (_scrape, add) => {
+        for (const { ageSeconds, provider } of this.#schedules) add(ageSeconds, provider.name);
+      },
+    }, {
+      name: "saguin_backup_failures_total",
+      type: "counter",
+      labels: ["provider"],
+      help: "Scheduled backups that failed.",
+      samples: (_scrape, add) => {
+        for (const { failures, provider } of this.#schedules) add(failures, provider.name);
+      },
+    }];
+  }
+}
+
+/** Makes the backups of one provider. Each backup has a worker thread that ends with the backup. */
+class BackupSchedule {
+  failures = 0;
+  failing = false;
+  /** When the last good backup began, on the monotonic clock. */
+  #goodAt: number;
+  #timer: Timer | undefined;
+  #reading: Promise<void> | undefined;
+  readonly #cancelled = new Int32Array(new SharedArrayBuffer(4));
+
+  constructor(
+    readonly provider: SqliteProviderConfiguration,
+    private readonly context: BackupContext,
+    private readonly spawn: (name: string) => Worker,
+  ) {
+    this.#goodAt = context.clock.monotonic();
+  }
+
+  get ageSeconds(): number {
+    return Math.floor((this.context.clock.monotonic() - this.#goodAt) / 1_000);
+  }
+
+  async start(): Promise<void> {
+    const { clock } = this.context;
+    const { name, backupDir, backupIntervalMs } = this.provider;
+    let dueMs = 0;
+    try {
+      const newest = backupsAmong(await readdir(backupDir!), name).at(-1);
+      const ageMs = toMilliseconds(clock.wall()) - (newest?.time ?? Infinity);
+      // A backup that is dated in the future has an unknown age, so the next backup is due.
+      if (ageMs >= 0) {
+        this.#goodAt = clock.monotonic() - ageMs;
+        dueMs = backupIntervalMs - ageMs;
+      }
+    } catch (error) {
+      this.#failed(errorText(error));
+    }
+    this.#plan(Math.max(dueMs, Math.min(AFTER_START_MS, backupIntervalMs)));
+  }
+
+  async stop(): Promise<void> {
+    Atomics.store(this.#cancelled, 0, 1);
+    this.#timer?.cancel();
+    await this.#reading;
+  }
+
+  #plan(delayMs: number): void {
+    if (this.#cancelled[0] !== 0) return;
+    this.#timer = this.context.timers.after(delayMs, () => this.#run());
+  }
+
+  #run(): void {
+    const { clock, log } = this.context;
+    const { name, filePath, backupDir, backupKeep, backupIntervalMs } = this.provider;
+    const began = clock.monotonic();
+    const reading = Promise.withResolvers<void>();
+    const worker = this.spawn(BACKUP_WORKER);
+    this.#reading = reading.promise;
+    const hear = (news: BackupNews) => {
+      reading.resolve();
+      if ("copied" in news) return;
+      worker.terminate();
+      if ("error" in news) {
+        this.#failed(news.error);
+        return this.#plan(Math.min(RETRY_MS, backupIntervalMs));
+      }
+      const ms = Math.round(clock.monotonic() - began);
+      this.#goodAt = began;
+      this.failing = false;
+      log.info("made a backup", { provider: name, ...news, ms });
+      // The pause is never shorter than the backup, so that slow backups leave the disk some rest.
+      this.#plan(Math.max(backupIntervalMs - ms, ms));
+    };
+    worker.onmessage = ({ data }) => hear(data);
+    worker.onerror = (event) => {
+      event.preventDefault();
+      hear({ error: event.message });
+    };
+    worker.postMessage(
+      {
+        provider: name,
+        database: filePath,
+        directory: backupDir!,
+        keep: backupKeep,
+        time: toMilliseconds(clock.wall()),
+        cancelled: this.#cancelled,
+      } satisfies BackupRequest,
+    );
+  }
+
+  #failed(error: string): void {
+    if (this.#cancelled[0] !== 0) return;
+    this.failures++;
+    this.failing = true;
+    this.context.log.error("a scheduled backup failed", { provider: this.provider.name, error });
+  }
+}

@@ -1,0 +1,72 @@
+/** Reports listeners whose certificate has expired or expires soon. */
+import type { Context } from "../broker/context.ts";
+import type { Listener } from "../listeners/listener.ts";
+import { certificateState } from "../listeners/tls_files.ts";
+import type { Problem } from "../operations/attention.ts";
+import type { Family } from "../operations/metrics/exposition.ts";
+import type { Scrape } from "../operations/metrics/family.ts";
+import { toMilliseconds } from "../platform/clock.ts";
+
+const CHECK_EVERY_MS = 6 * 3_600_000;
+
+/** Watches the certificates that the listeners serve at the moment. */
+export class CertificateWatch {
+  constructor(
+    private readonly listeners: readonly Listener[],
+    private readonly context: Pick<Context, "clock" | "timers" | "log">,
+  ) {}
+
+  /** Logs the warnings now, and again every six hours. */
+  start(): void {
+    if (this.#certificates().length === 0) return;
+    this.warn();
+    this.context.timers.after(CHECK_EVERY_MS, () => this.start());
+  }
+
+  /** Logs a warning for each certificate that has expired or expires soon. */
+  warn(): void {
+    const { log } = this.context;
+    for (const { listener, expires, state } of this.#certificates()) {
+      const fields = { listener, expires: expires.toISOString() };
+      if (state === "expired") log.warn("the certificate of a listener has expired", fields);
+      if (state === "expiring") log.warn("the certificate of a listener expires soon", fields);
+    }
+  }
+
+  /** Returns one item for the page for each certificate that has expired or expires soon. */
+  problems(): Problem[] {
+    return this.#certificates().filter(({ state }) => state !== "valid").map((
+      { listener, expires, state },
+    ) => ({
+      kind: "certificate",
+      severity: state === "expired" ? "critical" : "warning",
+      subject: "",
+      text: `The certificate of ${listener} ${state === "expired" ? "expired" : "expires"} on ` +
+        expires.toISOString().slice(0, 10),
+    }));
+  }
+
+  get families(): readonly Family<Scrape>[] {
+    return [{
+      name: "saguin_certificate_expiry_timestamp_seconds",
+      type: "gauge",
+      labels: ["listener"],
+      help: "Unix time at which the certificate of a listener expires.",
+      samples: (_scrape, add) => {
+        for (const { listener, expires } of this.#certificates()) {
+          add(expires.getTime() / 1_000, listener);
+        }
+      },
+    }];
+  }
+
+  /** Names each listener by its configuration path, because two protocols can use the same name. */
+  #certificates() {
+    const now = toMilliseconds(this.context.clock.wall());
+    return this.listeners.flatMap(({ configuration: { path }, validity }) =>
+      validity === undefined
+        ? []
+        : [{ listener: path, expires: validity.expires, state: certificateState(validity, now) }]
+    );
+  }
+}

@@ -1,0 +1,58 @@
+/** Makes one scheduled backup on a worker thread, and removes the oldest backups. */
+import { removeIfThere } from "../../platform/files.ts";
+import { errorText } from "../../platform/log.ts";
+import { backUp, PARTIAL, removePartial } from "./copy.ts";
+import { backupName, backupsAmong } from "./names.ts";
+
+export interface BackupRequest {
+  readonly provider: string;
+  readonly database: string;
+  readonly directory: string;
+  /** How many backups remain in the directory, the new one included. */
+  readonly keep: number;
+  /** The current time in Unix milliseconds, which becomes part of the file name. */
+  readonly time: number;
+  /** Shared memory. The broker sets the first element to 1 to cancel the backup. */
+  readonly cancelled: Int32Array;
+}
+
+/** A message from the worker thread. After `copied`, the thread no longer reads the database. */
+export type BackupNews =
+  | { readonly copied: true }
+  | { readonly file: string; readonly bytes: number }
+  | { readonly error: string };
+
+/** Makes the backup, and reports through `tell`. Old backups are removed only after a success. */
+export async function answerBackup(
+  { provider, database, directory, keep, time, cancelled }: BackupRequest,
+  tell: (news: BackupNews) => void,
+): Promise<void> {
+  const stopIfCancelled = () => {
+    if (Atomics.load(cancelled, 0) !== 0) throw new Error("the broker is stopping");
+  };
+  try {
+    const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
+    const unfinished = names.filter((name) => name.endsWith(PARTIAL))
+      .map((name) => name.slice(0, -PARTIAL.length));
+    for (const { name } of backupsAmong(unfinished, provider)) {
+      removePartial(`${directory}/${name}${PARTIAL}`);
+    }
+    const older = backupsAmong(names, provider);
+    const file = `${directory}/${backupName(provider, (older.at(-1)?.sequence ?? 0) + 1, time)}`;
+    let checking = false;
+    const { bytes } = await backUp(database, file, {
+      copied: stopIfCancelled,
+      checking() {
+        stopIfCancelled();
+        if (!checking) tell({ copied: true });
+        checking = true;
+      },
+    });
+    for (const { name } of older.slice(0, Math.max(0, older.length + 1 - keep))) {
+      removeIfThere(`${directory}/${name}`);
+    }
+    tell({ file, bytes });
+  } catch (error) {
+    tell({ error: errorText(error) });
+  }
+}
