@@ -18,12 +18,29 @@ export interface AmqpMessage {
    * buffer, so this is also the offset of the body.
    */
   readonly propertyBytes: number;
+  /**
+   * The body, if the message shares it with messages that have other properties. `content` then
+   * holds only the properties.
+   */
+  readonly body?: Uint8Array;
 }
 
+/** Sharing a body is worth its cost if it saves this number of bytes. */
+export const WORTH_SHARING_BYTES = 4096;
+
 export function bodyBytes(message: AmqpMessage): number {
-  return message.content.length - message.propertyBytes;
+  return message.body?.length ?? message.content.length - message.propertyBytes;
 }
 
 export function bodyOf(message: AmqpMessage): Uint8Array {
-  return message.content.subarray(message.propertyBytes);
+  return message.body ?? message.content.subarray(message.propertyBytes);
+}
+
+/** Returns the properties and the body in one buffer. It copies them only if they are apart. */
+export function wholeContent({ content, body }: AmqpMessage): Uint8Array {
+  if (body === undefined) return content;
+  const whole = new Uint8Array(content.length + body.length);
+  whole.set(content);
+  whole.set(body, content.length);
+  return whole;
 }

@@ -5,8 +5,14 @@
  */
 import type { Nanoseconds } from "../platform/clock.ts";
 
-/** A message in one durable queue. */
-export interface AmqpCopy extends StoredAmqpMessage {
+/**
+ * A message in one durable queue.
+ *
+ * Copies with the same `bodyId` share one stored body. Only the last of them in a write has the
+ * body in its `content`, and the others have only their properties. No copy has the body if it is
+ * stored already.
+ */
+export interface AmqpCopy extends Omit<StoredAmqpMessage, "body"> {
   /**
    * The id of the queue to store the message in. If this queue has been deleted, the write is
    * skipped. Writes of the same message to other queues still succeed.
@@ -135,6 +141,13 @@ export interface StoredAmqpMessage {
    * begins at this index.
    */
   readonly propertyBytes: number;
+  /**
+   * The id of a body that several stored messages share. The id is the sequence number of the first
+   * of these messages. It is undefined if the message has a body of its own.
+   */
+  readonly bodyId?: number;
+  /** The shared body. If it is present, `content` holds only the properties. */
+  readonly body?: Uint8Array;
 }
 
 /**
@@ -175,8 +188,8 @@ export interface AmqpSettlement {
   readonly seqs: readonly number[];
   readonly fates: readonly Fate[];
   /**
-   * The dead-lettered copies of the messages that this batch deletes. The copies are written after
-   * the deletions, so that they can use the freed space.
+   * The dead-lettered copies of the messages that this batch deletes. A copy may refer to the
+   * shared body of a deleted message, which then stays stored.
    */
   readonly copies: readonly AmqpCopy[];
 }
@@ -224,7 +237,7 @@ export interface AmqpStore {
   clear(queue: number): Promise<boolean>;
   /**
    * Reads messages of a queue by sequence number, in any order. Messages that do not exist are
-   * omitted.
+   * omitted. All readers of a shared body get the same bytes in memory.
    */
   read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]>;
   /**

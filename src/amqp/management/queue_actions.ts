@@ -72,7 +72,11 @@ export async function* batchesOf(
     const messages = new Map(batch.map(({ seq, message }) => [seq, message]));
     const stored = batch.filter(({ message }) => message === undefined).map(({ seq }) => seq);
     if (stored.length > 0) {
-      for (const read of await host.store.read(queue.id, stored)) messages.set(read.seq, read);
+      const bySeq = new Map(batch.map((entry) => [entry.seq, entry]));
+      for (const read of await host.store.read(queue.id, stored)) {
+        messages.set(read.seq, read);
+        bySeq.get(read.seq)!.bodyId = read.bodyId;
+      }
     }
     yield batch.flatMap((entry) => {
       const message = messages.get(entry.seq);
@@ -124,7 +128,12 @@ function placeBack(
   const notes = notesOf(message);
   notes.persistent ||= entry.durable;
   if (!target.hasRoomFor(entry.bytes, notes.persistent)) return `queue '${name}' is full`;
-  const publication = new Publication({ ...message, exchange, routingKey }, notes, host);
+  const publication = new Publication(
+    { ...message, exchange, routingKey },
+    notes,
+    host,
+    from.storedBodyOf(entry),
+  );
   publication.enter(target);
   return publication;
 }

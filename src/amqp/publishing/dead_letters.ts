@@ -268,7 +268,7 @@ class DeadLetterBacklog {
       host.counters.deadLettersDropped++;
       host.log.warn("dropped a dead letter of an AMQP queue that no queue takes", fields);
     }
-    const publication = new Publication(message, notes, host);
+    const publication = new Publication(message, notes, host, queue.storedBodyOf(entry));
     for (const target of targets) publication.offer(target, SLACK);
     for (const target of missing) publication.miss(target, "binding_suspended");
     publications.push(publication);

@@ -1,10 +1,10 @@
 /** Builds dead letters with RabbitMQ's `x-death` and `x-first-death-*` headers. */
 import type { DeathReason } from "../counters.ts";
-import { type AmqpMessage, bodyOf } from "../message.ts";
+import type { AmqpMessage } from "../message.ts";
 import type { QueuePolicy } from "../queues/arguments.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import { changeHeaders, readHeaders } from "../wire/headers.ts";
-import { composeMessage, propertiesOf } from "../wire/properties.ts";
+import { propertiesOf, withProperties } from "../wire/properties.ts";
 import {
   type FieldTable,
   type FieldValue,
@@ -75,7 +75,7 @@ export function deadLetterOf(
     ["rejected", "delivery_limit"].includes(textOf(each.get("reason"))!)
   );
   return {
-    message: composeMessage(address, properties, bodyOf(original)),
+    message: withProperties(original, address, properties),
     keys,
     circle: (byClient < 0 ? deaths : deaths.slice(0, byClient)).map((each) =>
       textOf(each.get("queue"))

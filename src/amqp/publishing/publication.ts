@@ -6,7 +6,7 @@ import type { Log } from "../../platform/log.ts";
 import type { AmqpCopyRow } from "../../storage/amqp.ts";
 import type { Provider, PublishEntry, StorageFailure } from "../../storage/contract.ts";
 import type { AmqpCounters, MissCause } from "../counters.ts";
-import { type AmqpMessage, bodyBytes } from "../message.ts";
+import { type AmqpMessage, bodyBytes, wholeContent, WORTH_SHARING_BYTES } from "../message.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import type { AmqpQueue, Bound } from "../queues/queue.ts";
 import type { AmqpRefusal } from "../reply.ts";
@@ -19,6 +19,9 @@ import { keepsBlindKeys } from "./death.ts";
  * provider's limit on pending writes.
  */
 const ROW_BYTES = 64;
+
+/** A body below this size takes less space than a reference to a shared body and its index entry. */
+const SMALLEST_SHARED_BYTES = 64;
 
 const NO_ROWS: readonly AmqpCopyRow[] = [];
 
@@ -83,12 +86,18 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   #missed: { readonly queue: AmqpQueue; readonly cause: MissCause }[] | undefined;
   readonly #entries: QueueEntry<AmqpQueue>[] = [];
   #written = false;
+  #joined: Map<AmqpMessage, Uint8Array> | undefined;
 
-  /** @param notes the message's parsed properties, whose `expiration` must be valid */
+  /**
+   * @param notes the message's parsed properties, whose `expiration` must be valid
+   * @param storedBody the id of the message's body, if the body is stored already and stays stored
+   *   until the rows of this publication are written
+   */
   constructor(
     private readonly published: AmqpMessage,
     readonly notes: PropertyNotes,
     private readonly host: PublicationHost,
+    private readonly storedBody?: number,
   ) {
     this.message = notes.furtherKeys ? withHeader(published, "BCC", undefined) : published;
   }
@@ -167,13 +176,18 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     this.#entries.push(entry);
     if (!entry.durable) return;
     const ttlMs = this.#ttlIn(queue);
+    const bodyId = entry.bodyId = this.storedBody ?? this.#shareBody(entry.bytes);
+    const content = this.storedBody === undefined
+      ? this.#wholeContent(message)
+      : message.content.slice(0, message.propertyBytes);
     const row: AmqpCopyRow = {
       kind: "amqp-copy",
       queue: queue.id,
       seq: entry.seq,
       exchange: message.exchange,
       routingKey: message.routingKey,
-      content: message.content,
+      content,
+      bodyId,
       propertyBytes: message.propertyBytes,
       priority: entry.priority,
       ttlMs: ttlMs === Infinity ? undefined : ttlMs,
@@ -182,7 +196,34 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     };
     if (this.rows === NO_ROWS) this.rows = [row];
     else (this.rows as AmqpCopyRow[]).push(row);
-    this.bytes += message.content.length + ROW_BYTES;
+    this.bytes += content.length + ROW_BYTES;
+  }
+
+  /** Returns the properties and the body of a message in one buffer. They are joined only once. */
+  #wholeContent(message: AmqpMessage): Uint8Array {
+    if (message.body === undefined) return message.content;
+    const joined = this.#joined ??= new Map();
+    if (!joined.has(message)) joined.set(message, wholeContent(message));
+    return joined.get(message)!;
+  }
+
+  /**
+   * Prepares the rows for one more row. If sharing the body saves enough space, it removes the body
+   * from the existing rows and returns the id of the shared body. The new row carries the body.
+   */
+  #shareBody(bytes: number): number | undefined {
+    const rows = this.rows as AmqpCopyRow[];
+    if (rows.length * bytes < WORTH_SHARING_BYTES || bytes < SMALLEST_SHARED_BYTES) {
+      return undefined;
+    }
+    const bodyId = rows[0].seq;
+    const isNew = rows[0].bodyId === undefined;
+    for (let i = isNew ? 0 : rows.length - 1; i < rows.length; i++) {
+      rows[i] = { ...rows[i], bodyId, content: rows[i].content.subarray(0, rows[i].propertyBytes) };
+      this.bytes -= bytes;
+    }
+    if (isNew) { for (const entry of this.#entries) if (entry.durable) entry.bodyId = bodyId; }
+    return bodyId;
   }
 
   #ttlIn({ policy: { messageTtlMs } }: AmqpQueue): number {

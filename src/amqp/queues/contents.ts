@@ -1,5 +1,5 @@
 import type { AmqpStore } from "../../storage/amqp.ts";
-import type { AmqpMessage } from "../message.ts";
+import { type AmqpMessage, bodyBytes } from "../message.ts";
 import type { QueueEntry } from "./entry.ts";
 
 /** The size of the in-memory cache of stored messages for all queues together, in bytes. */
@@ -54,7 +54,7 @@ export class Contents {
   }
 
   #count({ message, durable }: QueueEntry, sign: 1 | -1): void {
-    const bytes = sign * (message!.content.length + OBJECT_BYTES);
+    const bytes = sign * (message!.propertyBytes + bodyBytes(message!) + OBJECT_BYTES);
     this.#bytes += bytes;
     this.host.residence.bytes += bytes;
     if (!durable) this.unstoredBytes += bytes;
@@ -79,11 +79,17 @@ export class Contents {
     for (const entry of entries) if (entry.message === undefined) wanted.set(entry.seq, entry);
     if (wanted.size === 0) return [];
     for (const found of await this.host.store.read(this.queue, [...wanted.keys()])) {
-      const { seq, exchange, routingKey, content, propertyBytes } = found;
+      const { seq, exchange, routingKey, content, propertyBytes, body } = found;
       const entry = wanted.get(seq)!;
       wanted.delete(seq);
       if (entry.state === "gone" || entry.message !== undefined) continue;
-      this.keep(entry, { exchange, routingKey, content, propertyBytes });
+      entry.bodyId = found.bodyId;
+      this.keep(
+        entry,
+        body === undefined
+          ? { exchange, routingKey, content, propertyBytes }
+          : { exchange, routingKey, content, propertyBytes, body },
+      );
     }
     return [...wanted.values()];
   }

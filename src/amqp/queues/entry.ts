@@ -26,6 +26,11 @@ export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implement
    * expires.
    */
   expiresAt: number | undefined = undefined;
+  /**
+   * The id of the stored body that the message shares with other messages. After a start it is
+   * known only when the message has been read from storage.
+   */
+  bodyId: number | undefined = undefined;
   heapIndex = -1;
 
   constructor(

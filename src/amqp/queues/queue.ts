@@ -356,6 +356,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     const out = new QueueEntry(this, entry.seq, entry.bytes, entry.durable, entry.priority);
     out.state = "out";
     out.expiresAt = entry.expiresAt;
+    out.bodyId = entry.bodyId;
     // A requeue will add one to the count, but this is not a real delivery.
     if (entry.deliveryCount !== undefined) out.deliveryCount = entry.deliveryCount - 1;
     if (entry.message !== undefined) this.contents.keep(out, entry.message);
@@ -506,6 +507,14 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     entry.state = "dying";
     tally(this.dying, entry, 1);
     this.host.deadLetters.add(this, entry, reason);
+  }
+
+  /**
+   * Returns the id of the shared body that a message keeps in storage. A write that moves the
+   * message can refer to this body. The deletion of a queue may already have removed its bodies.
+   */
+  storedBodyOf(entry: QueueEntry): number | undefined {
+    return this.deleted ? undefined : entry.bodyId;
   }
 
   /**

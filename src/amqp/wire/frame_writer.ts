@@ -196,20 +196,22 @@ export class FrameWriter {
    */
   #content(channel: number, message: AmqpMessage): void {
     const { output } = this;
-    const { content, propertyBytes } = message;
-    const size = content.length - propertyBytes;
+    const { propertyBytes, body } = message;
+    const content = body ?? message.content;
+    const first = body === undefined ? propertyBytes : 0;
+    const size = content.length - first;
     const start = this.#begin(FrameType.Header, channel);
     output.uint16(BASIC);
     output.uint16(0);
     writeLongLong(output, size);
-    output.copyRange(content, 0, propertyBytes);
+    output.copyRange(message.content, 0, propertyBytes);
     this.#end(start);
     if (size === 0) return;
     const most = this.frameMax - FRAME_OVERHEAD_BYTES;
     if (size <= most && size < SHARED_BODY_BYTES) {
-      return this.#body(channel, content, propertyBytes, content.length);
+      return this.#body(channel, content, first, content.length);
     }
-    for (let at = propertyBytes; at < content.length; at += most) {
+    for (let at = first; at < content.length; at += most) {
       const end = Math.min(at + most, content.length);
       if (end - at < SHARED_BODY_BYTES) {
         output.reserve(end - at + FRAME_OVERHEAD_BYTES);

@@ -2,9 +2,9 @@
  * Reads and changes the `headers` property of an AMQP message. The structure of the headers was
  * validated when the message arrived. That check does not ensure that header names are valid UTF-8.
  */
-import { type AmqpMessage, bodyOf } from "../message.ts";
+import type { AmqpMessage } from "../message.ts";
 import { WireFault } from "./fault.ts";
-import { composeMessage, propertiesOf } from "./properties.ts";
+import { propertiesOf, withProperties } from "./properties.ts";
 import { readerOf } from "./reader.ts";
 import {
   EMPTY_TABLE,
@@ -68,5 +68,5 @@ export function withHeader(
 ): AmqpMessage {
   const properties = propertiesOf(message);
   properties.headers = changeHeaders(properties.headers, new Map([[name, value]]));
-  return composeMessage(message, properties, bodyOf(message));
+  return withProperties(message, message, properties);
 }

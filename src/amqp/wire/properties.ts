@@ -2,7 +2,7 @@
  * Reads and writes AMQP message properties. A message keeps its properties in wire format, and they
  * are fully decoded only when needed.
  */
-import type { AmqpMessage } from "../message.ts";
+import { type AmqpMessage, bodyOf, WORTH_SHARING_BYTES } from "../message.ts";
 import { Reply } from "../reply.ts";
 import { type FieldReader, readerOf } from "./reader.ts";
 import { walkTable } from "./table.ts";
@@ -132,6 +132,20 @@ export function propertiesOf({ content, propertyBytes }: AmqpMessage): BasicProp
     properties[name] = content.subarray(start, reader.at);
   });
   return properties;
+}
+
+/**
+ * Builds a message with the body of `original` and with other properties. A large body is shared
+ * and not copied.
+ */
+export function withProperties(
+  original: AmqpMessage,
+  address: Pick<AmqpMessage, "exchange" | "routingKey">,
+  properties: BasicProperties,
+): AmqpMessage {
+  const body = bodyOf(original);
+  if (body.length < WORTH_SHARING_BYTES) return composeMessage(address, properties, body);
+  return { ...composeMessage(address, properties, body.subarray(0, 0)), body };
 }
 
 /**

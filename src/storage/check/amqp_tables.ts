@@ -38,6 +38,17 @@ const FAULTS: readonly (readonly [sinceVersion: number, kind: string, select: st
     "has messages with a priority, a time to live or a delivery count out of range",
     `${MESSAGES} priority NOT BETWEEN 0 AND 255 OR ttl_ms < 0 OR deliveries < 0`,
   ],
+  [
+    3,
+    "has messages without their body",
+    `${MESSAGES} body_id IS NOT NULL AND body_id NOT IN (SELECT id FROM saguin_amqp_body)`,
+  ],
+  [
+    3,
+    "has bodies of no message",
+    `SELECT 'body ' || id AS place FROM saguin_amqp_body
+     WHERE NOT EXISTS (SELECT 1 FROM amqp_msg WHERE body_id = id)`,
+  ],
 ];
 
 /** Checks the consistency of a database's AMQP tables, in any version of their schema. */

@@ -14,7 +14,9 @@ export type AmqpRead =
     readonly look: "messages";
     readonly queue: number;
     readonly seqs: readonly number[];
-  };
+  }
+  /** Reads shared bodies. Each is returned as a message whose sequence number is the body's id. */
+  | { readonly look: "bodies"; readonly ids: readonly number[] };
 
 /**
  * Returns true if an AMQP write frees space. Such a write may use the reserved space of a full
@@ -39,8 +41,8 @@ export function amqpWriteRelieves(write: AmqpWrite): boolean {
  */
 export interface AmqpMessagesAnswer {
   /**
-   * Three numbers per message: the sequence number, the size of the properties, and the size of
-   * properties plus body.
+   * Four numbers per message: the sequence number, the size of the properties, the size of
+   * properties plus body, and the id of the shared body or 0.
    */
   readonly numbers: readonly number[];
   readonly addresses: readonly string[];
@@ -57,6 +59,7 @@ export type AmqpMessageRow = [
   rkey: string,
   props: Uint8Array,
   body: Uint8Array,
+  bodyId: number | null,
 ];
 
 export function packMessages(taken: readonly AmqpMessageRow[]): AmqpMessagesAnswer {
@@ -66,11 +69,11 @@ export function packMessages(taken: readonly AmqpMessageRow[]): AmqpMessagesAnsw
   const numbers: number[] = [];
   const addresses: string[] = [];
   let at = 0;
-  for (const [seq, exchange, rkey, props, body] of taken) {
+  for (const [seq, exchange, rkey, props, body, bodyId] of taken) {
     all.set(props, at);
     all.set(body, at + props.length);
     at += props.length + body.length;
-    numbers.push(seq, props.length, props.length + body.length);
+    numbers.push(seq, props.length, props.length + body.length, bodyId ?? 0);
     addresses.push(exchange, rkey);
   }
   return { numbers, addresses, records: { buffer } };
@@ -84,15 +87,17 @@ export function unpackMessages(answer: AmqpMessagesAnswer): StoredAmqpMessage[] 
   const { numbers, addresses, records } = answer;
   const messages: StoredAmqpMessage[] = [];
   let at = 0;
-  for (let i = 0, number = 0; number < numbers.length; i += 2, number += 3) {
+  for (let i = 0, number = 0; number < numbers.length; i += 2, number += 4) {
     const size = numbers[number + 2];
-    messages.push({
+    const message = {
       seq: numbers[number],
       exchange: addresses[i],
       routingKey: addresses[i + 1],
       content: new Uint8Array(records.buffer, at, size),
       propertyBytes: numbers[number + 1],
-    });
+    };
+    const bodyId = numbers[number + 3];
+    messages.push(bodyId === 0 ? message : { ...message, bodyId });
     at += size;
   }
   return messages;

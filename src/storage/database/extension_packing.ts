@@ -19,6 +19,7 @@ const NO_BYTES = new Uint8Array(0);
  * messageId   exchange
  * topic       routing key
  * clientId    time to live, as text because it may exceed 32 bits
+ * onlyFor     id of the shared body, as text
  * ```
  *
  * @param first the flag `FIRST_OF_ENTRY` for the first write of a publish, or 0
@@ -29,9 +30,10 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
       packer.add(carrier("", "", NO_BYTES), RowKind.AmqpDrop | first, row.queue, 0, 0, seqOf(row));
       break;
     case "amqp-copy": {
-      const { queue, propertyBytes, priority, enqueuedAt, ttlMs } = row;
+      const { queue, propertyBytes, priority, enqueuedAt, ttlMs, bodyId } = row;
       const ttl = ttlMs === undefined ? "" : String(ttlMs);
-      const message = carrier(row.exchange, row.routingKey, row.content, enqueuedAt, ttl);
+      const body = bodyId === undefined ? "" : String(bodyId);
+      const message = carrier(row.exchange, row.routingKey, row.content, enqueuedAt, ttl, body);
       packer.add(message, RowKind.AmqpCopy | first, queue, propertyBytes, priority, seqOf(row));
       break;
     }
@@ -56,6 +58,7 @@ export function amqpCopyOf(row: RowFields): AmqpCopy {
     routingKey: row.topic,
     content: row.payload,
     propertyBytes: row.extra,
+    bodyId: row.onlyFor === null ? undefined : Number(row.onlyFor),
     priority: row.size,
     ttlMs: row.client === null ? undefined : Number(row.client),
     enqueuedAt: row.timestamp,
@@ -76,6 +79,7 @@ export function carrier(
   payload: Uint8Array,
   timestamp = 0n,
   clientId = "",
+  onlyFor = "",
 ): Message {
   return {
     messageId,
@@ -89,6 +93,6 @@ export function carrier(
     clientId,
     qos: 0,
     groupCopy: false,
-    onlyFor: "",
+    onlyFor,
   };
 }

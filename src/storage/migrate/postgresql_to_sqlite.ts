@@ -117,10 +117,11 @@ async function copy(
   table: string,
   report: TableReport,
 ): Promise<void> {
-  const columns = file.prepare("SELECT name, type FROM pragma_table_info(?)").all(table) as Record<
-    string,
-    string
-  >[];
+  // The schema is not upgraded, so it may lack a table or a column. Such a column gets its default.
+  const stored = await columnTypes(server, table);
+  if (stored.size === 0) return;
+  const columns = file.prepare("SELECT name, type FROM pragma_table_info(?)").all(table)
+    .filter(({ name }) => stored.has(name as string)) as Record<string, string>[];
   const sources = columns.map(({ name, type }) => quoted(name) + (type === "TEXT" ? "::text" : ""));
   const lengths = sources.filter((_, i) => /TEXT|BLOB/.test(columns[i].type)).map((source) =>
     `octet_length(${source})`
@@ -130,7 +131,11 @@ async function copy(
     `SELECT count(*), coalesce(max(greatest(${[1, ...lengths]})), 1) FROM ${quoted(table)}`,
   );
   const piece = Math.min(ROWS_A_PIECE, Math.ceil(BYTES_A_PIECE / longest));
-  const insert = file.prepare(`INSERT INTO ${quoted(table)} VALUES (${columns.map(() => "?")})`);
+  const insert = file.prepare(
+    `INSERT INTO ${quoted(table)} (${columns.map(({ name }) => quoted(name))}) VALUES (${
+      columns.map(() => "?")
+    })`,
+  );
   let copied = 0;
   for await (const rows of piecesOf(server, piece, `SELECT ${sources} FROM ${quoted(table)}`)) {
     atomically(file, () => rows.forEach((row) => insert.run(...row)));

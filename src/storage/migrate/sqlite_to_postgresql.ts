@@ -8,6 +8,7 @@ import type { ColumnType } from "../../config/ingest_table.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log.ts";
 import { ProviderLock } from "../lock.ts";
+import { upgradeTables } from "../postgresql/claim.ts";
 import { sqlState, type Target } from "../postgresql/connection.ts";
 import { columnTypes, ensureTables, TABLES } from "../postgresql/schema.ts";
 import {
@@ -86,7 +87,10 @@ export async function sqliteToPostgresql(
         await ensureTables(server, target.schema, stamp.revision, stamp.now);
         await demandEmpty(server);
       },
-      (server) => new PostgresqlImport(file!, server, report).run(),
+      async (server) => {
+        await upgradeTables(server);
+        await new PostgresqlImport(file!, server, report).run();
+      },
     );
   } finally {
     file?.close();
@@ -121,6 +125,8 @@ function openNewest(path: string, report: TableReport): DatabaseSync {
 
 async function demandEmpty(server: Runner): Promise<void> {
   for (const table of [...Object.keys(TABLES), ...await ingestTablesIn(server)]) {
+    // A schema of an older version lacks the newer tables.
+    if ((await columnTypes(server, table)).size === 0) continue;
     if ((await rowsOf(server, `SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length === 0) continue;
     throw new Error(`its table ${table} has rows; name an empty schema, or drop this one`);
   }

@@ -17,7 +17,7 @@ import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { recordSize } from "../record.ts";
 import { findServer, placeOf, type Target } from "./connection.ts";
 import { storageFailure } from "./failures.ts";
-import { hasTables, TABLE_OF_KIND } from "./schema.ts";
+import { hasTables, storedVersion, TABLE_OF_KIND } from "./schema.ts";
 import { piecesOf, type ResultRow, rowsOf, type Runner } from "./statement.ts";
 import { ingestTablesIn } from "./tables/schema.ts";
 
@@ -154,6 +154,17 @@ const FAULTS: readonly FaultQuery[] = [
   ],
 ];
 
+/** The checks of the tables and columns that schema version 2 added. */
+const FAULTS_SINCE_2: readonly FaultQuery[] = [
+  [
+    "amqp_msg",
+    "has messages without their body",
+    "queue_id, seq",
+    `body_id IS NOT NULL AND ${none("saguin_amqp_body WHERE id = body_id")}`,
+  ],
+  ["saguin_amqp_body", "has bodies of no message", "id", none("amqp_msg WHERE body_id = id")],
+];
+
 /**
  * Checks the broker's tables in a PostgreSQL schema for consistency, and reports the problems
  * found. The check also works on a replica, and while a broker is using the schema.
@@ -190,7 +201,7 @@ async function check(runner: Runner, report: CheckReport): Promise<CheckedCounts
   );
   let entries = 0;
   for (const row of channels) entries += await checkChannel(runner, row, report);
-  const faults = [...FAULTS];
+  const faults = [...FAULTS, ...await storedVersion(runner) >= 2 ? FAULTS_SINCE_2 : []];
   for (const table of await ingestTablesIn(runner)) {
     entries += await count(table);
     faults.push([table, "has rows of no topic", "_id", "_topic ~ '^$|[+#]'"]);

@@ -1,6 +1,14 @@
 /** Takes ownership of a schema, so that only one broker writes to it. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { holdersOf, Lock, THIS_SCHEMA } from "./schema.ts";
+import {
+  holdersOf,
+  Lock,
+  SCHEMA_VERSION,
+  stepsAfter,
+  storedVersion,
+  THIS_SCHEMA,
+} from "./schema.ts";
+import { READS_VERSION } from "./schema_steps.ts";
 import { rowsOf, type Runner } from "./statement.ts";
 
 export const LOOK_EVERY_MS = 100;
@@ -98,6 +106,7 @@ export async function takeNumber(
     [`SELECT pg_terminate_backend(pid) ${holdersOf(Lock.Writer)}`],
     [`UPDATE saguin_owner SET mark = 0,
       owner = greatest(owner + 1, (extract(epoch FROM now()) * 1000)::bigint) RETURNING owner`],
+    [`SELECT set_config('${READS_VERSION}', '${SCHEMA_VERSION}', true)`],
     [
       `UPDATE saguin_lease SET owner = (SELECT owner FROM saguin_owner), beat = beat + 1,
       lease_ms = $1, holder = $2`,
@@ -106,4 +115,16 @@ export async function takeNumber(
     ],
   ]);
   return owner;
+}
+
+/**
+ * Upgrades the broker's tables to the newest version in one transaction. The caller must hold the
+ * schema's lock, so that no older broker is using the tables.
+ */
+export async function upgradeTables(session: Runner): Promise<void> {
+  const version = await storedVersion(session);
+  if (version === SCHEMA_VERSION) return;
+  // No heartbeat is sent during the upgrade. The endless lease keeps a standby from ending it.
+  await takeNumber(session, "an upgrade", ENDLESS_LEASE_MS);
+  await session.run([...stepsAfter(version), ["UPDATE meta SET version = $1", SCHEMA_VERSION]]);
 }

@@ -2,7 +2,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { serverText } from "../../config/postgresql_url.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { errorText, type Log } from "../../platform/log.ts";
-import { type LockWaitOptions, LOOK_EVERY_MS, takeLock, takeNumber, TRY_LOCK } from "./claim.ts";
+import {
+  type LockWaitOptions,
+  LOOK_EVERY_MS,
+  takeLock,
+  takeNumber,
+  TRY_LOCK,
+  upgradeTables,
+} from "./claim.ts";
 import {
   ConnectionLost,
   type ConnectionOptions,
@@ -90,6 +97,10 @@ export class Ownership {
       await ensureTables(session, options.schema, options.revision, options.clock.wall());
       for (const check of checks) await rowsOf(session, check);
       await takeLock(session, waiting);
+      // An upgrade may read a large table, so it has no time limit.
+      session.options = { ...kept, silenceMs: undefined };
+      await upgradeTables(session);
+      session.options = { ...kept, silenceMs: SILENCE_AT_START_MS };
       const owner = await takeNumber(
         session,
         `process ${Deno.pid} on ${Deno.hostname()}`,

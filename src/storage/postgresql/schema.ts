@@ -3,21 +3,17 @@
  * provider.
  */
 import type { Nanoseconds } from "../../platform/clock.ts";
+import { POSTGRESQL_STEPS } from "./schema_steps.ts";
 import { rowsOf, type Runner, type Statement } from "./statement.ts";
+import { FLOWING, KEY, REWRITTEN, type TableDefinition } from "./table_settings.ts";
 
-export const SCHEMA_VERSION = 1;
+export const SCHEMA_VERSION = POSTGRESQL_STEPS.at(-1)!.to;
 
 /**
  * The ids of the PostgreSQL advisory locks that the broker uses. PostgreSQL identifies a lock by
  * two integers. The broker passes one of these ids and the OID of its schema.
  */
 export const Lock = { Creation: 0x73616700, Owner: 0x73616701, Writer: 0x73616702 } as const;
-
-/**
- * The SQL type of a text column in a primary key. The "C" collation compares bytes. Queries for
- * ranges of topics rely on that order, and an operating system upgrade cannot change it.
- */
-const KEY = 'text COLLATE "C" NOT NULL';
 
 /**
  * The SQL definitions of a message's columns. `size` is the number of bytes that count against the
@@ -27,30 +23,8 @@ const MESSAGE = `topic ${KEY}, message_id text NOT NULL, timestamp bigint NOT NU
   props text, payload bytea NOT NULL, retain smallint NOT NULL, bridge text, client text COLLATE "C",
   qos smallint NOT NULL, size integer NOT NULL`;
 
-/**
- * Vacuum settings for tables that are used like a queue: new rows are appended and the oldest are
- * deleted.
- *
- * - Vacuum starts when 2% of the rows are dead, instead of the default 20%.
- * - Vacuum does not truncate the table. Truncating blocks all publishes, and the space is soon
- *   needed again.
- */
-export const FLOWING = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
-  autovacuum_vacuum_cost_limit = 2000, vacuum_truncate = false, toast.vacuum_truncate = false`;
-
-/**
- * Settings for tables whose rows are often updated. Each page keeps 30% free, so that a row's new
- * version fits on the same page. Such an update needs no vacuum, because no indexed column changes.
- */
-const REWRITTEN = `fillfactor = 70, ${FLOWING}`;
-
-type TableDefinition = readonly [columns: string, key: string, settings: string];
-
-/**
- * The tables that hold the broker's data, such as messages and sessions. A migration to other
- * storage copies these tables.
- */
-export const TABLES: Readonly<Record<string, TableDefinition>> = {
+/** The data tables of schema version 1. Later changes are in `schema_steps.ts`. */
+const FIRST_TABLES: Readonly<Record<string, TableDefinition>> = {
   // One row of counters for each channel. A queue's number of messages and size are stored too, so
   // that a standby broker need not count rows when it takes over.
   channels: [
@@ -146,6 +120,16 @@ export const TABLES: Readonly<Record<string, TableDefinition>> = {
   ],
 };
 
+/**
+ * The tables that hold the broker's data, such as messages and sessions. A migration to other
+ * storage copies these tables.
+ */
+export const TABLES: Readonly<Record<string, TableDefinition>> = Object.assign(
+  {},
+  FIRST_TABLES,
+  ...POSTGRESQL_STEPS.map(({ tables }) => tables),
+);
+
 export const TABLE_OF_KIND = { append: "records", latest: "latest_values", queue: "queue_items" };
 
 /** The tables that describe the schema itself, such as its version and its owner. */
@@ -201,10 +185,18 @@ const REST = [
  * @throws Error if a newer broker created them
  */
 export async function hasTables(runner: Runner): Promise<boolean> {
+  return await storedVersion(runner) > 0;
+}
+
+/**
+ * Returns the version of the broker's tables, or 0 if they do not exist.
+ * @throws Error if a newer broker created them
+ */
+export async function storedVersion(runner: Runner): Promise<number> {
   const [[there]] = await rowsOf(runner, "SELECT to_regclass('saguin_owner') IS NOT NULL");
-  if (!there) return false;
+  if (!there) return 0;
   const [[version, creator]] = await rowsOf(runner, "SELECT version, created_by FROM meta");
-  if (version === SCHEMA_VERSION) return true;
+  if (version <= SCHEMA_VERSION) return version;
   throw new Error(
     `schema version ${version} (created by saguin ${creator}); this broker reads version ` +
       `${SCHEMA_VERSION}: start the newer saguin that wrote it`,
@@ -234,16 +226,28 @@ export async function ensureTables(
     if (usable?.[0] === false) {
       throw new Error("permission denied; grant the user USAGE and CREATE on the schema");
     }
-    const tables = Object.entries({ ...TABLES, ...HOUSEKEEPING }).map((
-      [name, [columns, key, settings]],
-    ) => `CREATE TABLE ${name} (${columns}, PRIMARY KEY (${key})) WITH (${settings})`);
+    const tables = createTables({ ...FIRST_TABLES, ...HOUSEKEEPING });
     const texts = [...usable ? [] : [`CREATE SCHEMA "${schema}"`], ...tables, ...REST];
     await runner.run([
       ...texts.map((text): Statement => [text]),
       ["INSERT INTO meta VALUES ($1, $2, $3)", revision, now, SCHEMA_VERSION],
+      ...stepsAfter(1),
     ]);
   }
   await rowsOf(runner, `SELECT pg_advisory_unlock(${Lock.Creation}, 0)`);
+}
+
+function createTables(tables: Readonly<Record<string, TableDefinition>>): string[] {
+  return Object.entries(tables).map(([name, [columns, key, settings]]) =>
+    `CREATE TABLE ${name} (${columns}, PRIMARY KEY (${key})) WITH (${settings})`
+  );
+}
+
+/** Returns the statements that upgrade the tables from `version` to the newest version. */
+export function stepsAfter(version: number): Statement[] {
+  return POSTGRESQL_STEPS.filter(({ to }) => to > version)
+    .flatMap(({ tables, statements }) => [...createTables(tables), ...statements])
+    .map((text) => [text]);
 }
 
 /**

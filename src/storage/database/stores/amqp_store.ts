@@ -7,14 +7,17 @@ import type {
   StoredAmqpObjects,
   StoredMessageIndex,
 } from "../../amqp.ts";
-import { type AmqpMessagesAnswer, unpackMessages } from "../amqp_messages.ts";
+import { type AmqpMessagesAnswer, type AmqpRead, unpackMessages } from "../amqp_messages.ts";
 import type { ReadPool } from "../read_pool.ts";
+import { SharedBytes } from "../shared_bytes.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
 /**
  * Stores durable AMQP exchanges, queues, bindings and messages in a SQLite or PostgreSQL database.
  */
 export class DatabaseAmqp implements AmqpStore {
+  readonly #bodies = new SharedBytes();
+
   constructor(private readonly writes: WriteQueue, private readonly reads: ReadPool) {}
 
   load(): Promise<StoredAmqpObjects> {
@@ -39,7 +42,42 @@ export class DatabaseAmqp implements AmqpStore {
   }
 
   async read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]> {
-    const read = { look: "messages", queue, seqs } as const;
+    const messages = await this.#messages({ look: "messages", queue, seqs });
+    return messages.some(({ bodyId }) => bodyId !== undefined)
+      ? this.#withBodies(messages)
+      : messages;
+  }
+
+  /**
+   * Gives the messages their shared bodies. One read fetches all bodies that are not in memory. A
+   * message is left out if it was deleted with its body in the meantime.
+   */
+  async #withBodies(messages: readonly StoredAmqpMessage[]): Promise<StoredAmqpMessage[]> {
+    const ids: number[] = [];
+    // The read begins in a microtask, after the loop below has collected the ids.
+    let reading: Promise<Map<number, Uint8Array>> | undefined;
+    const bodies = await Promise.all(
+      messages.map(({ bodyId }) =>
+        bodyId === undefined ? undefined : this.#bodies.get(bodyId, async () => {
+          ids.push(bodyId);
+          return (await (reading ??= Promise.resolve().then(() => this.#readBodies(ids)))).get(
+            bodyId,
+          );
+        })
+      ),
+    );
+    return messages.flatMap((message, i) => {
+      if (message.bodyId === undefined) return message;
+      return bodies[i] === undefined ? [] : { ...message, body: bodies[i] };
+    });
+  }
+
+  async #readBodies(ids: readonly number[]): Promise<Map<number, Uint8Array>> {
+    const found = await this.#messages({ look: "bodies", ids });
+    return new Map(found.map(({ seq, content }) => [seq, content]));
+  }
+
+  async #messages(read: AmqpRead): Promise<StoredAmqpMessage[]> {
     return unpackMessages(await this.reads.read<AmqpMessagesAnswer>({ op: "amqp", read }));
   }
 

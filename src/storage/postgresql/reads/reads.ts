@@ -69,11 +69,14 @@ const SQL = {
       ORDER BY "offset" LIMIT ${SUMMARY_JOBS}) AS stretch`,
   worstJobs: `SELECT "offset", topic, timestamp, attempts, last_delivered FROM queue_items
     WHERE channel = $1 ORDER BY attempts DESC, 1 LIMIT $2`,
-  amqpIndex:
-    `SELECT queue_id, seq, length(body), priority, coalesce(ttl_ms, -1), enqueued_at / 1000000, deliveries
+  amqpIndex: `SELECT queue_id, seq, CASE WHEN body_id IS NULL THEN length(body)
+      ELSE coalesce((SELECT length(body) FROM saguin_amqp_body WHERE id = body_id), 0) END,
+    priority, coalesce(ttl_ms, -1), enqueued_at / 1000000, deliveries
     FROM amqp_msg WHERE (queue_id, seq) > ($1, $2) ORDER BY 1, 2 LIMIT $3`,
-  amqpMessages: "SELECT seq, exchange, rkey, props, body FROM amqp_msg WHERE " +
+  amqpMessages: "SELECT seq, exchange, rkey, props, body, body_id FROM amqp_msg WHERE " +
     keyed("amqp_msg", "queue_id = $1 AND seq = one", "$2::bigint[]") + " ORDER BY 1",
+  amqpBodies: "SELECT id, '', '', ''::bytea, body, NULL FROM saguin_amqp_body WHERE " +
+    keyed("saguin_amqp_body", "id = one", "$1::bigint[]"),
 };
 
 /**
@@ -233,7 +236,9 @@ async function readAmqp(runner: Runner, read: AmqpRead): Promise<unknown> {
       (await rowsOf(runner, SQL.amqpIndex, after.queue, after.seq, max)).flat(),
     );
   }
-  const rows: ResultRow[] = await rowsOf(runner, SQL.amqpMessages, read.queue, read.seqs);
+  const rows: ResultRow[] = read.look === "bodies"
+    ? await rowsOf(runner, SQL.amqpBodies, read.ids)
+    : await rowsOf(runner, SQL.amqpMessages, read.queue, read.seqs);
   return packMessages(rows as AmqpMessageRow[]);
 }
 

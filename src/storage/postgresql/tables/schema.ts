@@ -23,7 +23,8 @@ import {
 } from "../../../config/ingest_table.ts";
 import { definitionOf as sqliteDefinition } from "../../sqlite/tables/column_sql.ts";
 import { BUCKET, definitionOf, figureColumns } from "../../tables/figures.ts";
-import { columnTypes, FLOWING, THIS_SCHEMA } from "../schema.ts";
+import { columnTypes, THIS_SCHEMA } from "../schema.ts";
+import { FLOWING } from "../table_settings.ts";
 import { rowsOf, type Runner, type Statement } from "../statement.ts";
 import { SQL_TYPES } from "./cells.ts";
 

@@ -14,7 +14,7 @@ import { type Plan, plan } from "./plan.ts";
 const SOME = `WHERE ${keyed("amqp_msg", "queue_id = $1 AND seq = one", "$2::bigint[]")}`;
 
 const INSERT =
-  `INSERT INTO amqp_msg (queue_id, seq, exchange, rkey, priority, ttl_ms, enqueued_at, props, body)
+  `INSERT INTO amqp_msg (queue_id, seq, exchange, rkey, priority, ttl_ms, enqueued_at, body_id, props, body)
   SELECT * FROM ${
     unnest(1, [
       "bigint",
@@ -24,19 +24,31 @@ const INSERT =
       "smallint",
       "bigint",
       "bigint",
+      "bigint",
       "bytea",
       "bytea",
     ])
   } AS given (queue)
   WHERE queue = ANY(ARRAY(SELECT id FROM amqp_queue WHERE id = ANY($1)))`;
 
+/** Stores shared bodies. A body is skipped if the queues of all its messages have been deleted. */
+const INSERT_BODIES = `INSERT INTO saguin_amqp_body
+  SELECT * FROM ${unnest(1, ["bigint", "bytea"])} AS given (id)
+  WHERE (SELECT true FROM amqp_msg WHERE body_id = given.id LIMIT 1) ON CONFLICT DO NOTHING`;
+
+const NO_BODY = new Uint8Array(0);
+
+function bodyOf({ content, propertyBytes }: AmqpCopy): Uint8Array {
+  return content.subarray(propertyBytes);
+}
+
 /**
- * Returns the statement that inserts messages into AMQP queues. Messages for a deleted queue are
+ * Returns the statements that insert messages into AMQP queues. Messages for a deleted queue are
  * skipped, so they do not fail the other rows.
  */
 export function insertCopies(copies: readonly AmqpCopy[]): Statement[] {
   if (copies.length === 0) return [];
-  return [[
+  const statements: Statement[] = [[
     INSERT,
     ...columnsOf(
       copies,
@@ -47,10 +59,16 @@ export function insertCopies(copies: readonly AmqpCopy[]): Statement[] {
       "priority",
       "ttlMs",
       "enqueuedAt",
+      "bodyId",
     ),
     copies.map((copy) => copy.content.subarray(0, copy.propertyBytes)),
-    copies.map((copy) => copy.content.subarray(copy.propertyBytes)),
+    copies.map((copy) => copy.bodyId === undefined ? bodyOf(copy) : NO_BODY),
   ]];
+  const shared = copies.filter((copy) => copy.bodyId !== undefined && bodyOf(copy).length > 0);
+  if (shared.length > 0) {
+    statements.push([INSERT_BODIES, ...columnsOf(shared, "bodyId"), shared.map(bodyOf)]);
+  }
+  return statements;
 }
 
 export function deleteCopies(queue: number, seqs: readonly number[]): Statement {
@@ -164,7 +182,8 @@ function settle({ queues, seqs, fates, copies }: AmqpSettlement): Statement[] {
       some,
     ];
   });
-  return [...statements, ...insertCopies(copies)];
+  // The copies come first, so that the deletions keep a shared body that a copy refers to.
+  return [...insertCopies(copies), ...statements];
 }
 
 const LOAD: Statement[] = [

@@ -11,6 +11,11 @@ const INTO = "INSERT INTO amqp_msg (queue_id, exchange, rkey, seq, props, body";
 const SQL = {
   any: `${INTO}, priority, ttl_ms, enqueued_at)
     SELECT id, ?, ?, ?, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
+  shared: `${INTO}, priority, ttl_ms, enqueued_at, body_id)
+    SELECT id, ?, ?, ?, ?, zeroblob(0), ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
+  // A body is not stored if the queues of all its messages have been deleted.
+  body: `INSERT INTO saguin_amqp_body SELECT ?1, ?2
+    WHERE EXISTS (SELECT 1 FROM amqp_msg WHERE body_id = ?1) ON CONFLICT DO NOTHING`,
   // The INSERT for a message without a priority or TTL. Most messages have neither, and binding
   // those values would slow every insert.
   plain: `${INTO}) SELECT id, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
@@ -38,7 +43,8 @@ export class AmqpInserts {
    */
   add(copy: AmqpCopy): void {
     const { queue, exchange, routingKey: key, priority, ttlMs = null, enqueuedAt } = copy;
-    if (priority !== 0 || ttlMs !== null) {
+    if (copy.bodyId !== undefined) this.#insertShared(copy, copy.bodyId);
+    else if (priority !== 0 || ttlMs !== null) {
       this.#sql.any.run(...withOwn([exchange, key], copy), priority, ttlMs, enqueuedAt, queue);
     } else if (copy.content.length > ALONE_BYTES) this.#insertPlain(copy);
     else {
@@ -61,6 +67,24 @@ export class AmqpInserts {
    */
   drop(): void {
     this.#run = [];
+  }
+
+  #insertShared(copy: AmqpCopy, bodyId: number): void {
+    const { queue, exchange, routingKey, seq, content, propertyBytes } = copy;
+    const { priority, ttlMs = null, enqueuedAt } = copy;
+    const props = content.subarray(0, propertyBytes);
+    this.#sql.shared.run(
+      exchange,
+      routingKey,
+      seq,
+      props,
+      priority,
+      ttlMs,
+      enqueuedAt,
+      bodyId,
+      queue,
+    );
+    if (content.length > propertyBytes) this.#sql.body.run(bodyId, content.subarray(propertyBytes));
   }
 
   #insertPlain(copy: AmqpCopy): void {

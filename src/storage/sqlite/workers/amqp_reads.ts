@@ -15,23 +15,36 @@ import { arraysOf } from "./connection.ts";
 export class AmqpReads {
   readonly #index: StatementSync;
   readonly #messages: StatementSync;
+  readonly #bodies: StatementSync;
 
   constructor(database: DatabaseSync) {
     this.#index = arraysOf(
       database,
-      "SELECT queue_id, seq, length(body), priority, coalesce(ttl_ms, -1), " +
+      "SELECT queue_id, seq, iif(body_id IS NULL, length(body), " +
+        "coalesce((SELECT length(body) FROM saguin_amqp_body WHERE id = body_id), 0)), " +
+        "priority, coalesce(ttl_ms, -1), " +
         "enqueued_at / 1000000, deliveries FROM amqp_msg WHERE (queue_id, seq) > (?, ?) " +
         "ORDER BY queue_id, seq LIMIT ?",
     );
     this.#messages = arraysOf(
       database,
-      "SELECT seq, exchange, rkey, props, body FROM amqp_msg WHERE queue_id = ? " +
+      "SELECT seq, exchange, rkey, props, body, body_id FROM amqp_msg WHERE queue_id = ? " +
         "AND seq IN (SELECT value FROM json_each(?))",
+    );
+    this.#bodies = arraysOf(
+      database,
+      "SELECT id, '', '', zeroblob(0), body, NULL FROM saguin_amqp_body " +
+        "WHERE id IN (SELECT value FROM json_each(?))",
     );
   }
 
   read(read: AmqpRead): StoredMessageIndex | AmqpMessagesAnswer {
     if (read.look === "messages") return this.#readMessages(read);
+    if (read.look === "bodies") {
+      return packMessages(
+        this.#bodies.all(JSON.stringify(read.ids)) as unknown as AmqpMessageRow[],
+      );
+    }
     const { after, max } = read;
     const rows = this.#index.all(after.queue, after.seq, max) as unknown as number[][];
     const index = new Float64Array(rows.length * INDEX_NUMBERS);

@@ -128,6 +128,8 @@ export class AmqpRows {
     const goesOn = (i: number) =>
       fates[i] === REMOVED && fates[i + 1] === REMOVED && queues[i + 1] === queues[i] &&
       seqs[i + 1] === seqs[i] + 1;
+    // A copy that refers to a stored body comes first, so that the deletions keep that body.
+    for (const copy of copies) if (copy.bodyId !== undefined) this.inserts.add(copy);
     for (let i = 0; i < queues.length; i++) {
       if (fates[i] > 0) sql.countDeliveries.run(fates[i], queues[i], seqs[i]);
       else if (goesOn(i)) {
@@ -138,7 +140,8 @@ export class AmqpRows {
         sql.countDropped.run(queues[i]);
       }
     }
-    for (const copy of copies) this.inserts.add(copy);
+    // The other copies come last, so that they can use the freed space.
+    for (const copy of copies) if (copy.bodyId === undefined) this.inserts.add(copy);
     this.inserts.flush();
   }
 

@@ -75,5 +75,21 @@ export const AMQP_TABLES: SchemaPart = {
         "CREATE INDEX saguin_amqp_exchange_bind_to ON saguin_amqp_exchange_bind(destination)",
       ],
     }],
+  }, {
+    to: 3,
+    changes: [{
+      what: "bodies that AMQP messages share",
+      statements: [
+        "CREATE TABLE saguin_amqp_body (id INTEGER PRIMARY KEY, body BLOB NOT NULL) STRICT",
+        "ALTER TABLE amqp_msg ADD COLUMN body_id INTEGER",
+        "CREATE INDEX saguin_amqp_body_users ON amqp_msg(body_id) WHERE body_id IS NOT NULL",
+        // The trigger deletes a body with the last message that refers to it.
+        `CREATE TRIGGER saguin_release_body AFTER DELETE ON amqp_msg WHEN old.body_id IS NOT NULL
+BEGIN
+    DELETE FROM saguin_amqp_body WHERE id = old.body_id
+        AND NOT EXISTS (SELECT 1 FROM amqp_msg WHERE body_id = old.body_id);
+END`,
+      ],
+    }],
   }],
 };

@@ -1,0 +1,60 @@
+/**
+ * The upgrade steps of the PostgreSQL schema. A new schema is created in version 1 and then takes
+ * the same steps as an old one. Never edit a step that has been released.
+ */
+import { FLOWING, type TableDefinition } from "./table_settings.ts";
+
+/** The changes that raise the schema's version by one. */
+export interface PostgresqlStep {
+  readonly to: number;
+  /**
+   * The new tables that hold the broker's data. Migrations copy these tables, and `max_bytes`
+   * counts them. Each name must begin with `saguin_`.
+   */
+  readonly tables: Readonly<Record<string, TableDefinition>>;
+  /** The statements that run after the new tables have been created. */
+  readonly statements: readonly string[];
+}
+
+/** The setting in which a broker states the newest schema version that it reads. */
+export const READS_VERSION = "saguin.reads_version";
+
+/**
+ * Stops an older broker from taking over. A standby checks the version only before it begins to
+ * wait, so it does not notice an upgrade during its wait.
+ */
+const OLDER_BROKERS = [
+  `CREATE FUNCTION saguin_check_version() RETURNS trigger LANGUAGE plpgsql AS $$
+  BEGIN
+    IF coalesce(nullif(current_setting('${READS_VERSION}', true), ''), '1')::int
+      < (SELECT version FROM meta) THEN
+      RAISE 'a newer saguin has upgraded this schema; start that saguin';
+    END IF;
+    RETURN NEW;
+  END $$`,
+  `CREATE TRIGGER saguin_check_version BEFORE UPDATE OF holder ON saguin_lease
+    FOR EACH ROW EXECUTE FUNCTION saguin_check_version()`,
+];
+
+/** Lets AMQP messages share a body. The body is deleted with the last message that refers to it. */
+const SHARED_BODIES = [
+  "ALTER TABLE amqp_msg ADD COLUMN body_id bigint",
+  "CREATE INDEX saguin_amqp_body_users ON amqp_msg (body_id) WHERE body_id IS NOT NULL",
+  // A plan that was made while the tables were empty would scan them, so scans are turned off.
+  `CREATE FUNCTION saguin_release_body() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
+  BEGIN
+    DELETE FROM saguin_amqp_body WHERE id = OLD.body_id
+      AND NOT EXISTS (SELECT FROM amqp_msg WHERE body_id = OLD.body_id);
+    RETURN NULL;
+  END $$`,
+  `CREATE TRIGGER saguin_release_body AFTER DELETE ON amqp_msg
+    FOR EACH ROW WHEN (OLD.body_id IS NOT NULL) EXECUTE FUNCTION saguin_release_body()`,
+];
+
+export const POSTGRESQL_STEPS: readonly PostgresqlStep[] = [{
+  to: 2,
+  tables: {
+    saguin_amqp_body: ["id bigint, body bytea NOT NULL", "id", FLOWING],
+  },
+  statements: [...OLDER_BROKERS, ...SHARED_BODIES],
+}];
