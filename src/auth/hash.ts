@@ -7,7 +7,7 @@
  * The salt and the digest are in base64. No error message in this file contains any part of a hash.
  */
 import { Buffer } from "node:buffer";
-import { pbkdf2, timingSafeEqual } from "node:crypto";
+import { createHash, pbkdf2, pbkdf2Sync, timingSafeEqual } from "node:crypto";
 
 export interface PasswordHash {
   readonly form: "sha512" | "pbkdf2";
@@ -115,6 +115,17 @@ export async function hashPassword(
 ): Promise<PasswordHash> {
   const salt = crypto.getRandomValues(new Uint8Array(NEW_SALT_BYTES));
   return { form: "pbkdf2", iterations, salt, digest: await stretch(password, salt, iterations) };
+}
+
+/**
+ * Hashes a password with a salt that depends only on the user name. Use it for a password that is
+ * hashed again at each start. With a random salt, each restart would look like a password change.
+ */
+export function hashPasswordRepeatably(password: Uint8Array, user: string): PasswordHash {
+  const seed = createHash("sha512").update(`saguin:${user}`).digest();
+  const salt = Uint8Array.from(seed.subarray(0, NEW_SALT_BYTES));
+  const digest = pbkdf2Sync(password, salt, NEW_ITERATIONS, DIGEST_BYTES, "sha512");
+  return { form: "pbkdf2", iterations: NEW_ITERATIONS, salt, digest: Uint8Array.from(digest) };
 }
 
 /**

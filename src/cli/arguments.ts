@@ -17,9 +17,18 @@ import {
 import type { RouteCommand } from "./route.ts";
 import type { FromMosquittoCommand } from "./from_mosquitto.ts";
 
+/** The arguments that select a configuration. Without `file`, the variable `SAGUIN_CONFIG` applies. */
+export interface ConfigurationChoice {
+  readonly file?: string;
+  readonly port?: string;
+  readonly data?: string;
+}
+
 export type Command =
-  | { readonly kind: "config"; readonly file: string; readonly readyFile?: string }
-  | { readonly kind: "check-config"; readonly file: string; readonly output: boolean }
+  | { readonly kind: "config"; readonly readyFile?: string } & ConfigurationChoice
+  | { readonly kind: "check-config"; readonly output: boolean } & ConfigurationChoice
+  | { readonly kind: "health" } & ConfigurationChoice
+  | { readonly kind: "init"; readonly directory: string }
   | { readonly kind: "check-storage"; readonly path: string | Target }
   | PostgresqlMigration
   | AclCommand
@@ -30,17 +39,19 @@ export type Command =
   | RouteCommand
   | { readonly kind: "version" }
   | { readonly kind: "licenses" }
-  | { readonly kind: "help" };
+  | { readonly kind: "help"; readonly command?: string };
 
 /**
  * Parses the arguments that follow the program name. A flag may have one or two leading dashes, and
  * `--` ends the flags.
  */
 export function readArguments(argv: readonly string[]): Command | { readonly refusal: string } {
+  const helped = commandToExplain(argv);
+  if (helped !== undefined) return { kind: "help", command: helped };
   const { tokens } = parseArgs({
-    args: switchesFirst(twoDashes(behindPasswd(argv))),
+    args: switchesFirst(withoutFile(twoDashes(behindPasswd(argv)))),
     options: Object.fromEntries(FLAGS.map(({ name, operands }) => [name, {
-      type: operands === "" ? "boolean" as const : "string" as const,
+      type: operands === "" || operands.startsWith("[") ? "boolean" as const : "string" as const,
     }])),
     strict: false,
     allowPositionals: true,
@@ -73,21 +84,35 @@ function command(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
 ): Command | { readonly refusal: string } {
-  const commands = [...given.values()].filter(({ flag }) => flag.command);
+  // After --health, --config only names the file.
+  const commands = [...given.values()].filter(({ flag }) =>
+    flag.command && !(flag.name === "config" && given.has("health"))
+  );
   if (commands.length > 1) {
     const [first, second] = commands.map(({ flag }) => flag.name);
     return { refusal: `--${first} and --${second} cannot go together; give one of them` };
   }
-  const chosen = commands[0]?.flag.name;
+  const chosen = commands[0]?.flag.name ?? "config";
   for (const { flag } of given.values()) {
-    if (flag.with !== undefined && (chosen === undefined || !flag.with.includes(chosen))) {
+    if (flag.with !== undefined && !flag.with.includes(chosen)) {
       const goes = flag.with.map((name) => `--${name}`).join(" or ");
       return { refusal: `--${flag.name} goes with ${goes} only` };
     }
   }
-  if (chosen === undefined) {
-    const says = operands.length === 0 ? "no command is given" : `${plain(operands[0])} is no flag`;
-    return { refusal: `${says}; write --config FILE to start, or --help` };
+  if (commands.length === 0 && operands.length > 0) {
+    return { refusal: `${plain(operands[0])} is no flag; write --config FILE to start, or --help` };
+  }
+  const choice: { -readonly [Name in keyof ConfigurationChoice]: string } = {};
+  for (const name of ["port", "data"] as const) {
+    const { flag, value } = given.get(name) ?? {};
+    if (value && !value.startsWith("--")) choice[name] = value;
+    else if (flag) return { refusal: `--${name} has no value; write --${name} ${flag.operands}` };
+  }
+  if (chosen === "health") {
+    const named = given.has("config") ? given.get("config")!.value ?? "" : undefined;
+    const files = [given.get(chosen)!.value, named, ...operands].filter((it) => it !== undefined);
+    if (files.length > 1 || files[0] === "") return { refusal: "--health takes one file, or none" };
+    return { kind: chosen, ...choice, ...files.length === 1 && { file: files[0] } };
   }
   const file = given.get(chosen)?.value ?? "";
   if (chosen === "passwd") return readPasswd(file, operands);
@@ -104,7 +129,11 @@ function command(
   if (chosen === "sqlite-to-postgresql" || chosen === "postgresql-to-sqlite") {
     return readPostgresqlMigration(chosen, [file, ...operands], given);
   }
-  if (commands[0].flag.operands !== "" && file === "") {
+  if (chosen === "init" && file === "") {
+    return { refusal: "--init names no directory; write --init DIRECTORY, or --init ." };
+  }
+  if (file !== "") choice.file = file;
+  else if (commands[0]?.flag.operands && chosen !== "check-config") {
     return { refusal: `--${chosen} names no file; write --${chosen} FILE` };
   }
   const taken = chosen === "acl" ? 2 : chosen === "route" || chosen === "from-mosquitto" ? 1 : 0;
@@ -116,13 +145,15 @@ function command(
   }
   switch (chosen) {
     case "config": {
-      if (!given.has("ready-file")) return { kind: "config", file };
+      if (!given.has("ready-file")) return { kind: "config", ...choice };
       const readyFile = given.get("ready-file")?.value;
-      if (readyFile) return { kind: "config", file, readyFile };
+      if (readyFile) return { kind: "config", ...choice, readyFile };
       return { refusal: "--ready-file names no file; write --ready-file FILE" };
     }
     case "check-config":
-      return { kind: "check-config", file, output: given.has("output") };
+      return { kind: "check-config", ...choice, output: given.has("output") };
+    case "init":
+      return { kind: chosen, directory: file };
     case "from-mosquitto":
       if (given.has("output") && operands[0]) return { kind: chosen, file, directory: operands[0] };
       return { refusal: "--from-mosquitto needs a place to write to; add --output DIRECTORY" };
@@ -146,6 +177,33 @@ function command(
     default:
       throw new TypeError(`--${chosen} is a command and is carried out nowhere`);
   }
+}
+
+/**
+ * Returns the command of a line such as `--passwd --help`, which asks for that command's help. After
+ * the user name of `--passwd`, the word `--help` is a password and asks for nothing.
+ */
+function commandToExplain(argv: readonly string[]): string | undefined {
+  const end = argv.indexOf("--");
+  const args = twoDashes(end < 0 ? argv : argv.slice(0, end));
+  const help = args.indexOf("--help");
+  const flags = args.map((argument) =>
+    FLAGS.find(({ name }) => argument.split("=")[0] === `--${name}`)
+  )
+    .filter((flag) => flag !== undefined).filter(({ name }) => name !== "help");
+  const command = flags.find((flag) => flag.command)?.name ?? flags[0]?.with?.[0];
+  if (help < 0) return undefined;
+  const passwd = args.findIndex((argument) => /^--passwd(=|$)/.test(argument));
+  return passwd >= 0 && help > passwd + 2 ? undefined : command;
+}
+
+/** Keeps `--check-config` without a file from taking a following `--port` or `--data` as its file. */
+function withoutFile(args: readonly string[]): string[] {
+  return args.map((argument, i) =>
+    argument === "--check-config" && /^--(port|data)(=|$)/.test(args[i + 1] ?? "")
+      ? "--check-config="
+      : argument
+  );
 }
 
 /**
@@ -187,6 +245,8 @@ function switchesFirst(args: string[]): string[] {
  * habit.
  */
 const SHORT: ReadonlyMap<string, string> = new Map([
+  ["-c", "--config"],
+  ["-p", "--port"],
   ["-h", "--help"],
   ["-?", "--help"],
   ["-v", "--version"],

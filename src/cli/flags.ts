@@ -1,8 +1,9 @@
 /** Defines the command-line flags and the help text. */
+import { EXAMPLES } from "./examples.ts";
 
 export interface Flag {
   readonly name: string;
-  /** The flag's arguments as the help text shows them. It is empty if the flag takes none. */
+  /** The flag's arguments as the help text shows them. It is empty if the flag takes none. Arguments in brackets may be left out. */
   readonly operands: string;
   /**
    * True if the flag selects what the program does, as `--check-config` does. False if it only
@@ -19,7 +20,21 @@ export const FLAGS: readonly Flag[] = [
     name: "config",
     operands: "FILE",
     command: true,
-    doc: "start the broker",
+    doc: "start the broker with a configuration file (-c)",
+  },
+  {
+    name: "port",
+    operands: "PORT",
+    command: false,
+    with: ["config", "check-config", "health"],
+    doc: "listen for MQTT on this port (-p)",
+  },
+  {
+    name: "data",
+    operands: "DIRECTORY",
+    command: false,
+    with: ["config", "check-config", "health"],
+    doc: "keep the databases in this directory",
   },
   {
     name: "ready-file",
@@ -27,6 +42,18 @@ export const FLAGS: readonly Flag[] = [
     command: false,
     with: ["config"],
     doc: "write the process id there as soon as signals are taken",
+  },
+  {
+    name: "init",
+    operands: "DIRECTORY",
+    command: true,
+    doc: "write a first configuration, with a user and an operator",
+  },
+  {
+    name: "health",
+    operands: "[FILE]",
+    command: true,
+    doc: "exit with 0 if the running broker is healthy, and with 1 if not",
   },
   {
     name: "check-config",
@@ -138,13 +165,32 @@ export const FLAGS: readonly Flag[] = [
   { name: "help", operands: "", command: true, doc: "print this text" },
 ];
 
-/** Returns the text that `--help` prints. */
-export function helpText(): string {
-  const rows = FLAGS.map((flag): readonly [string, string] => [
-    `--${flag.name}${flag.operands === "" ? "" : ` ${flag.operands}`}`,
-    flag.doc,
-  ]);
-  const width = Math.max(...rows.map(([left]) => left.length));
-  const lines = rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}\n`);
-  return `saguin is an MQTT broker.\n\n${lines.join("")}\nOne leading dash does as well as two.\n`;
+/** Returns the text that `--help` prints, for the whole program or for one command. */
+export function helpText(command?: string): string {
+  const flag = FLAGS.find(({ name }) => name === command);
+  if (flag !== undefined) {
+    const options = FLAGS.filter((option) => option.with?.includes(flag.name));
+    const example = flag.name in EXAMPLES ? `\n${EXAMPLES[flag.name]}\n` : "";
+    return `Usage: saguin ${usage(flag)}\n\n${table([flag, ...options])}${example}`;
+  }
+  return `saguin is an MQTT broker.
+
+Without arguments, it listens on 127.0.0.1:1883 and keeps its data in ./saguin-data.
+
+${table(FLAGS)}
+Add --help to a command to see an example, as in: saguin --passwd --help
+Variables: SAGUIN_CONFIG, SAGUIN_DATA, SAGUIN_BIND, SAGUIN_MQTT_PORT, SAGUIN_AMQP_PORT,
+SAGUIN_HTTP_PORT, SAGUIN_USER, SAGUIN_PASSWORD, SAGUIN_INGEST, and any key as in
+SAGUIN_BROKER__LOG_LEVEL.
+One leading dash does as well as two.
+`;
+}
+
+function usage({ name, operands }: Flag): string {
+  return `--${name} ${operands}`.trim();
+}
+
+function table(flags: readonly Flag[]): string {
+  const width = Math.max(...flags.map((flag) => usage(flag).length));
+  return flags.map((flag) => `  ${usage(flag).padEnd(width)}  ${flag.doc}\n`).join("");
 }

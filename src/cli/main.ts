@@ -12,6 +12,10 @@ import { BridgeRoutes } from "../bridge/describe.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Findings, plain } from "../config/finding.ts";
 import { loadConfiguration } from "../config/load.ts";
+import { anonymousBeyondLoopback } from "../config/checks/listeners.ts";
+import { NO_FILE, variablesOf } from "../config/overrides.ts";
+import { configures } from "../config/prepare.ts";
+import { unknownKeyVariables } from "../config/variables.ts";
 import { writeOut } from "../config/output.ts";
 import type { Settings } from "../config/settings.ts";
 import { DEFAULT_LOAD_OPTIONS, type LoadOptions } from "../config/walk.ts";
@@ -21,8 +25,9 @@ import { readNamedFile } from "../platform/files.ts";
 import { LogfmtLog } from "../platform/log.ts";
 import { StorageFailure } from "../storage/contract.ts";
 import { versionLine } from "../version.ts";
-import { readArguments } from "./arguments.ts";
+import { type ConfigurationChoice, readArguments } from "./arguments.ts";
 import { helpText } from "./flags.ts";
+import { CONFIGURATION_FILE } from "./init_template.ts";
 import { missingFolders } from "../server/folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
@@ -74,6 +79,7 @@ export function realDependencies(
       ...DEFAULT_LOAD_OPTIONS,
       readFile: (path) => readNamedFile(path, true),
       emptyDatabaseBytes,
+      overrides: { variables: variablesOf(Deno.env.toObject()) },
     },
   };
 }
@@ -95,12 +101,29 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
       on.stdout((await import("../notices.ts")).NOTICES);
       return DONE;
     case "help":
-      on.stdout(helpText());
+      on.stdout(helpText(command.command));
       return DONE;
-    case "check-config":
-      return checkConfig(command.file, command.output, on);
+    case "check-config": {
+      const file = fileOf(command, on);
+      const variables = on.options.overrides?.variables ?? {};
+      if (file !== NO_FILE || command.port || command.data || configures(variables)) {
+        return checkConfig(file, command.output, withFlags(command, on));
+      }
+      on.stderr("saguin: --check-config names no file; write --check-config FILE\n");
+      return REFUSED;
+    }
     case "config":
-      return await run(command.file, command.readyFile, on);
+      return await run(fileOf(command, on), command.readyFile, withFlags(command, on));
+    case "health": {
+      const loading = loadConfiguration(fileOf(command, on), withFlags(command, on).options);
+      if ("configuration" in loading) {
+        return await (await import("./health.ts")).health(loading.configuration, on);
+      }
+      on.stderr(loading.findings);
+      return REFUSED;
+    }
+    case "init":
+      return await (await import("./init.ts")).init(command.directory, on);
     case "acl":
       return await (await import("./acl.ts")).aclCommand(command, on);
     case "passwd":
@@ -111,7 +134,8 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
       return await (await import("./from_mosquitto.ts")).fromMosquitto(command, {
         ...on,
         check: (file) => {
-          const loaded = load(file, on);
+          // The written files must be valid without this process's variables.
+          const loaded = load(file, { ...on, options: { ...on.options, overrides: undefined } });
           on.stderr(loaded.findings);
           return "configuration" in loaded && loaded.findings === "" ? loaded : undefined;
         },
@@ -127,6 +151,17 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
     case "route":
       return await (await import("./route.ts")).routeCommand(command, on);
   }
+}
+
+/** Returns the configuration file that the command line or `SAGUIN_CONFIG` names, or `NO_FILE`. */
+function fileOf({ file }: ConfigurationChoice, on: Dependencies): string {
+  return file ?? on.options.overrides?.variables.SAGUIN_CONFIG ?? NO_FILE;
+}
+
+/** Returns the dependencies with the flags `--port` and `--data` added to the load options. */
+function withFlags({ port, data }: ConfigurationChoice, on: Dependencies): Dependencies {
+  const overrides = { variables: {}, ...on.options.overrides, port, data };
+  return { ...on, options: { ...on.options, overrides } };
 }
 
 /**
@@ -151,7 +186,14 @@ interface Loaded {
  */
 function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings"> {
   const loading = loadConfiguration(file, on.options, true);
-  if ("findings" in loading) return loading;
+  const variables = on.options.overrides?.variables ?? {};
+  for (const name of unknownKeyVariables(variables)) {
+    on.stderr(`warning: ${plain(name)} names no configuration key, and is ignored\n`);
+  }
+  if ("findings" in loading) {
+    const source = file === variables.SAGUIN_CONFIG ? "SAGUIN_CONFIG names this file.\n" : "";
+    return { findings: loading.findings + source };
+  }
   const findings = new Findings();
   const { readFile } = on.options;
   const credentials = loadCredentials(loading.configuration, readFile, findings);
@@ -209,6 +251,12 @@ function summaryOf(file: string, configuration: Configuration): string {
 
 /** Prints, for `--check-config`, the warnings that the broker would log at startup. */
 function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
+  for (const { path, address } of anonymousBeyondLoopback(configuration)) {
+    on.stderr(
+      `warning: ${plain(path)} (${plain(address.text)}) admits anonymous clients from other ` +
+        "machines; write a password_file, a loopback address, or allow_anonymous: true\n",
+    );
+  }
   for (const sentence of on.missingFolders?.(configuration) ?? []) {
     on.stderr(`warning: ${plain(sentence)}\n`);
   }
@@ -252,17 +300,36 @@ async function run(file: string, readyFile: string | undefined, on: Dependencies
   let error = loaded.findings.trim().replace(/\n */g, " ");
   if ("configuration" in loaded && loaded.findings === "") {
     if (loaded.harmless !== undefined) on.stderr(`warning: starting though the ${loaded.harmless}`);
+    if (file === NO_FILE && isReadable(CONFIGURATION_FILE, on)) {
+      on.stderr(
+        `warning: ${CONFIGURATION_FILE} is not read; to use it, add -c ${CONFIGURATION_FILE}\n`,
+      );
+    }
     try {
       return await on.start(loaded.configuration, loaded.credentials, loaded.settings, readyFile);
     } catch (thrown) {
       error = failure(thrown);
       on.stderr(`saguin: ${error}\n`);
+      if (!loaded.settings.complete && error.includes("cannot listen on")) {
+        on.stderr(
+          "-p PORT chooses another port for MQTT, and SAGUIN_HTTP_PORT one for the page.\n",
+        );
+      }
     }
   } else on.stderr(loaded.findings);
   const id = "configuration" in loaded ? loaded.configuration.brokerId : "";
   const log = new LogfmtLog(id, "error", systemClock, on.stdout);
   log.error("the broker does not start", { file, error });
   return REFUSED;
+}
+
+function isReadable(file: string, on: Dependencies): boolean {
+  try {
+    on.options.readFile(file);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /**

@@ -100,7 +100,7 @@ export async function passwd(command: PasswdCommand, on: PasswdStreams): Promise
     if (command.verb === "list") return listUsers(before ?? "", command, on);
     const edited = await edit(before ?? "", command, on);
     if ("fault" in edited) return refuse(on, command, edited.fault);
-    writeText(command.file, edited.text);
+    writePasswordFile(command.file, edited.text);
     return DONE;
   } catch (error) {
     if (!(error instanceof Error) || !(error.name in Deno.errors)) throw error;
@@ -188,7 +188,7 @@ function readText(path: string): string | undefined {
  * Replaces the file atomically, so that a broker that reloads at the same time reads either the old
  * or the new version. A file that cannot be replaced, such as a bind mount, is overwritten.
  */
-function writeText(path: string, text: string): void {
+export function writePasswordFile(path: string, text: string): void {
   const bytes = new TextEncoder().encode(text);
   let real: string;
   try {

@@ -45,6 +45,10 @@ export interface ScalarNode {
   readonly quoted: boolean;
   /** True if the value has the tag `!include`. */
   readonly include: boolean;
+  /** True if a variable, a flag or a default gave the value. Quotes then have no meaning. */
+  readonly supplied?: true;
+  /** The text to print instead of `text`, if the value contains a secret from a variable. */
+  readonly shown?: string;
 }
 
 export interface MapEntry {

@@ -3,12 +3,14 @@ import { visible } from "../platform/visible.ts";
 
 /**
  * A position in a file. Lines and columns start at 1, and columns count UTF-16 code units. Line 0
- * means that the file could not be read.
+ * means that the file could not be read, or that `file` is the name of a variable or a flag.
  */
 export interface Place {
   readonly file: string;
   readonly line: number;
   readonly column: number;
+  /** The environment variables that the value at this position refers to. */
+  readonly variable?: string;
 }
 
 /**
@@ -110,6 +112,7 @@ function sentence(finding: Finding): string {
   const parts = place.line === 0 ? [] : [`${place.line}:${place.column}`];
   if (key !== undefined) parts.push(plain(key));
   if (value !== undefined) parts.push(quoted(value));
+  if (place.variable !== undefined) parts.push(`(from ${place.variable})`);
   parts.push(plain(message));
   return parts.join(" ");
 }
@@ -135,5 +138,5 @@ export function plain(text: string): string {
  * in the configuration.
  */
 export function at(place: Place): string {
-  return `${plain(place.file)}:${place.line}`;
+  return place.line === 0 ? plain(place.file) : `${plain(place.file)}:${place.line}`;
 }

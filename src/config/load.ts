@@ -4,15 +4,18 @@
 import { checkAmqp } from "./checks/amqp.ts";
 import { checkBridges } from "./checks/bridges.ts";
 import { checkChannels } from "./checks/channels.ts";
-import { checkListeners } from "./checks/listeners.ts";
+import { anonymousBeyondLoopback, checkListeners } from "./checks/listeners.ts";
 import { checkIngest } from "./checks/ingest.ts";
 import { checkLimits } from "./checks/limits.ts";
 import { checkPostgresqlNames } from "./checks/postgresql.ts";
 import { checkStorage } from "./checks/storage.ts";
 import type { Configuration } from "./configuration.ts";
+import { NEEDS_LOGIN } from "./default_listeners.ts";
 import { readDocument } from "./document.ts";
 import { Findings } from "./finding.ts";
 import { NamedFiles } from "./named_files.ts";
+import { NO_FILE, NO_OVERRIDES } from "./overrides.ts";
+import { prepare } from "./prepare.ts";
 import { resolve } from "./resolve.ts";
 import type { Settings } from "./settings.ts";
 import { DEFAULT_LOAD_OPTIONS, type LoadOptions, unreadable, walk } from "./walk.ts";
@@ -31,6 +34,7 @@ export type Loading =
  * Reads and validates a configuration file. Returns the configuration or an error report. It never
  * throws because of the file's content, and opens no socket and no storage.
  *
+ * @param path the file, or `NO_FILE` for a configuration that has only flags, variables and defaults
  * @param openFiles makes the error report for an invalid configuration more complete. If true, the
  *   report also lists the referenced files, such as password files, that cannot be read.
  */
@@ -42,7 +46,7 @@ export function loadConfiguration(
   const findings = new Findings();
   let bytes: Uint8Array;
   try {
-    bytes = options.readFile(path);
+    bytes = path === NO_FILE ? new Uint8Array() : options.readFile(path);
   } catch (error) {
     const place = { file: path, line: 0, column: 0 };
     findings.add(place, undefined, unreadable(error));
@@ -50,7 +54,18 @@ export function loadConfiguration(
   }
   const root = readDocument(bytes, path, findings);
   if (root === undefined) return { findings: findings.report(path) };
-  const settings = walk(root, findings, options);
+  if (root.form !== "map" && root.form !== "empty") {
+    findings.add(root.place, undefined, "is not a mapping of keys; write broker: first");
+    return { findings: findings.report(path) };
+  }
+  const { overrides = NO_OVERRIDES } = options;
+  const place = path === NO_FILE ? { file: path, line: 0, column: 0 } : root.place;
+  const entries = root.form === "map" ? root.entries : [];
+  const prepared = prepare({ form: "map", place, entries }, overrides, options.readFile, findings);
+  if (prepared === undefined) return { findings: findings.report(path) };
+  const settings = walk(prepared.root, findings, options);
+  settings.overrides = overrides;
+  settings.complete = prepared.complete;
   checkLimits(settings, findings);
   checkStorage(settings, findings, options.emptyDatabaseBytes);
   checkChannels(settings, findings);
@@ -64,6 +79,9 @@ export function loadConfiguration(
   }
   const configuration = resolve(settings, path);
   checkPostgresqlNames(configuration, settings, findings);
+  for (const listener of path === NO_FILE ? anonymousBeyondLoopback(configuration) : []) {
+    findings.add(place, `${listener.path}.address`, NEEDS_LOGIN, listener.address.text);
+  }
   if (findings.stopsAStart) return { findings: findings.report(path) };
   return { configuration, settings, harmless: findings.empty ? undefined : findings.report(path) };
 }

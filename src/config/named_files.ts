@@ -2,8 +2,11 @@
  * Tracks the files that the broker reads at startup, and the configuration keys that name each
  * file.
  */
+import { environmentPasswordFile } from "./environment_login.ts";
 import type { Findings } from "./finding.ts";
-import type { Block, Setting } from "./settings.ts";
+import type { Variables } from "./overrides.ts";
+import type { Block, Setting, Settings } from "./settings.ts";
+import { ENVIRONMENT_LOGIN } from "./table/key.ts";
 import { unreadable } from "./walk.ts";
 
 /**
@@ -14,8 +17,10 @@ export type ReadFile = (path: string) => Uint8Array;
 
 export class NamedFiles {
   readonly #mentions = new Map<string, Setting[]>();
+  readonly #variables: Variables;
 
-  constructor(settings: Block) {
+  constructor(settings: Settings) {
+    this.#variables = settings.overrides.variables;
     this.#collect(settings);
   }
 
@@ -35,6 +40,7 @@ export class NamedFiles {
    */
   read(file: string, readFile: ReadFile, findings: Findings): Uint8Array | undefined {
     try {
+      if (file === ENVIRONMENT_LOGIN) return environmentPasswordFile(this.#variables, readFile);
       return readFile(file);
     } catch (error) {
       this.refuse(file, unreadable(error), findings);

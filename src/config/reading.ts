@@ -3,7 +3,7 @@
  * message that says how to fix it.
  */
 import type { DocumentNode, ScalarNode } from "./document.ts";
-import { type Key, type KindOf, NONE, type SettingValue } from "./table/key.ts";
+import { ENVIRONMENT_LOGIN, type Key, type KindOf, NONE, type SettingValue } from "./table/key.ts";
 import { readDuration, readSize, writeDuration, writeSize } from "./units.ts";
 
 export type ParsedValue = { readonly value: SettingValue } | { readonly fault: string };
@@ -26,8 +26,8 @@ export function readWord(kind: KindOf<"word">, { text }: Written, key: Key): Par
 }
 
 export function readFlag({ text, quoted }: Written, { why }: Key): ParsedValue {
-  const isFlag = text === "true" || text === "false";
-  if (isFlag && !quoted) return { value: text === "true" };
+  const isFlag = /^(true|false)$/i.test(text);
+  if (isFlag && !quoted) return { value: text.toLowerCase() === "true" };
   const says = isFlag ? "is a text in quotes" : "is neither true nor false";
   return fault(says, why, "write true or false");
 }
@@ -145,20 +145,26 @@ function unit(kind: KindOf<"count" | "size" | "duration">, value: number): strin
   return kind.of === "size" ? writeSize(value) : writeDuration(value);
 }
 
-export function readPath(kind: KindOf<"path">, { text }: Written): ParsedValue {
+export function readPath(kind: KindOf<"path">, { text }: Written, key: Key): ParsedValue {
   if (kind.none !== undefined && text === NONE) return { value: NONE };
+  if (
+    text === ENVIRONMENT_LOGIN && /^broker\.(mqtt|amqp|operations)\..*password_file$/.test(key.path)
+  ) {
+    return { value: text };
+  }
   if (text.includes("\0")) {
     return fault("holds a NUL character", undefined, `write ${pathWanted(kind)}`);
   }
   if (kind.abstract && text.startsWith("@") && text.length > 1) return { value: text };
   if (text.startsWith("/")) return { value: text };
-  return fault("is not an absolute path", undefined, `write ${pathWanted(kind)}`);
+  const says = text.startsWith("~") ? "begins with ~, which only a shell expands" : "is not a path";
+  return fault(says, undefined, `write ${pathWanted(kind)}`);
 }
 
 export function pathWanted(kind: KindOf<"path">): string {
-  if (kind.none !== undefined) return `a path that begins with /, or none`;
-  if (kind.abstract) return "a path that begins with /, or @name for a socket without a file";
-  return "a path that begins with /";
+  if (kind.none !== undefined) return "a path, or none";
+  if (kind.abstract) return "a path, or @name for a socket without a file";
+  return "a path";
 }
 
 export function readMode({ text, quoted }: Written): ParsedValue {

@@ -104,9 +104,9 @@ function row(key: Key): string {
 }
 
 function defaultOf(key: Key): string {
-  if (key.required === true) return "required";
-  if (key.required !== undefined) return `required with type ${list(key.required)}`;
   if (typeof key.default === "string") return `\`${key.default}\``;
   if (key.default !== undefined) return key.default.says;
+  if (key.required === true) return "required";
+  if (key.required !== undefined) return `required with type ${list(key.required)}`;
   return key.kind.of === "block" || key.kind.of === "listeners" ? "" : "not set";
 }

@@ -3,6 +3,7 @@
  * including defaults. At this stage, the keys have not been checked against each other.
  */
 import type { Place } from "./finding.ts";
+import { NO_OVERRIDES } from "./overrides.ts";
 import { type Key, NONE, type SettingValue } from "./table/key.ts";
 
 export interface Setting {
@@ -142,6 +143,11 @@ export class Block {
 
 /** The top level of the configuration file, which holds all its sections and settings. */
 export class Settings extends Block {
+  /** The flags and variables that were applied. A reload must apply them again. */
+  overrides = NO_OVERRIDES;
+  /** True if the file has every key that the first releases required, and so keeps their defaults. */
+  complete = true;
+
   /**
    * Returns the setting at a full path, such as `broker.storage.default`. The path must not contain
    * `*`.

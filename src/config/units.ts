@@ -33,16 +33,24 @@ export type DurationReading =
   | { readonly ms: number; readonly unit: string }
   | { readonly fault: "form" | "unit" | "range" };
 
+/** The units that a duration may have. Weeks and years are read, but never written. */
+const READ_DURATIONS = new Map([["y", 365 * DAY], ["w", 7 * DAY], ...DURATIONS]);
+
 /**
- * Parses a duration: a whole number followed by one unit, such as `90m`. A combination such as
- * `1h30m` is invalid, and so is a number without a unit.
+ * Parses a duration: one or more whole numbers with a unit each, such as `90m` or `1h30m`. Larger
+ * units must come first. A year has 365 days. The result has the smallest unit that was written.
  */
 export function readDuration(text: string): DurationReading {
-  const match = /^(\d+)(ms|s|m|h|d)?$/.exec(text);
-  if (match === null) return { fault: "form" };
-  const [, digits, unit] = match;
-  if (unit === undefined) return { fault: "unit" };
-  const ms = Number(digits) * DURATIONS.find(([name]) => name === unit)![1];
+  if (/^\d+$/.test(text)) return { fault: "unit" };
+  if (!/^(\d+(ms|[smhdwy]))+$/.test(text)) return { fault: "form" };
+  let ms = 0;
+  let unit = "";
+  for (const [, digits, name] of text.matchAll(/(\d+)(\D+)/g)) {
+    const length = READ_DURATIONS.get(name)!;
+    if (length >= (READ_DURATIONS.get(unit) ?? Infinity)) return { fault: "form" };
+    ms += Number(digits) * length;
+    unit = name;
+  }
   return Number.isSafeInteger(ms) ? { ms, unit } : { fault: "range" };
 }
 
@@ -58,12 +66,23 @@ export function writeDuration(ms: number): string {
 
 export type SizeReading = { readonly bytes: number } | { readonly fault: "form" | "range" };
 
-/** Parses a size: a number of bytes, or a whole number followed by `KiB`, `MiB` or `GiB`. */
+/** The units that a size may have. The units without an `i` are powers of 1000. */
+const READ_SIZES = new Map([
+  ["TiB", 1024 ** 4],
+  ...SIZES,
+  ["TB", 1e12],
+  ["GB", 1e9],
+  ["MB", 1e6],
+  ["KB", 1e3],
+  ["kB", 1e3],
+]);
+
+/** Parses a size: a number of bytes, or a whole number with a unit, such as `64MiB` or `1GB`. */
 export function readSize(text: string): SizeReading {
-  const match = /^(\d+)(KiB|MiB|GiB)?$/.exec(text);
+  const match = /^(\d+)([KMGT]i?B|kB)?$/.exec(text);
   if (match === null) return { fault: "form" };
   const [, digits, unit] = match;
-  const bytes = Number(digits) * (SIZES.find(([name]) => name === unit)?.[1] ?? 1);
+  const bytes = Number(digits) * (READ_SIZES.get(unit) ?? 1);
   return Number.isSafeInteger(bytes) ? { bytes } : { fault: "range" };
 }
 

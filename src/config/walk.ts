@@ -8,9 +8,17 @@ import type { DocumentNode, ListNode, MapEntry, MapNode, ScalarNode } from "./do
 import { readDocument } from "./document.ts";
 import { at, type Findings, type Place } from "./finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./kinds.ts";
+import { absolutePath, type Overrides } from "./overrides.ts";
 import { list } from "./reading.ts";
 import { Block, Settings } from "./settings.ts";
-import type { Key, Kind, KindOf, SettingValue } from "./table/key.ts";
+import {
+  ENVIRONMENT_LOGIN,
+  type Key,
+  type Kind,
+  type KindOf,
+  NONE,
+  type SettingValue,
+} from "./table/key.ts";
 import { REFUSED_KEYS } from "./table/refused.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
 import { meantKey, unknownKey } from "./unknown.ts";
@@ -27,6 +35,8 @@ export interface LoadOptions {
    * enough.
    */
   readonly emptyDatabaseBytes: number;
+  /** The flags and environment variables that change the configuration. */
+  readonly overrides?: Overrides;
 }
 
 /**
@@ -46,17 +56,13 @@ const REFUSED: ReadonlyMap<string, string> = new Map(
  * Reads the root node of the main configuration file into settings, and adds all errors to
  * `findings`.
  */
-export function walk(root: DocumentNode, findings: Findings, options: LoadOptions): Settings {
-  const settings = new Settings("", { ...root.place, line: 1, column: 1 });
+export function walk(root: MapNode, findings: Findings, options: LoadOptions): Settings {
+  const settings = new Settings("", {
+    ...root.place,
+    line: Math.min(root.place.line, 1),
+    column: 1,
+  });
   const walker = new Walker(settings, findings, options);
-  if (root.form === "empty") {
-    findings.add(settings.place, undefined, "is empty; write broker: with its id and storage");
-    return settings;
-  }
-  if (root.form !== "map") {
-    findings.add(root.place, undefined, "is not a mapping of keys; write broker: first");
-    return settings;
-  }
   walker.fill(settings, SCHEMA_ROOT, root.entries);
   walker.finish();
   return settings;
@@ -131,13 +137,18 @@ class Walker {
       this.findings.add(node.place, path, says);
       return;
     }
-    const reading = read(key, node);
-    const text = key.shown?.(node.text) ?? node.text;
+    const written = key.kind.of === "path" ? pathOf(key.kind, node) : node.text;
+    const quoted = node.supplied ? key.kind.of === "mode" : node.quoted;
+    const reading = read(key, { text: written, quoted });
+    const shown = node.shown ?? written;
+    const safe = key.shown?.(shown) ?? shown;
     if ("fault" in reading) {
       block.refuse(name);
-      this.findings.add(node.place, path, reading.fault, text);
+      this.findings.add(node.place, path, reading.fault, safe);
       return;
     }
+    // Later checks parse the text of other kinds again, such as the text of an address.
+    const text = key.kind.of === "text" ? safe : written;
     this.#set(block, name, key, path, node.place, text, reading.value, true);
   }
 
@@ -327,8 +338,7 @@ class Walker {
    * else, reports an error and returns undefined.
    */
   #include(item: ScalarNode, path: string, noun: string): DocumentNode | undefined {
-    const directory = item.place.file.replace(/[^/]*$/, "");
-    const file = item.text.startsWith("/") ? item.text : directory + item.text;
+    const file = includedPath(item);
     if (/[*?]/.test(item.text)) {
       const says = "is a pattern; name each file on a line of its own";
       this.findings.add(item.place, path, says, `!include ${item.text}`);
@@ -429,6 +439,18 @@ class Walker {
     if ("fault" in reading) throw new TypeError(`the default of ${key.path} ${reading.fault}`);
     this.#set(block, name, key, path, block.place, text, reading.value, false);
   }
+}
+
+/** Returns the path of the file that an `!include` item names. */
+export function includedPath({ text, place }: ScalarNode): string {
+  return text.startsWith("/") ? text : place.file.replace(/[^/]*$/, "") + text;
+}
+
+/** Makes the value of a path key absolute, unless the value is a word with a special meaning. */
+function pathOf(kind: KindOf<"path">, { text, place }: ScalarNode): string {
+  const special = text === "" || text === NONE || text === ENVIRONMENT_LOGIN ||
+    text.startsWith("~") || text.includes("\0") || (kind.abstract && text.startsWith("@"));
+  return special ? text : absolutePath(text, place);
 }
 
 const NESTED = "includes from inside an include; an included file holds names and their keys only";

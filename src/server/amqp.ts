@@ -54,6 +54,11 @@ export class AmqpService {
     this.#listeners = listeners.map((listener, i) => new AmqpListener(listener, this.#logins[i]));
   }
 
+  /** The bound address of each listener, in the order of the configuration. */
+  get addresses(): string[] {
+    return this.#listeners.map((listener) => listener.address);
+  }
+
   /**
    * Prepares a configuration reload of the AMQP listeners by reading their TLS certificates again.
    *

@@ -8,6 +8,7 @@ import {
 import { identify, provedName } from "../auth/identity.ts";
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { Configuration } from "../config/configuration.ts";
+import { anonymousBeyondLoopback } from "../config/checks/listeners.ts";
 import { Findings } from "../config/finding.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { Identify } from "../mqtt/handshake.ts";
@@ -112,6 +113,13 @@ export class Identities {
    */
   warn(log: Log): void {
     this.#warnOfSilence(log);
+    for (const { name, address } of anonymousBeyondLoopback(this.configuration)) {
+      log.warn("a listener admits anonymous clients from other machines", {
+        listener: name,
+        address: address.text,
+        hint: "write a password_file, a loopback address, or allow_anonymous: true",
+      });
+    }
     for (const { name } of listenersWithoutIdentity(this.configuration, this.access.acl)) {
       log.warn(
         "clients of a listener are not asked who they are; they get what acl_file grants to *",

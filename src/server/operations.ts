@@ -50,6 +50,11 @@ export class OperationsService {
     for (const listener of this.#listeners) listener.bind();
   }
 
+  /** The bound address of each listener, in the order of the configuration. */
+  get addresses(): string[] {
+    return this.#listeners.map((listener) => listener.address);
+  }
+
   /** Starts serving all HTTP routes. The broker must be running. */
   serve(deps: Omit<RouteDependencies, "credentials">): void {
     const { identities } = this;

@@ -50,6 +50,7 @@ export async function reload(
 ): Promise<void> {
   const options = {
     ...DEFAULT_LOAD_OPTIONS,
+    overrides: started.overrides,
     emptyDatabaseBytes: EMPTY_FILE_PAGES * PAGE_SIZE,
   };
   const loading = loadConfiguration(file, options);

@@ -18,6 +18,7 @@ import { removePidFile, writePidFile, writeReadyFile } from "./pid_file.ts";
 import type { AmqpService } from "./amqp.ts";
 import { CertificateWatch } from "./certificates.ts";
 import { warnOfFewDescriptors } from "./descriptors.ts";
+import { HealthSocket } from "./health_socket.ts";
 import { MadeFolders } from "./folders.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
 import { standBy } from "./standby.ts";
@@ -120,6 +121,7 @@ export async function startBroker(
   stop.listen();
   if (readyFile !== undefined) writeReadyFile(readyFile, log);
   const folders = new MadeFolders();
+  const health = new HealthSocket(configuration, log);
   let started = false;
   try {
     folders.make(configuration, log);
@@ -145,6 +147,7 @@ export async function startBroker(
     });
     if (configuration.standby) {
       operations?.standBy();
+      health.standBy();
       if (!await standBy(providers, configuration.pidFile, stop.requested, log)) return STOPPED;
       bind();
       for (const socket of sockets) socket.bindFurther(log);
@@ -196,6 +199,14 @@ export async function startBroker(
     followClockSteps([...providers.values()], timers, log);
     stop.progress = () => stopProgress(providers);
     stop.running();
+    health.serve(broker);
+    if (!settings.complete) {
+      (await import("./banner.ts")).printBanner(broker, configuration, {
+        mqtt: listeners.map((listener) => listener.address),
+        amqp: amqp?.addresses ?? [],
+        operations: operations?.addresses ?? [],
+      });
+    }
     const tried = warnOfFewDescriptors(
       configuration.limits.maxConnections,
       () => admission.open,
@@ -226,6 +237,7 @@ export async function startBroker(
     amqp?.stopAccepting();
     ingest?.stop();
     operations?.stop();
+    health.close();
     timers.stop();
     if (!started) folders.abandon();
     if (readyFile !== undefined) removePidFile(readyFile);

@@ -44,7 +44,6 @@ Deno.test("a filter may begin with a dash behind two dashes", () => {
 });
 
 Deno.test("what is no command line is refused in one sentence", () => {
-  assert.equal(refusal(), "no command is given; write --config FILE to start, or --help");
   assert.equal(refusal("a.yaml"), "a.yaml is no flag; write --config FILE to start, or --help");
   assert.equal(refusal("--confg", "a"), "--confg is no flag; did you mean --config?");
   assert.equal(refusal("-chek-config=a"), "-chek-config is no flag; did you mean --check-config?");

@@ -38,6 +38,11 @@ async function run(
   return { code, ...outcome };
 }
 
+/** The warning about the listener that a complete file gets if it writes none. */
+const OPEN =
+  "warning: broker.mqtt.listen.tcp (:1883) admits anonymous clients from other machines; " +
+  "write a password_file, a loopback address, or allow_anonymous: true\n";
+
 const BROKEN = LEAST.replace("id: b", "id: b\n  log_level: loud");
 
 Deno.test("--version prints the one version", async () => {
@@ -65,7 +70,7 @@ Deno.test("02b 16 --check-config lists the channels and starts nothing", async (
   const outcome = await run(["--check-config", "c.yaml"], text);
   assert.equal(outcome.code, 0);
   assert.equal(outcome.stdout, 'c.yaml: ok\nchannel "a" (append)\nchannel "q" (queue)\n');
-  assert.equal(outcome.stderr, "");
+  assert.equal(outcome.stderr, OPEN);
   assert.equal(outcome.started, undefined);
 });
 
@@ -74,7 +79,7 @@ Deno.test("C1 --check-config lists AMQP listeners and ingest routes", async () =
     `${LEAST.replace("storage:", "amqp: {listen: {tcp: {address: 127.0.0.1:5672}}}\n  storage:")}` +
     "ingest:\n  routes: ['plant/#:readings', {filter: a/+, table: other}]\n";
   const outcome = await run(["--check-config", "c.yaml"], text);
-  assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
+  assert.deepEqual([outcome.code, outcome.stderr], [0, OPEN]);
   assert.equal(
     outcome.stdout,
     'c.yaml: ok\nAMQP listener "tcp" (127.0.0.1:5672)\n' +
@@ -100,7 +105,7 @@ Deno.test("02b 16 --check-config and a start refuse identically, on standard err
 
 Deno.test("02b 16 --output puts the document alone on standard output", async () => {
   const outcome = await run(["--check-config", "c.yaml", "--output"]);
-  assert.deepEqual([outcome.code, outcome.stderr], [0, "c.yaml: ok\n"]);
+  assert.deepEqual([outcome.code, outcome.stderr], [0, OPEN + "c.yaml: ok\n"]);
   assert.match(outcome.stdout, /^broker:\n {2}id: b\n/);
   const again = await run(["--check-config", "c.yaml", "--output"], outcome.stdout);
   assert.deepEqual([again.code, again.stdout], [0, outcome.stdout]);
@@ -133,7 +138,7 @@ Deno.test("a start that cannot is one sentence and exit code 1", async () => {
 });
 
 Deno.test("a refused command line reads no file and exits 1", async () => {
-  for (const argv of [[], ["--route"], ["--nonsense"]]) {
+  for (const argv of [["--check-config"], ["--route"], ["--nonsense"]]) {
     const outcome = await run(argv, BROKEN);
     assert.equal(outcome.code, 1);
     assert.equal(outcome.stdout, "");

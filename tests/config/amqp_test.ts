@@ -105,9 +105,9 @@ Deno.test("C3 a memory provider cannot keep AMQP", () => {
   assert.deepEqual(others, []);
 });
 
-Deno.test("an AMQP block without a listener is refused", () => {
-  const [finding] = findings(load(amqp("vhost: /")));
-  assert.ok(finding?.includes("opens no listener"), finding);
+Deno.test("an AMQP block without a listener listens on loopback", () => {
+  const { listeners } = accepted(load(amqp("vhost: /"))).amqp!;
+  assert.deepEqual(listeners.map(({ address }) => address.text), ["127.0.0.1:5672"]);
 });
 
 Deno.test("actions of operators need a password file", () => {

@@ -10,10 +10,6 @@ Deno.test("02a 12 the report is a header, the file, and one bullet a finding by 
   assert.deepEqual(loading.findings.split("\n"), [
     "configuration is invalid:",
     `${FILE}:`,
-    "  - 1:1 broker.storage.default is missing; write the name of a provider",
-    "  - 1:1 broker.storage.default_retention_period is missing; write a duration in whole seconds of at least 1s, or none for: keep everything",
-    "  - 1:1 broker.storage.default_retention_bytes is missing; write a size of at least 1, or none for: keep everything",
-    "  - 1:1 broker.storage.providers is missing; write a mapping of provider names",
     '  - 3:14 broker.log_level "loud" is not a log level; write debug, info, warn or error, or leave the key out for info',
     "  - 4:1 chanels is not a key here; did you mean channels?",
     "",
@@ -104,9 +100,9 @@ Deno.test("a file of text that is no mapping is refused", () => {
   refused("- broker\n", "1:1 is not a mapping of keys; write broker: first");
 });
 
-Deno.test("an empty file is called that, and nothing more", () => {
+Deno.test("an empty file is valid", () => {
   for (const text of ["", "# nothing\n", "---\n"]) {
-    assert.deepEqual(findings(load(text)), ["1:1 is empty; write broker: with its id and storage"]);
+    assert.deepEqual(findings(load(text)), []);
   }
 });
 

@@ -48,6 +48,8 @@ function said(key: Key, written: string): string {
   if (!("findings" in loading)) {
     if (text !== undefined) return "ok";
     const setting = settingOf(loading.settings, key);
+    // The default of a required key is written into the document, and may depend on the folder.
+    if (key.required !== undefined && key.default !== undefined) return "= its default";
     assert.ok(setting?.written !== true);
     return `= ${setting?.text ?? "nothing"}`;
   }

@@ -76,10 +76,9 @@ Deno.test("02b 4.1 MQTT and operations names are separate", () => {
   );
 });
 
-Deno.test("02b 4.1 a block without an address is refused", () => {
-  assert.deepEqual(findings(load(mqtt("listen:", "  tcp:"))), [
-    "12:7 broker.mqtt.listen.tcp.address is missing; write host:port",
-  ]);
+Deno.test("02b 4.1 a block without an address listens on loopback", () => {
+  const [listener] = accepted(load(mqtt("listen:", "  tcp:"))).mqtt.listeners;
+  assert.equal(listener.address.text, "127.0.0.1:1883");
   assert.deepEqual(
     accepted(load(mqtt("listen: {tcp: {name: tcp, address: :1}}"))).mqtt.listeners[0].path,
     "broker.mqtt.listen.tcp",
@@ -308,7 +307,7 @@ Deno.test("02b 7.1 an ACL file needs names, or anonymous clients that are asked 
   assert.deepEqual(found(mqtt("acl_file: /acl", "allow_anonymous: true")), []);
 });
 
-Deno.test("02b 9 operations beyond this machine must authenticate, and must open something", () => {
+Deno.test("02b 9 operations beyond this machine must authenticate", () => {
   const operations = (...lines: readonly string[]) =>
     found(broker("operations:", ...lines.map((line) => `  ${line}`)));
   assert.deepEqual(operations("listen: {tcp: {address: 127.0.0.1:9883}}"), []);
@@ -324,9 +323,7 @@ Deno.test("02b 9 operations beyond this machine must authenticate, and must open
     operations(`listen: {tcp: {address: :9883, tls: {${tls}, require_certificate: false}}}`).length,
     1,
   );
-  assert.deepEqual(operations("listen: {}"), [
-    "10:3 broker.operations opens no listener; write listen: with tcp: or unix:, or remove the block",
-  ]);
+  assert.deepEqual(operations("listen: {}"), []);
   assert.match(
     operations("listen: {ws: {address: :1}}")[0],
     /is no operations listener; write tcp or unix/,

@@ -61,6 +61,7 @@ for (const key of SCALARS) {
     const loading = load(document);
     if (key.required !== undefined) {
       const [finding] = about(key, document);
+      if (key.default !== undefined) return assert.equal(finding, undefined);
       assert.match(finding ?? "accepted", / is missing.*; write /);
       return;
     }
@@ -106,11 +107,11 @@ for (const key of RANGED) {
     const says = / is not a .*; write | has no unit; write | is below zero.*; write /;
     for (const wrong of ["abc", "-1", "1.5", "1e3", "1_000"]) assertRefused(key, wrong, says);
     if (kind.of === "duration") {
-      for (const wrong of ["90", "1h30m", "1 s", "1S", "s"]) assertRefused(key, wrong, says);
+      for (const wrong of ["90", "30m1h", "1 s", "1S", "s"]) assertRefused(key, wrong, says);
       if (!kind.subsecond) assertRefused(key, "1000ms", /milliseconds.*whole seconds; write /);
     }
     if (kind.of === "size") {
-      for (const wrong of ["1KB", "1 KiB", "1kib", "KiB"]) assertRefused(key, wrong, says);
+      for (const wrong of ["1K", "1 KiB", "1kib", "KiB"]) assertRefused(key, wrong, says);
     }
     if (kind.of === "count") assertRefused(key, '"5"', / is a text in quotes; write /);
   });
@@ -129,19 +130,19 @@ for (const key of SCALARS) {
     Deno.test(`${key.path} takes true and false and no other`, () => {
       assertAccepted(key, "true");
       assertAccepted(key, "false");
-      for (const wrong of ["yes", "1", "True", '"true"']) {
+      assertAccepted(key, "FALSE");
+      for (const wrong of ["yes", "1", "on", '"true"']) {
         assertRefused(key, wrong, /; write true or false$/);
       }
     });
   }
   if (kind.of === "path") {
-    Deno.test(`${key.path} takes absolute paths only`, () => {
-      assertAccepted(key, "/somewhere/else");
-      for (const wrong of ["a/b", "./a", "~/a", '""', '"/a\\0b"']) {
-        assertRefused(key, wrong, / is not an absolute path; write | holds a NUL/);
+    Deno.test(`${key.path} takes absolute and relative paths`, () => {
+      for (const right of ["/somewhere/else", "a/b", "./a"]) assertAccepted(key, right);
+      for (const wrong of ["~/a", '""', '"/a\\0b"']) {
+        assertRefused(key, wrong, / is not a path; write | begins with ~| holds a NUL/);
       }
       if (kind.abstract) assertAccepted(key, '"@name"');
-      else assertRefused(key, '"@name"', / is not an absolute path; write /);
     });
   }
   if (kind.of === "provider") {

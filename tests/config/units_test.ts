@@ -7,7 +7,7 @@ import {
   writeSize,
 } from "../../src/config/units.ts";
 
-Deno.test("a duration is one whole number and one unit", () => {
+Deno.test("a duration is whole numbers with units, the largest unit first", () => {
   assert.deepEqual(readDuration("150ms"), { ms: 150, unit: "ms" });
   assert.deepEqual(readDuration("5s"), { ms: 5_000, unit: "s" });
   assert.deepEqual(readDuration("90m"), { ms: 5_400_000, unit: "m" });
@@ -15,7 +15,11 @@ Deno.test("a duration is one whole number and one unit", () => {
   assert.deepEqual(readDuration("30d"), { ms: 2_592_000_000, unit: "d" });
   assert.deepEqual(readDuration("0s"), { ms: 0, unit: "s" });
   assert.deepEqual(readDuration("90"), { fault: "unit" });
-  for (const wrong of ["1h30m", "", "s", "1.5s", "-1s", " 1s", "1s ", "1S", "1w", "١s"]) {
+  assert.deepEqual(readDuration("1h30m"), { ms: 5_400_000, unit: "m" });
+  assert.deepEqual(readDuration("1s500ms"), { ms: 1_500, unit: "ms" });
+  assert.deepEqual(readDuration("1w"), { ms: 604_800_000, unit: "w" });
+  assert.deepEqual(readDuration("1y"), { ms: 31_536_000_000, unit: "y" });
+  for (const wrong of ["30m1h", "1h1h", "1h30", "", "s", "1.5s", "-1s", " 1s", "1s ", "1S", "١s"]) {
     assert.deepEqual(readDuration(wrong), { fault: "form" }, wrong);
   }
   assert.deepEqual(readDuration("99999999999999999999d"), { fault: "range" });
@@ -35,12 +39,15 @@ Deno.test("the longest duration fits signed nanoseconds of 64 bits", () => {
   assert.ok(BigInt(LONGEST_DURATION_MS) * 1_000_000n < 2n ** 63n);
 });
 
-Deno.test("a size is a whole number of bytes, alone or with a binary unit", () => {
+Deno.test("a size is a whole number of bytes, alone or with a unit", () => {
   assert.deepEqual(readSize("512"), { bytes: 512 });
   assert.deepEqual(readSize("8KiB"), { bytes: 8_192 });
   assert.deepEqual(readSize("1MiB"), { bytes: 1_048_576 });
   assert.deepEqual(readSize("4GiB"), { bytes: 4_294_967_296 });
-  for (const wrong of ["", "1KB", "1K", "1 MiB", "1.5GiB", "-1", "0x10", "1TiB"]) {
+  assert.deepEqual(readSize("1GB"), { bytes: 1_000_000_000 });
+  assert.deepEqual(readSize("2kB"), { bytes: 2_000 });
+  assert.deepEqual(readSize("1TiB"), { bytes: 2 ** 40 });
+  for (const wrong of ["", "1Gb", "1K", "1 MiB", "1.5GiB", "-1", "0x10"]) {
     assert.deepEqual(readSize(wrong), { fault: "form" }, wrong);
   }
   assert.deepEqual(readSize("99999999999999999999"), { fault: "range" });

@@ -44,7 +44,8 @@ export function parseSeekTarget(payload: Uint8Array, now: Nanoseconds): SeekTarg
     return offset === 0 ? { kind: "floor" } : { kind: "offset", offset };
   }
   const ago = readDuration(text.replace(/^[+-]/, ""));
-  if ("ms" in ago) return at(now - fromMilliseconds(ago.ms));
+  // A seek takes one number and one unit, although a configuration accepts more forms.
+  if ("ms" in ago && /^[+-]?\d+(ms|[smhd])$/.test(text)) return at(now - fromMilliseconds(ago.ms));
   const moment = readMoment(text);
   return moment === undefined ? undefined : at(moment);
 }

@@ -3,6 +3,11 @@
  * settings.
  */
 import { clash, isLoopback, parseAddress } from "../address.ts";
+import type {
+  Configuration,
+  TcpListenerConfiguration,
+  WsListenerConfiguration,
+} from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "../table/listeners.ts";
@@ -23,6 +28,19 @@ export function listenersOf(listen: Block | undefined): readonly ListenerBlock[]
     }
   }
   return listeners;
+}
+
+/**
+ * Returns the MQTT listeners that admit anonymous clients from other machines, although the
+ * configuration does not say `allow_anonymous: true`.
+ */
+export function anonymousBeyondLoopback(
+  { mqtt }: Configuration,
+): (TcpListenerConfiguration | WsListenerConfiguration)[] {
+  return mqtt.listeners.filter((listener) => listener.kind !== "unix").filter((listener) =>
+    listener.allowAnonymous && listener.anonymousKey === undefined &&
+    !listener.tls?.requireCertificate && !isLoopback(listener.address)
+  );
 }
 
 export function checkListeners(settings: Settings, findings: Findings): void {
@@ -46,13 +64,6 @@ export function checkListeners(settings: Settings, findings: Findings): void {
     checkAccess(mqtt, mqttListeners, findings);
   }
   if (operations !== undefined) checkOperators(operations, operationsListeners, findings);
-  if (amqp !== undefined && amqpListeners.length === 0 && !isBlamed(amqp)) {
-    findings.add(
-      amqp.place,
-      amqp.path,
-      "opens no listener; write listen: with tcp: and an address",
-    );
-  }
 }
 
 function checkNames(listeners: readonly ListenerBlock[], findings: Findings): void {
@@ -207,7 +218,7 @@ function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings:
 
 /**
  * Returns true if a configuration block, or its `listen` block, has an invalid key. The caller then
- * does not report missing listeners, because the invalid key may be the cause.
+ * does not assume the default listener, because the invalid key may be a misspelt listener.
  */
 function isBlamed(block: Block): boolean {
   return block.blamed || block.blocks.get("listen")?.blamed === true;
@@ -222,10 +233,6 @@ function checkOperators(
   listeners: readonly ListenerBlock[],
   findings: Findings,
 ): void {
-  if (listeners.length === 0 && !isBlamed(operations)) {
-    const says = "opens no listener; write listen: with tcp: or unix:, or remove the block";
-    findings.add(operations.place, operations.path, says);
-  }
   const actions = operations.settings.get("actions");
   const hasFile = (block: Block) => block.settings.has("password_file") || block.blamed;
   if (

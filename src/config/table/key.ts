@@ -8,6 +8,9 @@
 /** The value that turns off a limit, a timeout or a directory, for the keys that accept it. */
 export const NONE = "none";
 
+/** The value of a `password_file` key that stands for `SAGUIN_USER` and `SAGUIN_PASSWORD`. */
+export const ENVIRONMENT_LOGIN = "env:SAGUIN_USER";
+
 /** The parsed value of a key. Durations are in milliseconds and sizes in bytes. */
 export type SettingValue = string | number | boolean | readonly string[];
 
@@ -45,7 +48,7 @@ export type Kind =
     readonly none?: string;
   }
   /**
-   * A configuration value that is an absolute path. If `abstract` is set, `@name` for an abstract
+   * A configuration value that is a path. If `abstract` is set, `@name` for an abstract
    * Unix socket is accepted too. If `read` is set, the broker reads the file at startup, so the
    * file must exist.
    */
@@ -144,7 +147,8 @@ export interface Key {
   readonly field?: string | false;
   /**
    * Whether the user must write this key. A list such as `["sqlite"]` makes it required only in
-   * sections whose `type` is in the list.
+   * sections whose `type` is in the list. A required key with a `default` always has a value,
+   * because `prepare.ts` writes the default into the document before validation.
    */
   readonly required?: true | readonly string[];
   /**

@@ -15,17 +15,31 @@ import {
 } from "./kinds.ts";
 
 /**
- * The address that the broker listens on if no MQTT listener is configured: plain TCP on all
- * interfaces.
+ * The address of the MQTT listener for a file that configures none, but has every key that the
+ * first releases required. Every other configuration gets a listener on `LOOPBACK_HOST`.
  */
 export const DEFAULT_MQTT_ADDRESS = ":1883";
 
-function tcpKeys(listener: string): readonly Key[] {
+export const LOOPBACK_HOST = "127.0.0.1";
+
+/** The ports of the listeners that have no `address`. */
+export const DEFAULT_PORTS = {
+  mqtt: { plain: 1883, tls: 8883 },
+  ws: { plain: 8083, tls: 8084 },
+  amqp: { plain: 5672, tls: 5671 },
+  operations: { plain: 9883, tls: 9883 },
+} as const;
+
+function tcpKeys(listener: string, service: keyof typeof DEFAULT_PORTS): readonly Key[] {
+  const { plain, tls } = DEFAULT_PORTS[service];
   return [
     {
       path: `${listener}.address`,
       kind: address,
       required: true,
+      default: {
+        says: `${LOOPBACK_HOST}:${plain}${tls === plain ? "" : `, or port ${tls} with TLS`}`,
+      },
       doc: "The host and port to listen on. A host name means all its IP addresses. " +
         "An empty host means all interfaces, and port 0 means " +
         "any free port.",
@@ -113,7 +127,7 @@ function unixKeys(listener: string): readonly Key[] {
       path: `${listener}.path`,
       kind: { of: "path", abstract: true },
       required: true,
-      doc: "The absolute path of the socket, or `@name` for an abstract socket, which has no file.",
+      doc: "The path of the socket, or `@name` for an abstract socket, which has no file.",
     },
     {
       path: `${listener}.mode`,
@@ -227,7 +241,9 @@ export const LISTENER_KEYS = [
   {
     path: "broker.mqtt.listen",
     kind: block,
-    default: { says: `tcp on ${DEFAULT_MQTT_ADDRESS} if no listener is configured` },
+    default: {
+      says: `tcp on ${LOOPBACK_HOST}:1883; for a complete file, on ${DEFAULT_MQTT_ADDRESS}`,
+    },
     doc: "The MQTT listeners, grouped by kind: `tcp`, `ws` or `unix`.",
   },
   {
@@ -236,7 +252,7 @@ export const LISTENER_KEYS = [
     doc: "The listeners for MQTT over TCP.",
   },
   nameKey("broker.mqtt.listen.tcp"),
-  ...tcpKeys("broker.mqtt.listen.tcp"),
+  ...tcpKeys("broker.mqtt.listen.tcp", "mqtt"),
   ...mqttKeys("broker.mqtt.listen.tcp"),
   ...connectKeys("broker.mqtt.listen.tcp"),
   {
@@ -245,7 +261,7 @@ export const LISTENER_KEYS = [
     doc: "The listeners for MQTT over WebSocket.",
   },
   nameKey("broker.mqtt.listen.ws"),
-  ...tcpKeys("broker.mqtt.listen.ws"),
+  ...tcpKeys("broker.mqtt.listen.ws", "ws"),
   ...mqttKeys("broker.mqtt.listen.ws"),
   ...connectKeys("broker.mqtt.listen.ws"),
   {
@@ -276,7 +292,7 @@ export const LISTENER_KEYS = [
     path: "broker.operations",
     kind: optionalBlock,
     doc: "Enables the HTTP server for the web page, health checks, metrics and the API. " +
-      "Without an `operations` block, the broker runs no HTTP server.",
+      "A complete file without an `operations` block gets no HTTP server.",
   },
   {
     path: "broker.operations.listen",
@@ -290,7 +306,7 @@ export const LISTENER_KEYS = [
       "address.",
   },
   nameKey("broker.operations.listen.tcp"),
-  ...tcpKeys("broker.operations.listen.tcp"),
+  ...tcpKeys("broker.operations.listen.tcp", "operations"),
   passwordKey("broker.operations.listen.tcp", OPERATOR_FILE),
   {
     path: "broker.operations.listen.unix",
@@ -335,5 +351,5 @@ export function originFault(origin: string): string | undefined {
 
 /** Returns the keys of an AMQP listener, which are the same as those of an MQTT TCP listener. */
 export function amqpListenerKeys(listener: string): readonly Key[] {
-  return [nameKey(listener), ...tcpKeys(listener), ...mqttKeys(listener)];
+  return [nameKey(listener), ...tcpKeys(listener, "amqp"), ...mqttKeys(listener)];
 }

@@ -12,7 +12,7 @@ export const PROCESS_KEYS = [
     path: "broker.id",
     field: "brokerId",
     kind: text,
-    required: true,
+    default: "saguin",
     doc: "The name of this broker. The broker's name appears in every log line and in the " +
       "metrics.",
   },

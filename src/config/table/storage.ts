@@ -29,6 +29,12 @@ export const DEFAULT_PROVIDER: Required<Derived> = {
   },
 };
 
+/** The name of the storage provider that a configuration without providers gets. */
+export const DEFAULT_PROVIDER_NAME = "disk";
+
+/** The data folder, unless `--data` or `SAGUIN_DATA` names another one. */
+export const DEFAULT_DATA_FOLDER = "saguin-data";
+
 const KEEP = "keep everything";
 
 export const STORAGE_KEYS = [
@@ -37,6 +43,7 @@ export const STORAGE_KEYS = [
     path: "broker.storage.default",
     kind: provider,
     required: true,
+    default: { says: `the only provider, or else the one named ${DEFAULT_PROVIDER_NAME}` },
     doc: "The storage provider that is used wherever the configuration does not name one in a " +
       "`storage` key.",
   },
@@ -44,7 +51,7 @@ export const STORAGE_KEYS = [
     path: "broker.storage.default_retention_period",
     field: false,
     kind: seconds("1s", undefined, KEEP),
-    required: true,
+    default: "7d",
     doc: "How long stored messages are kept by default. The default applies to channels of type " +
       "`append` or `latest` and to `ingest` tables, unless they set their own " +
       "`retention_period`.",
@@ -53,7 +60,7 @@ export const STORAGE_KEYS = [
     path: "broker.storage.default_retention_bytes",
     field: false,
     kind: size("1", undefined, KEEP),
-    required: true,
+    default: "256MiB",
     doc: "How many bytes of messages a channel of type `append` (a message log) keeps, unless it " +
       "sets its own `retention_bytes`.",
   },
@@ -61,12 +68,14 @@ export const STORAGE_KEYS = [
     path: "broker.storage.providers",
     kind: { of: "named", noun: "provider", include: true },
     required: true,
+    default: { says: `one SQLite provider named ${DEFAULT_PROVIDER_NAME}` },
     doc: "The storage providers, by name. A provider is a database or an area of memory.",
   },
   {
     path: "broker.storage.providers.*.type",
     kind: word("a provider type", "memory", "sqlite", "postgresql"),
     required: true,
+    default: { says: "postgresql if url is set, memory if snapshot_dir is set, otherwise sqlite" },
     doc: "Where the provider stores data: in the broker's memory, in one SQLite file, or in one " +
       "schema of a PostgreSQL server.",
   },
@@ -75,6 +84,7 @@ export const STORAGE_KEYS = [
     field: false,
     kind: path,
     required: SQLITE,
+    default: { says: "NAME.db in the data folder; saguin.db for the provider named disk" },
     only: SQLITE,
     doc: "The path of the database file.",
   },
@@ -105,6 +115,7 @@ export const STORAGE_KEYS = [
     field: false,
     kind: { of: "path", none: "a stop or a crash loses everything" },
     required: ["memory"],
+    default: { says: "NAME-snapshots in the data folder" },
     only: ["memory"],
     doc: "The directory where the broker saves the provider's data at a clean shutdown.",
   },

@@ -1,0 +1,67 @@
+/** Implements `--init DIRECTORY`, which writes a first configuration with a user and an operator. */
+import { Buffer } from "node:buffer";
+import { join } from "node:path/posix";
+import { hashPassword, writeHash } from "../auth/hash.ts";
+import { plain } from "../config/finding.ts";
+import { reason } from "../config/walk.ts";
+import { removeIfThere } from "../platform/files.ts";
+import { CONFIGURATION_FILE, OPERATORS_FILE, TEMPLATE, USERS_FILE } from "./init_template.ts";
+import { type PasswdStreams, writePasswordFile } from "./passwd.ts";
+
+const USER = "device";
+const OPERATOR = "admin";
+
+/** The number of random bytes in a generated password. */
+const PASSWORD_BYTES = 12;
+
+/** Runs `--init` and returns the exit code. It never replaces a file. */
+export async function init(directory: string, on: PasswdStreams): Promise<number> {
+  const [users, operators, configuration] = [USERS_FILE, OPERATORS_FILE, CONFIGURATION_FILE]
+    .map((name) => join(directory, name));
+  const [userPassword, operatorPassword] = [newPassword(), newPassword()];
+  const written: string[] = [];
+  try {
+    Deno.mkdirSync(directory, { recursive: true });
+    const names = new Set([...Deno.readDirSync(directory)].map(({ name }) => name));
+    const taken = [CONFIGURATION_FILE, USERS_FILE, OPERATORS_FILE].find((name) => names.has(name));
+    if (taken !== undefined) {
+      on.stderr(`saguin: ${plain(join(directory, taken))} exists; --init replaces no file\n`);
+      return 1;
+    }
+    written.push(users, operators, configuration);
+    writePasswordFile(users, await passwordLine(USER, userPassword));
+    writePasswordFile(operators, await passwordLine(OPERATOR, operatorPassword));
+    Deno.writeTextFileSync(configuration, TEMPLATE, { createNew: true });
+  } catch (error) {
+    if (!(error instanceof Error)) throw error;
+    written.forEach(removeIfThere);
+    on.stderr(`saguin: --init cannot write to ${plain(directory)}: ${reason(error)}\n`);
+    return 1;
+  }
+  on.stdout(`Wrote ${plain(configuration)} and two password files.
+Note these passwords now. The files hold only their hashes.
+
+  MQTT user  ${USER}  password ${userPassword}
+  Operator   ${OPERATOR}   password ${operatorPassword}
+
+Next:
+  Start the broker  saguin -c ${forShell(configuration)}
+  Publish           mosquitto_pub -u ${USER} -P ${userPassword} -t hello -m world
+  Open the page     http://127.0.0.1:9883/ and log in as ${OPERATOR}
+  Add a user        saguin --passwd add ${forShell(users)} NAME
+`);
+  return 0;
+}
+
+function newPassword(): string {
+  return Buffer.from(crypto.getRandomValues(new Uint8Array(PASSWORD_BYTES))).toString("hex");
+}
+
+async function passwordLine(user: string, password: string): Promise<string> {
+  return `${user}:${writeHash(await hashPassword(new TextEncoder().encode(password)))}\n`;
+}
+
+/** Quotes a path if a shell would not read it as one word. */
+function forShell(path: string): string {
+  return /^[\w./-]+$/.test(path) ? path : `'${plain(path).replaceAll("'", "'\\''")}'`;
+}

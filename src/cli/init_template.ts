@@ -1,0 +1,31 @@
+/** The configuration that `--init` writes. */
+
+export const CONFIGURATION_FILE = "saguin.yaml";
+export const USERS_FILE = "users.passwd";
+export const OPERATORS_FILE = "operators.passwd";
+
+export const TEMPLATE =
+  `# The configuration of a saguin broker. A key that is not written here has its default.
+# Paths start at the folder of this file. The broker keeps its data in saguin-data/.
+# Check a change with: saguin --check-config ${CONFIGURATION_FILE}
+
+broker:
+  mqtt:
+    # Add a user with: saguin --passwd add ${USERS_FILE} NAME
+    password_file: ${USERS_FILE}
+    listen:
+      tcp:
+        - name: plain
+          address: ":1883" # every interface; 127.0.0.1:1883 admits only this machine
+        # - name: tls
+        #   address: ":8883"
+        #   tls: {cert_file: cert.pem, key_file: key.pem}
+  # The web page, /health and /metrics are at http://127.0.0.1:9883/.
+  operations:
+    password_file: ${OPERATORS_FILE}
+
+# A channel stores the messages of its topics. All other topics are plain MQTT.
+channels:
+  # history: {type: append, filter: sensors/#, retention_period: 30d}
+  # state: {type: latest, filter: devices/+/state}
+`;

@@ -1,0 +1,156 @@
+/**
+ * Fills in the listeners that a configuration leaves out. The variables `SAGUIN_BIND` and
+ * `SAGUIN_*_PORT` choose their addresses, and the flag `--port` changes the MQTT port.
+ */
+import { addressFault, isLoopback, parseAddress } from "./address.ts";
+import type { MapNode } from "./document.ts";
+import { fill, lookUp, mappings, outsideFile, put, scalar, section, textAt } from "./draft.ts";
+import type { Findings, Place } from "./finding.ts";
+import type { Overrides } from "./overrides.ts";
+import { DEFAULT_PORTS, LOOPBACK_HOST } from "./table/listeners.ts";
+
+type Service = "mqtt" | "amqp" | "operations";
+
+const SERVICES: readonly Service[] = ["mqtt", "amqp", "operations"];
+
+export const PORT_VARIABLES = {
+  mqtt: "SAGUIN_MQTT_PORT",
+  amqp: "SAGUIN_AMQP_PORT",
+  operations: "SAGUIN_HTTP_PORT",
+} as const;
+
+/** Returns true if the document leaves out a listener's address, which the first releases required. */
+export function lacksAddress(root: MapNode): boolean {
+  return SERVICES.some((service) => {
+    const block = lookUp(root, "broker", service);
+    if (block === undefined) return false;
+    const listen = lookUp(block, "listen");
+    if (listen?.form !== "map" || listen.entries.length === 0) return service !== "mqtt";
+    return ["tcp", "ws"].some((kind) =>
+      lookUp(listen, kind)?.form === "empty" ||
+      mappings(lookUp(listen, kind)).some((listener) => lookUp(listener, "address") === undefined)
+    );
+  });
+}
+
+export class DefaultListeners {
+  /**
+   * @param complete true if the file has every key that the first releases required. Such a file
+   *   keeps their defaults: MQTT on all interfaces, and no HTTP listener.
+   */
+  constructor(
+    private readonly root: MapNode,
+    private readonly overrides: Overrides,
+    private readonly complete: boolean,
+    private readonly findings: Findings,
+  ) {}
+
+  apply(): void {
+    for (const service of SERVICES) {
+      if (this.#needsListener(service)) section(this.root, "broker", service, "listen", "tcp");
+      const listen = lookUp(this.root, "broker", service, "listen");
+      if (listen?.form !== "map") continue;
+      for (const kind of service === "mqtt" ? ["tcp", "ws"] as const : ["tcp"] as const) {
+        if (lookUp(listen, kind)?.form === "empty") section(listen, kind);
+        for (const listener of mappings(lookUp(listen, kind))) {
+          if (lookUp(listener, "address") === undefined) this.#fillAddress(service, kind, listener);
+        }
+      }
+    }
+    if (this.overrides.port !== undefined) this.#changePort(this.overrides.port);
+  }
+
+  #needsListener(service: Service): boolean {
+    const { variables, port } = this.overrides;
+    const block = lookUp(this.root, "broker", service);
+    const listen = lookUp(block, "listen");
+    const asked = variables[PORT_VARIABLES[service]] !== undefined ||
+      (service === "mqtt" && port !== undefined);
+    if (listen?.form === "map" && listen.entries.length > 0) {
+      return asked && lookUp(listen, "tcp") === undefined;
+    }
+    if (asked) return true;
+    if (service === "mqtt") return !this.complete || variables.SAGUIN_BIND !== undefined;
+    return block !== undefined || (service === "operations" && !this.complete);
+  }
+
+  #fillAddress(service: Service, kind: "tcp" | "ws", listener: MapNode): void {
+    const secure = lookUp(listener, "tls") !== undefined;
+    const variable = PORT_VARIABLES[service];
+    // The variable gives the port of a TLS listener only if there is no plain listener.
+    const given = kind === "tcp" && listener === this.#mainListener(service)
+      ? this.overrides.variables[variable]
+      : undefined;
+    const port = given === undefined
+      ? DEFAULT_PORTS[kind === "ws" ? kind : service][secure ? "tls" : "plain"]
+      : this.#checkedPort(given, variable);
+    const place = given === undefined ? listener.place : outsideFile(variable);
+    fill(listener, "address", `${this.#host(service, listener)}:${port}`, place);
+  }
+
+  /** Returns the first TCP listener without TLS, or else the first TCP listener. */
+  #mainListener(service: Service): MapNode | undefined {
+    const all = mappings(lookUp(this.root, "broker", service, "listen", "tcp"));
+    return all.find((listener) => lookUp(listener, "tls") === undefined) ?? all[0];
+  }
+
+  /** Returns the host of a listener that has no address. An empty host means all interfaces. */
+  #host(service: Service, listener: MapNode): string {
+    const listen = lookUp(this.root, "broker", service, "listen");
+    const alone = listen?.form === "map" && listen.entries.length === 1;
+    const openByDefault = this.complete && service === "mqtt" && alone &&
+      listener.entries.length === 0;
+    const bind = this.overrides.variables.SAGUIN_BIND;
+    if (bind === undefined) return openByDefault ? "" : LOOPBACK_HOST;
+    const host = bind === "*" ? "" : /^[^[].*:|^:/.test(bind) ? `[${bind}]` : bind;
+    if (addressFault(`${host}:0`) !== undefined) {
+      this.#refuseBind("is no address; write one without a port, or * for all interfaces");
+      return LOOPBACK_HOST;
+    }
+    if (openByDefault || isLoopback(parseAddress(`${host}:0`))) return host;
+    if (this.#hasLogin(service, listener)) return host;
+    if (service === "operations") return LOOPBACK_HOST;
+    const anonymous = lookUp(listener, "allow_anonymous") ??
+      lookUp(this.root, "broker", "mqtt", "allow_anonymous");
+    if (anonymous === undefined) {
+      this.#refuseBind(NEEDS_LOGIN);
+      return LOOPBACK_HOST;
+    }
+    // An AMQP listener does not inherit this key.
+    if (service === "amqp") put(listener, "allow_anonymous", anonymous);
+    return host;
+  }
+
+  #hasLogin(service: Service, listener: MapNode): boolean {
+    const shared = lookUp(this.root, "broker", service === "amqp" ? "mqtt" : service);
+    if (lookUp(listener, "password_file") ?? lookUp(shared, "password_file")) return true;
+    return lookUp(listener, "tls", "client_ca_file") !== undefined &&
+      textAt(listener, "tls", "require_certificate")?.toLowerCase() !== "false";
+  }
+
+  #refuseBind(says: string): void {
+    if (this.findings.all.some(({ place }) => place.file === "SAGUIN_BIND")) return;
+    const { SAGUIN_BIND } = this.overrides.variables;
+    this.findings.add(outsideFile("SAGUIN_BIND"), undefined, says, SAGUIN_BIND);
+  }
+
+  #changePort(given: string): void {
+    const listener = this.#mainListener("mqtt");
+    const address = textAt(listener, "address");
+    if (listener === undefined || !address?.includes(":")) return;
+    const host = address.slice(0, address.lastIndexOf(":"));
+    const place: Place = outsideFile("--port");
+    put(listener, "address", scalar(`${host}:${this.#checkedPort(given, "--port")}`, place));
+  }
+
+  #checkedPort(text: string, source: string): number {
+    if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
+    const says = "is no port; write a whole number from 0 to 65535";
+    this.findings.add(outsideFile(source), undefined, says, text);
+    return 0;
+  }
+}
+
+/** The error for a start without a file that would admit anonymous clients from other machines. */
+export const NEEDS_LOGIN = "lets other machines connect, and there is no login; set SAGUIN_USER " +
+  "and SAGUIN_PASSWORD, or admit everybody with SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS=true";

@@ -1,0 +1,46 @@
+/**
+ * Turns `SAGUIN_USER` and `SAGUIN_PASSWORD` into a password file that exists only in memory. The
+ * configuration refers to this file as `env:SAGUIN_USER`.
+ */
+import { hashPasswordRepeatably, writeHash } from "../auth/hash.ts";
+import { setHash } from "../auth/password_edit.ts";
+import type { ReadFile } from "./named_files.ts";
+import type { Variables } from "./overrides.ts";
+import { reason } from "./walk.ts";
+
+export const LOGIN_VARIABLES = [
+  "SAGUIN_USER",
+  "SAGUIN_USER_FILE",
+  "SAGUIN_PASSWORD",
+  "SAGUIN_PASSWORD_FILE",
+];
+
+/**
+ * Returns the content of a password file with the one user that the variables give.
+ * @throws Error that names the variable, if one is missing or invalid
+ */
+export function environmentPasswordFile(variables: Variables, readFile: ReadFile): Uint8Array {
+  const user = valueOf("SAGUIN_USER", variables, readFile);
+  const password = new TextEncoder().encode(valueOf("SAGUIN_PASSWORD", variables, readFile));
+  const edited = setHash("", user, writeHash(hashPasswordRepeatably(password, user)));
+  if ("fault" in edited) throw new Error(`SAGUIN_USER ${edited.fault}`);
+  return new TextEncoder().encode(edited.text);
+}
+
+/** Reads the variable `name`, or the file that the variable `<name>_FILE` names. */
+function valueOf(name: string, variables: Variables, readFile: ReadFile): string {
+  const [value, file] = [variables[name], variables[`${name}_FILE`]];
+  if (file === undefined) {
+    if (value !== undefined) return value;
+    throw new Error(`${name} is not set; a login needs SAGUIN_USER and SAGUIN_PASSWORD`);
+  }
+  if (value !== undefined) throw new Error(`${name} and ${name}_FILE are both set; set only one`);
+  let text: string;
+  try {
+    text = new TextDecoder("utf-8", { fatal: true }).decode(readFile(file)).replace(/\r?\n$/, "");
+  } catch (error) {
+    throw new Error(`${name}_FILE names ${file}, which cannot be read: ${reason(error)}`);
+  }
+  if (text === "") throw new Error(`${name}_FILE names ${file}, which is empty`);
+  return text;
+}

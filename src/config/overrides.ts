@@ -1,0 +1,44 @@
+/** The sources of settings other than the configuration file: flags and environment variables. */
+import { dirname, resolve } from "node:path/posix";
+import type { Place } from "./finding.ts";
+
+/** The name of the configuration in messages, when the broker runs without a file. */
+export const NO_FILE = "(no configuration file)";
+
+/** The values of the `SAGUIN_` environment variables, by name. */
+export type Variables = Readonly<Record<string, string>>;
+
+export interface Overrides {
+  readonly variables: Variables;
+  /** The value of the flag `--port`. */
+  readonly port?: string;
+  /** The value of the flag `--data`. */
+  readonly data?: string;
+}
+
+export const NO_OVERRIDES: Overrides = { variables: {} };
+
+/**
+ * Selects the `SAGUIN_` variables of an environment. An empty variable counts as not set.
+ *
+ * Kubernetes describes each Service in variables. A Service named `saguin-mqtt` gives
+ * `SAGUIN_MQTT_PORT=tcp://10.0.0.1:1883`. Such a value is no setting, so it is left out.
+ */
+export function variablesOf(environment: Variables): Variables {
+  return Object.fromEntries(
+    Object.entries(environment).filter(([name, value]) =>
+      name.startsWith("SAGUIN_") && value !== "" &&
+      !(name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value))
+    ),
+  );
+}
+
+/**
+ * Makes a path absolute. A relative path in a file starts at that file's folder. Every other
+ * relative path starts at the working directory: one from a flag, a variable or a pipe.
+ */
+export function absolutePath(path: string, { file, line }: Place): string {
+  if (path.startsWith("/")) return path;
+  const hasFolder = line > 0 && !/^\/(dev\/(stdin$|null$|fd\/)|proc\/\w+\/fd\/)/.test(file);
+  return resolve(hasFolder ? dirname(file) : ".", path);
+}

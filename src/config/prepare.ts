@@ -1,0 +1,126 @@
+/**
+ * Combines a parsed configuration file with variables, flags and defaults, before validation.
+ *
+ * Flags outrank the variables with `__` in their names, and those outrank the file. Short names,
+ * such as `SAGUIN_DATA`, fill only what the file leaves out. The defaults come last.
+ */
+import { DefaultListeners, lacksAddress, PORT_VARIABLES } from "./default_listeners.ts";
+import { completeStorage } from "./default_storage.ts";
+import { type DocumentNode, type MapNode, readDocument } from "./document.ts";
+import { fill, lookUp, outsideFile, put, scalar, section } from "./draft.ts";
+import { environmentPasswordFile, LOGIN_VARIABLES } from "./environment_login.ts";
+import { Findings } from "./finding.ts";
+import type { ReadFile } from "./named_files.ts";
+import { NO_OVERRIDES, type Overrides, type Variables } from "./overrides.ts";
+import { ENVIRONMENT_LOGIN } from "./table/key.ts";
+import { applyKeyVariables, namesKey, substitute } from "./variables.ts";
+import { includedPath, reason } from "./walk.ts";
+
+/** The variables that are not named after a key, apart from `SAGUIN_CONFIG`. */
+const SHORT_NAMES = [
+  "SAGUIN_DATA",
+  "SAGUIN_BIND",
+  "SAGUIN_INGEST",
+  ...Object.values(PORT_VARIABLES),
+  ...LOGIN_VARIABLES,
+];
+
+/** The keys of `broker.storage` that the first releases required. */
+const ONCE_REQUIRED = ["default", "default_retention_period", "default_retention_bytes"];
+
+export interface PreparedDocument {
+  readonly root: MapNode;
+  /** True if the file itself has every key that the first releases required. */
+  readonly complete: boolean;
+}
+
+/** Returns true if at least one of the variables changes the configuration. */
+export function configures(variables: Variables): boolean {
+  return Object.keys(variables).some((name) => SHORT_NAMES.includes(name) || namesKey(name));
+}
+
+/**
+ * Returns the document with everything filled in. Returns undefined if the file refers to a
+ * variable that cannot be read. All errors are added to `findings`.
+ */
+export function prepare(
+  file: MapNode,
+  overrides: Overrides,
+  readFile: ReadFile,
+  findings: Findings,
+): PreparedDocument | undefined {
+  const { variables } = overrides;
+  inlineIncludes(lookUp(file, "channels"), readFile, findings);
+  inlineIncludes(lookUp(file, "broker", "storage", "providers"), readFile, findings);
+  const complete = isComplete(file);
+  const before = findings.all.length;
+  const root = substitute(file, variables, complete, findings) as MapNode;
+  if (findings.all.length > before) return undefined;
+  applyKeyVariables(root, variables, findings);
+  fillIngest(root, variables.SAGUIN_INGEST);
+  completeStorage(root, overrides);
+  if (LOGIN_VARIABLES.some((name) => name in variables)) {
+    const page = !complete || PORT_VARIABLES.operations in variables ||
+      lookUp(root, "broker", "operations") !== undefined;
+    fillLogin(root, page ? ["mqtt", "operations"] : ["mqtt"]);
+    try {
+      environmentPasswordFile(variables, readFile);
+    } catch (error) {
+      findings.add(outsideFile("environment"), undefined, reason(error));
+      return undefined;
+    }
+  }
+  new DefaultListeners(root, overrides, complete, findings).apply();
+  return { root, complete };
+}
+
+function isComplete(file: MapNode): boolean {
+  const storage = lookUp(file, "broker", "storage");
+  if (lookUp(file, "broker", "id") === undefined || storage === undefined) return false;
+  if (ONCE_REQUIRED.some((key) => lookUp(storage, key) === undefined)) return false;
+  const copy: MapNode = { form: "map", place: file.place, entries: [] };
+  put(section(copy, "broker")!, "storage", structuredClone(storage));
+  return !completeStorage(copy, NO_OVERRIDES) && !lacksAddress(file);
+}
+
+/**
+ * Replaces the `!include` items of a list by the content of their files, so that variables and
+ * defaults apply there too. A file with a mistake stays an item, and validation reports it later.
+ */
+function inlineIncludes(list: DocumentNode | undefined, readFile: ReadFile, all: Findings): void {
+  if (list?.form !== "list") return;
+  const items = list.items as DocumentNode[];
+  for (const [i, item] of items.entries()) {
+    if (item.form !== "scalar" || !item.include || /[*?]/.test(item.text)) continue;
+    const path = includedPath(item);
+    let bytes: Uint8Array;
+    try {
+      bytes = readFile(path);
+    } catch {
+      continue;
+    }
+    const findings = new Findings();
+    const included = readDocument(bytes, path, findings);
+    if (included?.form !== "map" || !findings.empty) continue;
+    items[i] = included;
+    all.read(path, new TextDecoder().decode(bytes));
+  }
+}
+
+/** Fills `ingest.routes` from `SAGUIN_INGEST`, which has the form `filter:table,filter:table`. */
+function fillIngest(root: MapNode, routes: string | undefined): void {
+  const ingest = routes === undefined ? undefined : section(root, "ingest");
+  if (ingest === undefined || lookUp(ingest, "routes") !== undefined) return;
+  const place = outsideFile("SAGUIN_INGEST");
+  // A comma inside the braces of a filter, as in `a/{b,c}`, does not end a route.
+  const texts = routes!.split(/,(?![^{]*\})/).filter((route) => route.trim() !== "");
+  put(ingest, "routes", { form: "list", place, items: texts.map((text) => scalar(text, place)) });
+}
+
+function fillLogin(root: MapNode, services: readonly string[]): void {
+  for (const service of services) {
+    const block = section(root, "broker", service);
+    if (block === undefined) continue;
+    fill(block, "password_file", ENVIRONMENT_LOGIN, outsideFile("SAGUIN_USER"));
+  }
+}

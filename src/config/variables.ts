@@ -1,0 +1,222 @@
+/**
+ * Applies two kinds of environment variables to a parsed configuration: references in the file,
+ * such as `${env:SAGUIN_SITE}`, and variables that name a key, such as `SAGUIN_BROKER__LOG_LEVEL`.
+ */
+import {
+  type DocumentNode,
+  type ListNode,
+  type MapEntry,
+  type MapNode,
+  readDocument,
+  type ScalarNode,
+} from "./document.ts";
+import { lookUp, mappings, outsideFile, put, scalar, section, textAt } from "./draft.ts";
+import { Findings, type Place } from "./finding.ts";
+import { isScalarKind } from "./kinds.ts";
+import type { Variables } from "./overrides.ts";
+import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
+
+/** Matches `${env:NAME}` and `${env:NAME:-default}`. */
+const REFERENCE = /\$\{env:(\w+)(?::-([^}]*))?\}/g;
+
+/** Matches the names of the variables whose values are never printed. */
+const SECRET = /PASS|SECRET|TOKEN/;
+
+/**
+ * Replaces the references to variables in all values below `node`.
+ * @param keepForeign leaves a reference to a variable without the prefix `SAGUIN_` as plain text,
+ *   as the first releases did. Otherwise such a reference is an error.
+ */
+export function substitute(
+  node: DocumentNode,
+  variables: Variables,
+  keepForeign: boolean,
+  findings: Findings,
+): DocumentNode {
+  const replaced = (under: DocumentNode) => substitute(under, variables, keepForeign, findings);
+  if (node.form === "list") return { ...node, items: node.items.map(replaced) };
+  if (node.form === "map") {
+    const entries = node.entries.map((entry) => ({ ...entry, value: replaced(entry.value) }));
+    return { ...node, entries };
+  }
+  if (node.form === "empty" || !node.text.includes("${env:")) return node;
+  const names: string[] = [];
+  const text = node.text.replace(REFERENCE, (reference, name: string, otherwise?: string) => {
+    const own = name.startsWith("SAGUIN_");
+    if (!own && keepForeign) return reference;
+    names.push(name);
+    const value = own ? variables[name] ?? otherwise : undefined;
+    if (value !== undefined) return value;
+    const says = own
+      ? `is not set; set it, or write \${env:${name}:-default}`
+      : "cannot be read; use a variable whose name begins with SAGUIN_";
+    findings.add(node.place, name, says);
+    return reference;
+  });
+  if (names.length === 0) return node;
+  const place = { ...node.place, variable: names.join(", ") };
+  const secret = names.some((name) => SECRET.test(name));
+  return { ...node, place, text, supplied: true, ...secret && { shown: node.text } };
+}
+
+/** Sets the key that each variable with `__` in its name stands for. */
+export function applyKeyVariables(root: MapNode, variables: Variables, findings: Findings): void {
+  // A variable for a whole section sorts before the variables for the keys in that section.
+  for (const name of Object.keys(variables).sort()) {
+    const steps = stepsOf(name);
+    if (steps === undefined) continue;
+    const place = outsideFile(name);
+    const { schema, word } = steps.at(-1)!;
+    const single = schema.key !== undefined && isScalarKind(schema.key.kind);
+    const value = single ? singleValue(variables[name], place) : yamlValue(name, variables[name]);
+    const parent = descend(root, steps.slice(0, -1), word);
+    if (value === undefined) {
+      findings.add(place, undefined, "is not valid YAML; write a list as [a, b]");
+    } else if (typeof parent === "string") findings.add(place, undefined, parent);
+    else if (parent?.form === "map") put(parent, writtenName(parent, word), value);
+    else if (parent !== undefined) findings.add(place, undefined, "names no key; add __ and a key");
+  }
+}
+
+/** Returns the variables that have the form of a key's name but match no key. */
+export function unknownKeyVariables(variables: Variables): string[] {
+  return Object.keys(variables).filter((name) =>
+    wordsOf(name).length > 1 && SCHEMA_ROOT.children.has(wordsOf(name)[0]) &&
+    stepsOf(name) === undefined
+  );
+}
+
+/** Returns true if the variable stands for a configuration key. */
+export function namesKey(name: string): boolean {
+  return stepsOf(name) !== undefined;
+}
+
+/** One part of a variable's name, between two `__`. */
+interface NameStep {
+  readonly word: string;
+  readonly schema: SchemaNode;
+  /** True if the word selects an item of a list, by its name or its number. */
+  readonly item: boolean;
+}
+
+function wordsOf(name: string): string[] {
+  return name.slice("SAGUIN_".length).toLowerCase().split("__");
+}
+
+/** Follows a variable's name through the schema. Returns undefined if the name matches no key. */
+function stepsOf(name: string): NameStep[] | undefined {
+  const words = wordsOf(name);
+  if (words.length < 2 || words.includes("")) return undefined;
+  const steps: NameStep[] = [];
+  let schema = SCHEMA_ROOT;
+  for (const [i, word] of words.entries()) {
+    const child = schema.children.get(word) ?? schema.children.get("*");
+    const item = child === undefined;
+    if (item && (!isList(schema) || steps.at(-1)!.item || i === words.length - 1)) return undefined;
+    schema = child ?? schema;
+    steps.push({ word, schema, item });
+  }
+  return steps;
+}
+
+function isList({ key }: SchemaNode): boolean {
+  return key?.kind.of === "listeners" || key?.kind.of === "rows";
+}
+
+/**
+ * Finds or creates the mapping that holds the key `last`. Returns an error message if the steps do
+ * not select one item of a list. Returns undefined if the file has a mistake on the way.
+ */
+function descend(
+  root: MapNode,
+  steps: readonly NameStep[],
+  last: string,
+): DocumentNode | string | undefined {
+  let map = root;
+  for (const [i, { word, schema, item }] of steps.entries()) {
+    if (item) continue;
+    const key = writtenName(map, word);
+    const next: NameStep | undefined = steps[i + 1];
+    const found = lookUp(map, key);
+    let under: MapNode | string | undefined;
+    if (isList(schema)) under = listItem(map, key, schema, next?.item ? next.word : undefined);
+    else if (found?.form === "list") under = groupWith(found, next?.word ?? last);
+    else under = section(map, key);
+    if (typeof under !== "object") return under;
+    map = under;
+  }
+  return map;
+}
+
+/**
+ * Selects a listener or a row by its name, or by its number from 1. A new name, or the number after
+ * the last one, adds an item. Without a selector, the list must have at most one item.
+ */
+function listItem(
+  parent: MapNode,
+  key: string,
+  schema: SchemaNode,
+  selector: string | undefined,
+): MapNode | string {
+  const found = lookUp(parent, key);
+  const items = found?.form === "list" ? [...found.items] : mappings(found);
+  const numbered = selector === undefined || /^\d+$/.test(selector);
+  if (selector === undefined && items.length > 1) {
+    return `fits ${items.length} items of ${schema.path}; put the item's name or number after ` +
+      `${key.toUpperCase()}__`;
+  }
+  const at = numbered
+    ? Number(selector ?? 1) - 1
+    : items.findIndex((item) => folded(textAt(item, "name") ?? key) === selector);
+  const item = items[at];
+  if (item?.form === "map") return item;
+  if (item !== undefined) return `changes an item of ${schema.path} that is no mapping of keys`;
+  if (numbered ? at !== items.length : !schema.children.has("name")) {
+    return `names no item of ${schema.path}; write a number from 1 to ${items.length + 1}`;
+  }
+  const added: MapNode = { form: "map", place: parent.place, entries: [] };
+  if (!numbered) put(added, "name", scalar(selector, parent.place));
+  put(parent, key, { form: "list", place: parent.place, items: [...items, added] });
+  return added;
+}
+
+/** Returns the mapping that defines `name`, in a list of mappings of channels or providers. */
+function groupWith(list: ListNode, name: string): MapNode {
+  const group = mappings(list).find((map) => lookUp(map, writtenName(map, name)) !== undefined);
+  if (group !== undefined) return group;
+  const added: MapNode = { form: "map", place: list.place, entries: [] };
+  (list.items as DocumentNode[]).push(added);
+  return added;
+}
+
+/** Returns the key of `map` that a word of a variable's name stands for, or else the word. */
+function writtenName(map: MapNode, word: string): string {
+  return map.entries.find(({ key }) => folded(key) === word)?.key ?? word;
+}
+
+/** Converts a name to the form that it has in a variable's name, but in lower case. */
+function folded(name: string): string {
+  return name.toLowerCase().replace(/[^a-z0-9]/g, "_");
+}
+
+function singleValue(text: string, place: Place): ScalarNode {
+  // Only a key such as `password` holds a secret. The key `password_file` holds a path.
+  const secret = /(PASSWORD|SECRET|TOKEN)$/.test(place.file);
+  return { ...scalar(text, place), ...secret && { shown: `\${env:${place.file}}` } };
+}
+
+/** Parses a variable that holds a list or a mapping. Returns undefined if it is not valid YAML. */
+function yamlValue(name: string, text: string): DocumentNode | undefined {
+  const findings = new Findings();
+  const node = readDocument(new TextEncoder().encode(text), name, findings);
+  return node === undefined || !findings.empty ? undefined : placed(node, outsideFile(name));
+}
+
+function placed(node: DocumentNode, place: Place): DocumentNode {
+  if (node.form === "list") {
+    return { ...node, place, items: node.items.map((item) => placed(item, place)) };
+  }
+  if (node.form !== "map") return { ...node, place };
+  const entry = ({ key, value }: MapEntry) => ({ key, place, value: placed(value, place) });
+  return { ...node, place, entries: node.entries.map(entry) };
+}

@@ -1,0 +1,125 @@
+/**
+ * Writes the text that tells a person where a newly started broker is. The text goes to standard
+ * error, so that standard output holds only log lines.
+ */
+import type { Broker } from "../broker/broker.ts";
+import { isLoopback } from "../config/address.ts";
+import type { Configuration, MqttListenerConfiguration } from "../config/configuration.ts";
+import { plain } from "../config/finding.ts";
+import { NO_FILE } from "../config/overrides.ts";
+import { errorText, lineWriter } from "../platform/log.ts";
+import { queuedFor } from "../operations/stats.ts";
+import { VERSION } from "../version.ts";
+
+/** The addresses that the listeners have bound, in the order of the configuration. */
+export interface BoundAddresses {
+  readonly mqtt: readonly string[];
+  readonly amqp: readonly string[];
+  readonly operations: readonly string[];
+}
+
+/** One line of the banner's table. */
+type BannerRow = readonly [label: string, text: string];
+
+export function printBanner(
+  broker: Broker,
+  configuration: Configuration,
+  bound: BoundAddresses,
+): void {
+  const rows: BannerRow[] = [
+    ...clientRows("MQTT", configuration.mqtt.listeners, bound.mqtt),
+    ...clientRows("AMQP", configuration.amqp?.listeners ?? [], bound.amqp),
+    ...pageRows(configuration, bound.operations),
+    ...dataRows(configuration),
+    ["Recovered", recovered(broker)],
+  ];
+  const width = Math.max(...rows.map(([label]) => label.length));
+  const lines = [
+    "",
+    `saguin ${VERSION} is running. Ctrl-C stops it.`,
+    ...rows.map(([label, text]) => `  ${label.padEnd(width)}  ${plain(text)}`),
+    ...advice(configuration),
+    "",
+  ];
+  try {
+    lineWriter(Deno.stderr)(`${lines.join("\n")}\n`);
+  } catch (error) {
+    broker.context.log.debug("standard error cannot be written", { error: errorText(error) });
+  }
+}
+
+function isLocal(listener: MqttListenerConfiguration): boolean {
+  return listener.kind === "unix" || isLoopback(listener.address);
+}
+
+function clientRows(
+  protocol: string,
+  listeners: readonly MqttListenerConfiguration[],
+  addresses: readonly string[],
+): BannerRow[] {
+  return listeners.map((listener, i) => {
+    const tls = listener.kind === "unix" ? undefined : listener.tls;
+    const facts = [
+      ...listener.kind === "ws" ? ["WebSocket"] : [],
+      ...tls === undefined ? [] : ["TLS"],
+      isLocal(listener) ? "this machine only" : "open to other machines",
+      listener.allowAnonymous && !tls?.requireCertificate ? "no login" : "login required",
+    ];
+    return [protocol, `${addresses[i]} (${facts.join(", ")})`];
+  });
+}
+
+function pageRows({ operations }: Configuration, addresses: readonly string[]): BannerRow[] {
+  return (operations?.listeners ?? []).flatMap((listener, i): BannerRow[] => {
+    if (listener.kind === "unix") return [];
+    const address = addresses[i].replace(/^(0\.0\.0\.0|\[::\]):/, "127.0.0.1:");
+    const reach = isLoopback(listener.address) ? "this machine only" : "open to other machines";
+    return [["Page", `${listener.tls === undefined ? "http" : "https"}://${address}/ (${reach})`]];
+  });
+}
+
+function dataRows({ storage }: Configuration): BannerRow[] {
+  return [...storage.providers.values()].map((provider) => {
+    if (provider.type === "sqlite") return ["Data", provider.filePath];
+    if (provider.type === "postgresql") return ["Data", `PostgreSQL, provider ${provider.name}`];
+    const saved = provider.snapshotDir === undefined ? "lost" : `saved in ${provider.snapshotDir}`;
+    return ["Data", `memory, ${saved} at a stop`];
+  });
+}
+
+/** Describes the sessions and messages that the broker found in its storage. */
+function recovered(broker: Broker): string {
+  const { channels } = broker;
+  const retained = broker.publisher.destinations.retained.size();
+  let queued = 0;
+  for (const session of broker.sessions.values()) queued += queuedFor(session);
+  let records = 0;
+  for (const { kind, store } of channels) {
+    if (kind === "append") records += store.next() - store.floor();
+    else records += kind === "latest" ? store.size() : store.depth();
+  }
+  const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
+  return [
+    counted(broker.sessions.size, "session"),
+    counted(queued, "queued message"),
+    counted(retained, "retained message"),
+    ...channels.length === 0 ? [] : [`${counted(records, "record")} in channels`],
+  ].join(", ");
+}
+
+/** Returns the lines that explain how to let other machines connect, if they cannot yet. */
+function advice({ mqtt, file }: Configuration): string[] {
+  if (!mqtt.listeners.every(isLocal)) return [];
+  const hasLogin = mqtt.listeners.every((listener) => listener.passwordFile !== undefined);
+  if (file !== NO_FILE) {
+    return [
+      `To let other machines in, set ${hasLogin ? "" : "broker.mqtt.password_file and "}` +
+      `broker.mqtt.listen.tcp.address: ":1883" in ${plain(file)}.`,
+    ];
+  }
+  return [
+    "To let other machines in, start with a login:",
+    "  SAGUIN_BIND=0.0.0.0 SAGUIN_USER=NAME SAGUIN_PASSWORD=SECRET saguin",
+    "or write a configuration with users: saguin --init .",
+  ];
+}
