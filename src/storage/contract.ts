@@ -20,7 +20,7 @@
 import type { ClockStep } from "../platform/stepping_clock.ts";
 import type { Nanoseconds } from "../platform/clock.ts";
 import type { AmqpRow, AmqpStore } from "./amqp.ts";
-import type { IngestRow, IngestStore } from "./ingest.ts";
+import type { IngestRow, IngestStore, IngestTable } from "./ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
 import type { Priority } from "./contract/priority.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
@@ -649,6 +649,18 @@ export interface Provider {
    *   the lock is not held and no new files remain.
    */
   open(stores: readonly StoreSpec[]): Promise<void>;
+  /**
+   * Opens further stores while the provider is in use, with the data that they held before. Skips
+   * a store that is open. Do not call it again before the earlier call has finished.
+   * @throws StorageFailure, for example if a store was stored with another type. No store is added.
+   */
+  addStores(stores: readonly StoreSpec[]): Promise<void>;
+  /**
+   * Creates or opens further ingest tables while the provider is in use. The tables follow the
+   * existing ones in `ingest().tables`. A memory provider does not have this method.
+   * @throws StorageFailure if a table cannot be created. No table is added to `ingest().tables`.
+   */
+  addTables?(tables: readonly IngestTable[]): Promise<void>;
   /**
    * Returns the message log of a channel. The channel must have been listed when the storage was
    * opened. Every call for one channel returns the same object.

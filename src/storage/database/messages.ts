@@ -445,3 +445,6 @@ export interface LoadedSessions {
   }[];
   readonly groups: GroupImage[];
 }
+
+/** What the database holds for the stores that were added while it was open. */
+export type AddedStores = Pick<OpenedContents, "counters" | "positions">;

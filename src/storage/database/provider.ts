@@ -14,12 +14,13 @@ import {
   type PublishEntry,
   type QueueStore,
   type SessionStore,
+  StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
-import type { IngestStore } from "../ingest.ts";
+import type { IngestStore, IngestTable } from "../ingest.ts";
 import { QueueLeases } from "../queue_leases.ts";
-import type { ChannelState } from "./channel_state.ts";
-import type { OpenedContents, StoredHold } from "./messages.ts";
+import { applyCounters, ChannelState } from "./channel_state.ts";
+import type { AddedStores, OpenedContents, StoredHold } from "./messages.ts";
 import { Restamping } from "./restamping.ts";
 import { pullBackPositions, recoverHolds, sweepPositions } from "./start_sweeps.ts";
 import { DatabaseAmqp } from "./stores/amqp_store.ts";
@@ -31,11 +32,13 @@ import { DatabaseSessions } from "./stores/sessions.ts";
 
 /** The message stores and the read and write queues that exist while a database is open. */
 export interface OpenDatabase extends StoreDependencies {
-  readonly stores: ReadonlyMap<string, AppendStore | LatestStore | QueueStore>;
+  readonly stores: Map<string, AppendStore | LatestStore | QueueStore>;
+  /** The counters of all stores. Reads and writes name a store by its index in this array. */
+  readonly states: ChannelState[];
   readonly restamping: Restamping;
   readonly sessions: SessionStore;
   readonly amqp: AmqpStore | undefined;
-  readonly ingest: IngestStore | undefined;
+  ingest: IngestStore | undefined;
 }
 
 /** The statistics that SQLite and PostgreSQL each measure in their own way. */
@@ -43,15 +46,13 @@ export type Measured = Pick<FileStatistics, "unflushedMs" | "flushFailing" | "wo
   readonly bytes: number;
 };
 
-export function makeStores(
+/** Creates the store of each channel in `states`, and adds it to `stores`. */
+function putStores(
+  stores: OpenDatabase["stores"],
   deps: StoreDependencies,
   states: readonly ChannelState[],
-  found: OpenedContents,
-  ingest: IngestStore | undefined,
-  options: { readonly clock: Clock; readonly timers: Timers; readonly amqp?: boolean },
-): OpenDatabase {
-  const { writes, reads } = deps;
-  const stores = new Map<string, AppendStore | LatestStore | QueueStore>();
+  found: Pick<OpenedContents, "positions">,
+): void {
   states.forEach((state, i) => {
     if (state.kind === "append") {
       const store = new DatabaseAppend(deps, state);
@@ -60,6 +61,18 @@ export function makeStores(
     } else if (state.kind === "latest") stores.set(state.channel, new DatabaseLatest(deps, state));
     else stores.set(state.channel, new QueueLeases(new DatabaseJobs(deps, state)));
   });
+}
+
+export function makeStores(
+  deps: StoreDependencies,
+  states: ChannelState[],
+  found: OpenedContents,
+  ingest: IngestStore | undefined,
+  options: { readonly clock: Clock; readonly timers: Timers; readonly amqp?: boolean },
+): OpenDatabase {
+  const { writes, reads } = deps;
+  const stores = new Map<string, AppendStore | LatestStore | QueueStore>();
+  putStores(stores, deps, states, found);
   const broadcastLog = stores.get(BROADCAST_LOG) as DatabaseAppend | undefined;
   const sessions = new DatabaseSessions(writes, options.clock, broadcastLog);
   const amqp = options.amqp === true ? new DatabaseAmqp(writes, reads) : undefined;
@@ -69,7 +82,7 @@ export function makeStores(
     ingest?.tables.length ?? 0,
     options.timers,
   );
-  return { ...deps, stores, restamping, sessions, amqp, ingest };
+  return { ...deps, stores, states, restamping, sessions, amqp, ingest };
 }
 
 /**
@@ -89,6 +102,37 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   abstract close(): Promise<void>;
   abstract abandon(): Promise<void>;
   protected abstract measure(): Measured;
+  /** Loads or creates further stores. The result numbers these stores from 0. */
+  protected abstract loadStores(stores: readonly StoreSpec[]): Promise<AddedStores>;
+  /** Creates or opens further ingest tables, and returns the store that holds all tables. */
+  protected abstract loadTables(tables: readonly IngestTable[]): Promise<IngestStore>;
+
+  async addStores(specs: readonly StoreSpec[]): Promise<void> {
+    const open = this.opened();
+    const added = specs.filter(({ channel, kind }) => {
+      const stored = open.stores.get(channel)?.kind;
+      if (stored === undefined || stored === kind) return stored === undefined;
+      throw new StorageFailure(
+        "failed",
+        `storage ${open.place}: channel "${channel}" is stored as type ${stored}, not ${kind}`,
+      );
+    });
+    if (added.length === 0) return;
+    const found = await this.loadStores(added);
+    const first = open.states.length;
+    const states = added.map(({ channel, kind }, i) => new ChannelState(first + i, channel, kind));
+    applyCounters(states, found.counters);
+    for (const state of states) open.states.push(state);
+    putStores(open.stores, open, states, found);
+    open.restamping.addLogs(states);
+  }
+
+  async addTables(tables: readonly IngestTable[]): Promise<void> {
+    if (tables.length === 0) return;
+    const open = this.opened();
+    open.ingest = await this.loadTables(tables);
+    open.restamping.ingestTables = open.ingest.tables.length;
+  }
 
   /** Counts a failed transaction. Only the first of consecutive failures is logged. */
   protected notWritten(text: string): void {

@@ -34,17 +34,22 @@ export class Restamping {
    * For each message log, the first offset written since the broker started. Older records need no
    * clock correction and are not examined.
    */
-  readonly #firsts: readonly (readonly [ChannelState, Offset])[];
+  readonly #firsts: (readonly [ChannelState, Offset])[] = [];
   #running: Promise<void> = Promise.resolve();
   #closing = false;
 
   constructor(
     private readonly write: (write: Write) => Promise<number | undefined>,
     states: readonly ChannelState[],
-    private readonly ingestTables: number,
+    public ingestTables: number,
     private readonly timers: Timers,
   ) {
-    this.#firsts = states.filter(({ kind }) => kind === "append").map((log) => [log, log.next]);
+    this.addLogs(states);
+  }
+
+  /** Includes the `append` stores among `states`, from their next record on. */
+  addLogs(states: readonly ChannelState[]): void {
+    for (const log of states) if (log.kind === "append") this.#firsts.push([log, log.next]);
   }
 
   run(step: ClockStep): Promise<void> {

@@ -94,7 +94,7 @@ export class MemoryProvider implements Provider {
     (await ProviderLock.whenFree(`${folder}/${LOCK_FILE}`, this.name, stop)).abandon();
   }
 
-  async open(stores: readonly StoreSpec[]): Promise<void> {
+  #create(stores: readonly StoreSpec[]): void {
     for (const { channel, kind } of stores) {
       switch (kind) {
         case "append":
@@ -110,6 +110,10 @@ export class MemoryProvider implements Provider {
         }
       }
     }
+  }
+
+  async open(stores: readonly StoreSpec[]): Promise<void> {
+    this.#create(stores);
     const { snapshots, clock, log } = this.options;
     if (snapshots !== undefined) {
       const snapshotStore = new SnapshotStore(this.name, snapshots, clock, log);
@@ -119,6 +123,21 @@ export class MemoryProvider implements Provider {
       this.#snapshots = snapshotStore;
     }
     this.#sayBound();
+  }
+
+  async addStores(stores: readonly StoreSpec[]): Promise<void> {
+    const byKind = { append: this.#appends, latest: this.#latests, queue: this.#queues };
+    const added = stores.filter(({ channel, kind }) => !byKind[kind].has(channel));
+    for (const { channel } of added) {
+      if (!Object.values(byKind).some((open) => open.has(channel))) continue;
+      const says = `storage provider "${this.name}": channel "${channel}" has another type`;
+      throw new StorageFailure("failed", says);
+    }
+    // An empty store would replace its snapshot at the stop, so load the snapshots first.
+    const loaded = await this.#snapshots?.loadMore(added) ?? [];
+    this.#create(added);
+    // No session knows these QoS 2 publishes, because their channel was absent at the start.
+    for (const state of loaded) this.#restore({ ...state, holds: [] });
   }
 
   #restore(state: ChannelSnapshot): void {

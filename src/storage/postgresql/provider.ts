@@ -5,7 +5,7 @@ import type { ClockStep } from "../../platform/stepping_clock.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 import { OwnershipLost, type StorageFailure, type StoreSpec } from "../contract.ts";
 import { applyCounters, ChannelState } from "../database/channel_state.ts";
-import type { Link, ReadRequest, WriteRequest } from "../database/messages.ts";
+import type { AddedStores, Link, ReadRequest, WriteRequest } from "../database/messages.ts";
 import {
   DatabaseProvider,
   makeStores,
@@ -24,7 +24,7 @@ import { PostgresqlReader } from "./reads/reader.ts";
 import { PostgresqlReads } from "./reads/reads.ts";
 import { PostgresqlSegments } from "./reads/segments.ts";
 import { ValueAges } from "./reads/value_ages.ts";
-import type { IngestTable } from "../ingest.ts";
+import type { IngestStore, IngestTable } from "../ingest.ts";
 import { PostgresqlIngest } from "./tables/store.ts";
 import { TableMaintenance } from "./tables/maintenance.ts";
 import { TableWrites } from "./tables/writes.ts";
@@ -103,6 +103,10 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
    * acknowledged in order.
    */
   #telling: (() => void) | undefined;
+  /** The batch of writes that was last sent to the server. */
+  #batch: Promise<unknown> | undefined;
+  /** Pending while stores or tables are added. The next batch of writes waits for it. */
+  #adding: Promise<unknown> | undefined;
   #stopping = false;
   #givenUp: Error | undefined;
   #closing: Promise<void> | undefined;
@@ -233,6 +237,51 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     return { ...makeStores({ place, writes, reads }, states, found, ingest, options), writer };
   }
 
+  protected loadStores(specs: readonly StoreSpec[]): Promise<AddedStores> {
+    const { transactions, segments } = this.opened().writer.deps;
+    return this.#betweenBatches(async () => {
+      const found = await openStores(transactions, specs);
+      segments.addStores(found.unsealed);
+      return found;
+    });
+  }
+
+  protected loadTables(added: readonly IngestTable[]): Promise<IngestStore> {
+    const { writer, writes, ingest } = this.opened();
+    const { transactions, tables, maxBytes } = writer.deps;
+    return this.#betweenBatches(async () => {
+      const maintenances: TableMaintenance[] = [];
+      for (const table of added) {
+        maintenances.push(await TableMaintenance.open(transactions, table));
+      }
+      const names = [...ingest?.tables ?? [], ...added].map(({ name }) => name);
+      const counting = await countUsage(transactions, maxBytes !== undefined, names);
+      [[[writer.used]]] = await transactions.atLength(counting, [[USED]]);
+      tables.add(maintenances);
+      const { statementTimeoutMs } = this.options;
+      const store = ingest instanceof PostgresqlIngest
+        ? ingest
+        : new PostgresqlIngest([], writes, this.#ownership!, this.#place, statementTimeoutMs);
+      store.add(maintenances);
+      return store;
+    });
+  }
+
+  /** Runs `work` while no batch of writes runs, because both use the one write connection. */
+  async #betweenBatches<T>(work: () => Promise<T>): Promise<T> {
+    const done = Promise.withResolvers<void>();
+    this.#adding = done.promise;
+    try {
+      await this.#batch;
+      return await work();
+    } catch (error) {
+      throw storageFailure(error, this.#place);
+    } finally {
+      this.#adding = undefined;
+      done.resolve();
+    }
+  }
+
   /**
    * Runs `tell`, the callback that acknowledges a committed batch of writes. Under load, the next
    * batch is sent to the server first. The server can then work while the broker sends the
@@ -268,8 +317,9 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       ask: async (request, _, answered) => {
         if (request.ask === "resetLog") throw new TypeError("the server keeps its log by itself");
         const timer = timers.after(waitMs, stall);
+        while (this.#adding !== undefined) await this.#adding;
         const answer =
-          await (request.ask === "publish"
+          await (this.#batch = request.ask === "publish"
             ? writer.publish(request.pack)
             : writer.write(request.writes));
         timer.cancel();

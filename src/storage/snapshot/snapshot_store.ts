@@ -63,6 +63,18 @@ export class SnapshotStore {
     }
   }
 
+  /**
+   * Loads the snapshots of stores that are added after `open`.
+   * @throws StorageFailure if a snapshot is damaged or has another type
+   */
+  async loadMore(stores: readonly StoreSpec[]): Promise<ChannelSnapshot[]> {
+    const loaded: ChannelSnapshot[] = [];
+    if (stores.length === 0) return loaded;
+    const loader = new SnapshotLoader(this.provider, this.settings.directory, this.log);
+    await loader.load(stores, (state) => loaded.push(state));
+    return loaded;
+  }
+
   /** Releases the lock on the snapshot directory without writing any snapshots. */
   abandon(): void {
     this.#lock?.abandon();

@@ -66,7 +66,27 @@ export interface Close {
   readonly ask: "close";
 }
 
+/** Asks the writer thread to load or create further stores. */
+export interface AddStores {
+  readonly ask: "addStores";
+  readonly stores: readonly StoreSpec[];
+}
+
+/** Gives the writer thread all ingest tables: the known tables, followed by the new ones. */
+export interface SetTables {
+  readonly ask: "setTables";
+  readonly tables: readonly IngestTable[];
+}
+
+/** Tells a reader thread the names of further stores. */
+export interface AddNames {
+  readonly ask: "addNames";
+  readonly channels: readonly string[];
+}
+
 export type WriterRequest =
+  | AddStores
+  | SetTables
   | OpenWriter
   | PackedPublishes
   | WriteGroup
@@ -74,7 +94,7 @@ export type WriterRequest =
   | ResetLog
   | MeasureDisk
   | Close;
-export type ReaderRequest = OpenReader | ReadRequest | Close;
+export type ReaderRequest = OpenReader | AddNames | ReadRequest | Close;
 export type CheckpointerRequest = OpenReader | Checkpoint | Close;
 
 export interface Opened extends OpenedContents {

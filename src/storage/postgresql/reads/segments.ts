@@ -54,6 +54,11 @@ export class PostgresqlSegments {
     private readonly unsealed: number[],
   ) {}
 
+  /** Adds the number of the first segment that is not stored yet, for each further store. */
+  addStores(unsealed: readonly number[]): void {
+    for (const segment of unsealed) this.unsealed.push(segment);
+  }
+
   /**
    * Adds newly committed messages to a channel's topic and time index. `first` is the offset of the
    * first message.

@@ -32,13 +32,13 @@ const CONNECTIONS = 4;
  * PostgreSQL database.
  */
 export class PostgresqlIngest implements IngestStore, Runner {
-  readonly tables: readonly IngestTable[];
+  tables: readonly IngestTable[];
   readonly #idle: PostgresqlReader[];
   readonly #waiting = new Set<(reader: PostgresqlReader) => void>();
   readonly #builder: PostgresqlReader;
 
   constructor(
-    private readonly maintenances: readonly TableMaintenance[],
+    private maintenances: readonly TableMaintenance[],
     private readonly writes: WriteQueue,
     ownership: Ownership,
     private readonly place: string,
@@ -58,6 +58,12 @@ export class PostgresqlIngest implements IngestStore, Runner {
       settings: { statement_timeout: 0 },
       prepare: false,
     });
+  }
+
+  /** Adds tables behind the existing ones. */
+  add(maintenances: readonly TableMaintenance[]): void {
+    this.maintenances = [...this.maintenances, ...maintenances];
+    this.tables = this.maintenances.map(({ table }) => table);
   }
 
   trim(table: number, before: number, after?: number): Promise<number> {

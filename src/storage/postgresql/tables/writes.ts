@@ -27,13 +27,22 @@ export class TableWrites {
    * then.
    */
   readonly #beforeEpoch = new Map<bigint, number[]>();
-  readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
+  #inserts: readonly ((rows: PackedRow[]) => Statement)[];
 
   constructor(
-    private readonly maintenances: readonly TableMaintenance[],
+    private maintenances: readonly TableMaintenance[],
     private readonly runner: Runner,
   ) {
     this.#inserts = maintenances.map(inserter);
+  }
+
+  /** Adds tables behind the existing ones. */
+  add(maintenances: readonly TableMaintenance[]): void {
+    this.maintenances = [...this.maintenances, ...maintenances];
+    this.#inserts = this.maintenances.map(inserter);
+    for (const ids of this.#beforeEpoch.values()) {
+      for (const { highestId } of maintenances) ids.push(highestId);
+    }
   }
 
   async insert(rows: readonly PackedRow[]): Promise<Statement[]> {

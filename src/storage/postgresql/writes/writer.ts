@@ -72,7 +72,7 @@ export class PostgresqlWriter {
    * @param used the number of bytes in use after the last transaction. It is compared with the
    *   storage size limit.
    */
-  constructor(private readonly deps: WriterDependencies, public used: number) {}
+  constructor(readonly deps: WriterDependencies, public used: number) {}
 
   async publish(pack: Pack): Promise<PublishAnswer> {
     const counters = this.#counters = [];

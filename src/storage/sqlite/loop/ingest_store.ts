@@ -50,7 +50,7 @@ export class SqliteIngest implements IngestStore {
   #queries = 0;
 
   constructor(
-    readonly tables: readonly IngestTable[],
+    public tables: readonly IngestTable[],
     private readonly writes: WriteQueue,
     private readonly reads: ReadPool,
     private readonly clock: Pick<Clock, "monotonic">,

@@ -16,7 +16,7 @@ import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";
 import { CheckpointScheduler } from "./checkpoint_scheduler.ts";
-import type { Failure, WorkerReply } from "../../database/messages.ts";
+import type { AddedStores, Failure, WorkerReply } from "../../database/messages.ts";
 import type { Opened, ReaderRequest, WriterRequest } from "../file_messages.ts";
 import { ReadPool } from "../../database/read_pool.ts";
 import { sayUnclaimed } from "../../database/unclaimed.ts";
@@ -25,7 +25,7 @@ import { availableBeside, SpaceWatch } from "./space_watch.ts";
 import { Threads } from "./threads.ts";
 import type { WorkerLink } from "./worker_link.ts";
 import { WriteQueue } from "../../database/write_queue.ts";
-import type { IngestTable } from "../../ingest.ts";
+import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 
 /**
@@ -119,6 +119,8 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   #pageSize = 0;
   #closing: Promise<StorageFailure | undefined> | undefined;
   readonly #threads: Threads;
+  /** The names of the stores, by index. A reader thread gets them when it starts. */
+  #channels: readonly string[] = [];
 
   readonly hurry?: () => void;
 
@@ -167,11 +169,11 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
       }) as Opened;
       grantAccess(filePath, this.options);
-      const channels = specs.map((spec) => spec.channel);
+      const channels = this.#channels = specs.map((spec) => spec.channel);
       if (reader !== undefined) {
         await this.#threads.ask(reader, { ask: "open", filePath, channels });
       }
-      this.deps = this.#assemble(channels, specs, opened, new Int32Array(publishWaits), {
+      this.deps = this.#assemble(specs, opened, new Int32Array(publishWaits), {
         lock,
         writer,
         reader,
@@ -187,8 +189,26 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     }
   }
 
+  protected async loadStores(stores: readonly StoreSpec[]): Promise<AddedStores> {
+    const added = await this.#threads.ask(this.opened().writer, { ask: "addStores", stores });
+    const names = stores.map(({ channel }) => channel);
+    this.#channels = [...this.#channels, ...names];
+    this.#threads.addNames(names);
+    return added as AddedStores;
+  }
+
+  protected async loadTables(added: readonly IngestTable[]): Promise<IngestStore> {
+    const { writer, writes, queryPool, ingest } = this.opened();
+    const tables = [...ingest?.tables ?? [], ...added];
+    await this.#threads.ask(writer, { ask: "setTables", tables });
+    if (!(ingest instanceof SqliteIngest)) {
+      return new SqliteIngest(tables, writes, queryPool, this.options.clock);
+    }
+    ingest.tables = tables;
+    return ingest;
+  }
+
   #assemble(
-    channels: readonly string[],
     specs: readonly StoreSpec[],
     opened: Opened,
     publishWaits: Int32Array,
@@ -206,7 +226,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     this.#pages = opened.pages;
     const reading = {
       place: filePath,
-      another: () => this.#threads.another("reader", channels),
+      another: () => this.#threads.another("reader", this.#channels),
       writer,
       notStarted: (error: unknown) =>
         log.warn("cannot start another read worker", { provider, error: errorText(error) }),

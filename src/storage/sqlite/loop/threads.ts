@@ -16,6 +16,7 @@ interface ThreadsOptions {
 export class Threads {
   /** The message channels to all worker threads. The first entry belongs to the writer thread. */
   readonly #links: WorkerLink<unknown>[] = [];
+  readonly #readers: WorkerLink<ReaderRequest>[] = [];
   #checkpointer: Promise<WorkerLink<CheckpointerRequest>> | undefined;
 
   constructor(
@@ -36,7 +37,16 @@ export class Threads {
       (said, fields) => log.info(said, { provider, path, ...fields }),
     );
     this.#links.push(link);
+    if (role === "reader") this.#readers.push(link as WorkerLink<unknown>);
     return link;
+  }
+
+  /**
+   * Tells every reader thread the names of further stores. A thread handles its requests in order,
+   * so it knows the names before it gets a read of such a store.
+   */
+  addNames(channels: readonly string[]): void {
+    for (const reader of this.#readers) reader.ask({ ask: "addNames", channels }, [], () => {});
   }
 
   /** Starts a reader or checkpointer thread and opens its database connection. */

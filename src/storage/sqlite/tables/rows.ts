@@ -54,8 +54,10 @@ export class IngestRows {
   constructor(
     private readonly database: DatabaseSync,
     private readonly tables: readonly IngestTable[],
+    /** The object that this one replaces because tables were added. */
+    earlier?: IngestRows,
   ) {
-    this.stamps = new IngestStamps(database, tables);
+    this.stamps = new IngestStamps(database, tables, earlier?.stamps);
     pragma(database, `cache_size=-${CACHE_KIB}`);
     // A multi-row statement saves a copy of each page that it changes. Keep those copies in memory,
     // not in a temporary file.

@@ -20,8 +20,14 @@ export class IngestStamps {
   constructor(
     private readonly database: DatabaseSync,
     private readonly tables: readonly IngestTable[],
+    /** The object that this one replaces because tables were added. */
+    earlier?: IngestStamps,
   ) {
-    this.#beforeRun = this.#highestIds();
+    const highest = this.#highestIds();
+    const extended = (ids: readonly number[]) => highest.map((id, table) => ids[table] ?? id);
+    this.#beforeRun = earlier === undefined ? highest : extended(earlier.#beforeRun);
+    if (earlier === undefined) return;
+    for (const [epoch, ids] of earlier.#beforeEpoch) this.#beforeEpoch.set(epoch, extended(ids));
   }
 
   /**

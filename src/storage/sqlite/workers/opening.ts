@@ -5,6 +5,7 @@ import { createPrivate, sqliteCode } from "../../lock.ts";
 import { type Message, recordSize } from "../../record.ts";
 import { isFull, openForWriting, pragma, sizeOf } from "./connection.ts";
 import type { Opened, OpenWriter, Say } from "../file_messages.ts";
+import type { AddedStores } from "../../database/messages.ts";
 import { parseHeaders } from "../../database/message_text.ts";
 import {
   createSchema,
@@ -55,10 +56,7 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
     const pageSize = Number(pragma(database, "page_size").page_size);
     const ceiling = ceilingOf(request, pageSize);
     const channels = upgradeAndLoad(database, request, say);
-    for (const channel of channels.all()) {
-      if (channel.kind === "queue") sumJobs(database, channel);
-      else if (channel.kind === "latest") countValues(database, channel);
-    }
+    countEntries(database, channels.all());
     const opened: Opened = {
       counters: countersOf(channels.all()),
       positions: channels.all().map((channel) => positionsOf(database!, channel)),
@@ -74,6 +72,40 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
       for (const suffix of ["", "-wal", "-shm"]) removeIfThere(filePath + suffix);
     }
     throw error;
+  }
+}
+
+/**
+ * Loads or creates further channels in an open database, in one transaction. The result numbers
+ * the new channels from 0.
+ * @throws Error if a stored channel has another type. No channel is added then.
+ */
+export function addStores(
+  database: DatabaseSync,
+  channels: StoredChannels,
+  stores: readonly StoreSpec[],
+): AddedStores {
+  const first = channels.all().length;
+  try {
+    return atomically(database, () => {
+      channels.load(database, stores);
+      const added = channels.all().slice(first);
+      countEntries(database, added);
+      return {
+        counters: added.flatMap((channel, i) => countersOf([channel]).with(0, i)),
+        positions: added.map((channel) => positionsOf(database, channel)),
+      };
+    });
+  } catch (error) {
+    channels.unloadFrom(first);
+    throw error;
+  }
+}
+
+function countEntries(database: DatabaseSync, channels: readonly StoredChannel[]): void {
+  for (const channel of channels) {
+    if (channel.kind === "queue") sumJobs(database, channel);
+    else if (channel.kind === "latest") countValues(database, channel);
   }
 }
 

@@ -9,6 +9,8 @@ export class SqliteReader {
   #filePath = "";
   #database: DatabaseSync | undefined;
   #reads!: SqliteReads;
+  /** The names of the stores, by index. */
+  readonly #channels: string[] = [];
 
   handle(request: ReaderRequest): WorkerReply {
     try {
@@ -25,7 +27,10 @@ export class SqliteReader {
       case "open":
         this.#filePath = request.filePath;
         this.#database = openForReading(request.filePath);
-        this.#reads = new SqliteReads(this.#database, request.channels);
+        this.#reads = new SqliteReads(this.#database, this.#channels);
+        return this.#run({ ask: "addNames", channels: request.channels });
+      case "addNames":
+        for (const channel of request.channels) this.#channels.push(channel);
         return undefined;
       case "close":
         this.#database?.close();

@@ -104,6 +104,11 @@ export class StoredChannels {
     }
   }
 
+  /** Forgets the channels from `index` on, after the transaction that loaded them has failed. */
+  unloadFrom(index: number): void {
+    this.#channels.length = index;
+  }
+
   at(index: number): StoredChannel {
     return this.#channels[index];
   }

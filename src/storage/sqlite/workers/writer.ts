@@ -30,7 +30,7 @@ import type { Opened, OpenWriter, Say, WriterRequest } from "../file_messages.ts
 import { IngestRows } from "../tables/rows.ts";
 import { createIngestTables } from "../tables/schema.ts";
 import { LogRoom } from "./log_room.ts";
-import { indexRecords, openStore } from "./opening.ts";
+import { addStores, indexRecords, openStore } from "./opening.ts";
 import { type Pack, Unpacker } from "../../database/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "./reads.ts";
@@ -154,6 +154,20 @@ export class SqliteWriter {
         return this.#attempt(() => this.#resetLog());
       case "measureDisk":
         return this.#attempt(() => this.#disk.adjust());
+      case "addStores":
+        return this.#attempt(() => {
+          const added = addStores(this.#database, this.#channels, request.stores);
+          this.#reads = new SqliteReads(
+            this.#database,
+            this.#channels.all().map(({ name }) => name),
+          );
+          return added;
+        });
+      case "setTables":
+        return this.#attempt(() => {
+          createIngestTables(this.#database, request.tables);
+          this.#rows.ingest = new IngestRows(this.#database, request.tables, this.#rows.ingest);
+        });
       case "open":
         this.#filePath = request.filePath;
         return this.#attempt(() => this.#open(request));
