@@ -6,6 +6,7 @@
 import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
 import { BACKUP_WORKER } from "./src/storage/backup/names.ts";
 import { DOCUMENT_WORKER } from "./src/config/worker_name.ts";
+import { TRIM_WORKER } from "./src/platform/memory/worker_name.ts";
 
 const role = (globalThis as { readonly name?: string }).name ?? "";
 
@@ -23,6 +24,9 @@ if (isStorageWorker(role)) {
     const { answerBackup } = await import("./src/storage/backup/worker.ts");
     await answerBackup(data, (news) => scope.postMessage(news));
   };
+} else if (role === TRIM_WORKER) {
+  (globalThis as unknown as Worker).postMessage(undefined);
+  close();
 } else if (role === DOCUMENT_WORKER) {
   const scope = globalThis as unknown as Worker;
   scope.onmessage = async ({ data }) => {

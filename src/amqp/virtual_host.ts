@@ -26,6 +26,7 @@ import { Removals } from "./queues/removals.ts";
 import type { ConsumerSource } from "./queues/source.ts";
 import { EMPTY_TABLE, type FieldTable } from "./wire/table.ts";
 import type { Refusals } from "./refusals.ts";
+import type { MeasuredConnection } from "./memory_use.ts";
 
 /**
  * The number of random bytes in a direct reply-to address. The address must be hard to guess,
@@ -69,11 +70,9 @@ export interface HostOptions {
 }
 
 /** The details of an open AMQP connection that are shown to operators. */
-export interface OpenConnection {
-  readonly name: string;
+export interface OpenConnection extends MeasuredConnection {
   readonly address: string;
   readonly claimedUser: string;
-  readonly channels: { readonly size: number };
   readonly agreed: TuneOffer;
   readonly clientProperties: FieldTable;
   /** True while a publish of this connection is blocked because storage is full or failing. */

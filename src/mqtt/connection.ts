@@ -161,6 +161,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     return this.#state === "connected";
   }
 
+  get name(): string {
+    return this.#session?.clientId ?? this.address;
+  }
+
   get reading(): boolean {
     return this.#state === "opening" || this.#state === "connected";
   }

@@ -7,6 +7,10 @@ import type { KeepAlive } from "./keep_alive.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type { Pacing } from "./pacing.ts";
 import type { InboundPacket } from "./packet.ts";
+import { memory } from "../platform/memory/account.ts";
+import { SMALL_OWNER_BYTES } from "../platform/memory/holders.ts";
+import { OUT_OF_MEMORY, UNFINISHED_PACKETS } from "../broker/memory_use.ts";
+import type { Refusal } from "../broker/refusals/reason.ts";
 
 /**
  * How long a connection may handle the packets from one socket read before it yields to the event
@@ -28,6 +32,8 @@ const MOST_ANSWER_BYTES = 512 * 1024;
 export interface PacketTaker {
   /** False once the connection is closing. */
   readonly reading: boolean;
+  /** The client id, or the client's address before the CONNECT is accepted. */
+  readonly name: string;
   readonly pacing: Pacing;
   readonly keepAlive: KeepAlive;
   readonly output: OutputQueue;
@@ -36,6 +42,8 @@ export interface PacketTaker {
    * backpressure or yield before the next packet.
    */
   take(packet: InboundPacket): boolean;
+  /** Closes the connection, and tells an MQTT 5 client why. */
+  end(reason: Refusal): void;
   /** Called when reading has ended. `fault` is set if the cause was a malformed packet. */
   readingEnded(fault: MalformedPacket | undefined): void;
   /** Called when reading has ended because of an exception. */
@@ -54,14 +62,15 @@ export class PacketInput {
   readonly #decoder: Decoder;
   readonly #onRead = this.#handle.bind(this);
   readonly #onPacket = this.#take.bind(this);
-  readonly #onError: (error: unknown) => void;
+  readonly #onError = this.#failed.bind(this);
+  /** Removes this connection's unfinished packet from the memory account. */
+  #uncount: (() => void) | undefined;
 
   constructor(
     private readonly link: ByteLink,
     private readonly taker: PacketTaker,
     private readonly context: Context,
   ) {
-    this.#onError = taker.readingFailed.bind(taker);
     this.#decoder = new Decoder({
       maximumPacketSize: context.limits.maxMessageSize,
       maximumConnectSize: context.limits.maxConnectSize,
@@ -69,7 +78,7 @@ export class PacketInput {
   }
 
   read(): void {
-    if (!this.taker.reading) return this.taker.readingEnded(undefined);
+    if (!this.taker.reading) return this.#ended();
     this.link.read(this.#input.space()).then(this.#onRead, this.#onError);
   }
 
@@ -78,9 +87,39 @@ export class PacketInput {
     return this.taker.take(packet);
   }
 
+  /**
+   * Counts a large packet that has partly arrived against the memory limit. Closes the connection
+   * if there is no memory for the rest of the packet.
+   */
+  #countUnfinished(): void {
+    const { taker } = this;
+    if (this.#decoder.carryBytes < SMALL_OWNER_BYTES) {
+      this.#uncount?.();
+      this.#uncount = undefined;
+      return;
+    }
+    if (this.#uncount === undefined) {
+      this.#uncount = memory.add({
+        name: UNFINISHED_PACKETS,
+        measure: (report) => report(this.#decoder.carryBytes, "client", taker.name),
+      });
+    }
+    if (!memory.admits(UNFINISHED_PACKETS, 0, "client", taker.name)) taker.end(OUT_OF_MEMORY);
+  }
+
+  #ended(fault?: MalformedPacket): void {
+    this.#uncount?.();
+    this.taker.readingEnded(fault);
+  }
+
+  #failed(error: unknown): void {
+    this.#uncount?.();
+    this.taker.readingFailed(error);
+  }
+
   async #handle(count: number | null): Promise<void> {
     const { taker, context: { clock, counters, limits } } = this;
-    if (count === null || !taker.reading) return taker.readingEnded(undefined);
+    if (count === null || !taker.reading) return this.#ended();
     const { pacing, keepAlive, output } = taker;
     const decoder = this.#decoder;
     try {
@@ -99,8 +138,14 @@ export class PacketInput {
         if (!decoder.paused) break;
         fault = decoder.resume(this.#onPacket);
       }
-      if (fault !== undefined) return taker.readingEnded(fault);
+      if (fault !== undefined) return this.#ended(fault);
       this.#input.used(count, decoder.holdsInput);
+      if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) this.#countUnfinished();
+      const restMs = memory.restAfter(count);
+      if (restMs > 0) {
+        pacing.busy = pacing.rest(restMs);
+        await pacing.untilReady();
+      }
       const mostUnread = limits.maxMessageSize + MOST_ANSWER_BYTES;
       if (output.buffered > mostUnread) {
         pacing.busy = untilTaken(taker, mostUnread);
@@ -108,7 +153,7 @@ export class PacketInput {
       }
       this.read();
     } catch (error) {
-      taker.readingFailed(error);
+      this.#failed(error);
     }
   }
 }

@@ -1,3 +1,5 @@
+import { memory } from "./memory/account.ts";
+
 /**
  * The size of the smallest page (a reusable buffer for socket output). Each larger size is four
  * times the previous size.
@@ -25,6 +27,7 @@ export class PagePool {
    * buffer of exactly that length is allocated.
    */
   take(bytes: number): Uint8Array {
+    memory.grew(bytes);
     if (bytes > LARGEST_PAGE_BYTES) return new Uint8Array(bytes);
     const index = sizeIndex(bytes);
     return this.#free[index].pop() ?? new Uint8Array(pageBytes(index));

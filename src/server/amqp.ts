@@ -26,6 +26,7 @@ import { amqpView } from "./amqp_overview.ts";
 import type { Identities } from "./identities.ts";
 import type { PreparedReload } from "./reload.ts";
 import type { AmqpView } from "../operations/views.ts";
+import { countAmqp } from "../amqp/memory_use.ts";
 
 /** How long clients have to answer connection.close when the broker stops. */
 const GOODBYE_MS = 5_000;
@@ -114,6 +115,7 @@ export class AmqpService {
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const provider = providers.get(this.configuration.storage)!;
     this.#amqp = await Amqp.open(this.configuration, broker.context, provider, broker);
+    countAmqp(this.#amqp.host);
   }
 
   /** The Prometheus metrics of AMQP. Available only after `join` has been called at startup. */

@@ -27,6 +27,7 @@ import { Identities } from "./identities.ts";
 import { loadPostgresql, makeProviders, stopProgress } from "./providers.ts";
 import { Bursts } from "../broker/bursts.ts";
 import { oneAtATime, reload, reloadListener, reloadLogLevel } from "./reload.ts";
+import { limitMemory } from "./memory.ts";
 
 /** How long connections have to receive their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
@@ -172,6 +173,7 @@ export async function startBroker(
         throw error;
       }
     }
+    await limitMemory(broker, spawn);
     const admission = new Admission(configuration.limits.maxConnections);
     serve(broker, configuration, listeners, admission, identities);
     amqp?.serve(context, admission);

@@ -731,6 +731,8 @@ export interface Provider {
    */
   restamp(step: ClockStep): Promise<void>;
   statistics(): ProviderStatistics;
+  /** Reports the estimated memory of each channel. Only a memory provider has this method. */
+  measureMemory?(report: (bytes: number, channel: string) => void): void;
   /**
    * Closes the storage. It finishes the queued writes, writes a database checkpoint or the snapshot
    * files, and then releases the lock.

@@ -80,6 +80,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
       maxMessageSize: 1_048_576,
       maxTopicLength: 1_024,
       maxTopicLevels: 200,
+      memory: undefined,
       maxClientIdLength: 256,
       maxHeaderCount: 32,
       maxHeaderBytes: 8_192,
@@ -104,6 +105,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
 Deno.test("02b 3.5 every limit reaches the configuration under its own name", () => {
   const { limits } = accepted(load(broker(
     "limits:",
+    "  memory: 64MiB",
     "  max_message_size: 2MiB",
     "  max_topic_length: 500",
     "  max_topic_levels: 9",
@@ -123,6 +125,7 @@ Deno.test("02b 3.5 every limit reaches the configuration under its own name", ()
     "  session_queue_bytes: 3MiB",
   )));
   assert.deepEqual(limits, {
+    memory: 67_108_864,
     maxMessageSize: 2_097_152,
     maxTopicLength: 500,
     maxTopicLevels: 9,

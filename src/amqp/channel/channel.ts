@@ -23,6 +23,8 @@ import type { ChannelLink, OpenChannel } from "./link.ts";
 import { ChannelMethods } from "./methods.ts";
 import { Publishes } from "./publishes.ts";
 import { ChannelSteps } from "./steps.ts";
+import { memory } from "../../platform/memory/account.ts";
+import { AMQP_UNFINISHED, NO_AMQP_MEMORY } from "../memory_use.ts";
 
 /**
  * The states of an AMQP channel.
@@ -60,7 +62,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
 
   constructor(readonly number: number, readonly link: ChannelLink) {
     this.deliveries = new Deliveries(this, link.maxUnacked, link.host.responseTopics);
-    this.#content = new IncomingContent(link.maxMessageBytes, link.partial);
+    this.#content = new IncomingContent(link.maxMessageBytes, link.partial, link.memoryPace);
     this.#steps = new ChannelSteps((error) => link.internalError(error));
     this.#publishes = new Publishes(this, this.#steps);
     this.#methods = new ChannelMethods(this, this.#publishes);
@@ -151,6 +153,14 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     if (this.#content.expected !== "body") this.#unexpected("body");
     const content = this.#content.body(bytes, start, end);
     if (content !== undefined) this.#publishes.add(content);
+    else if (!this.#admitsUnfinished(end - start)) this.#refuseInput(NO_AMQP_MEMORY);
+  }
+
+  /** Returns whether there is memory for the rest of a message that has partly arrived. */
+  #admitsUnfinished(bytes: number): boolean {
+    // A reserved message counts as large while it arrives, but its memory is set aside already.
+    if (this.#content.reserved && !memory.full) return true;
+    return memory.admits(AMQP_UNFINISHED, bytes, "client", this.link.name);
   }
 
   #unexpected(frame: string): never {
@@ -169,6 +179,11 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.#publishes.flushConfirms();
   }
 
+  /** Whether the channel has neither publisher confirms nor unacknowledged deliveries. */
+  get onlyPublishes(): boolean {
+    return !this.#publishes.confirming && this.deliveries.allSettled;
+  }
+
   get failed(): boolean {
     return this.#failed;
   }
@@ -183,6 +198,10 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
 
   get user(): string {
     return this.link.user;
+  }
+
+  get name(): string {
+    return this.link.name;
   }
 
   get consumers(): { count: number } {

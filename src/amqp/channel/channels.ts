@@ -2,6 +2,7 @@ import { AmqpChannel } from "./channel.ts";
 import type { ChannelLink } from "./link.ts";
 import { Reply } from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
+import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
 
 /** The open channels of one connection, by number. */
 export class AmqpChannels {
@@ -15,10 +16,15 @@ export class AmqpChannels {
     return this.#open.size;
   }
 
+  /** Whether no channel uses publisher confirms or has unacknowledged deliveries. */
+  get onlyPublish(): boolean {
+    return this.#open.values().every((channel) => channel.onlyPublishes);
+  }
+
   /**
    * Opens a channel.
-   * @throws WireFault 504 if the channel is already open, or 530 if its number is above
-   *   `channel_max`
+   * @throws WireFault 504 if the channel is already open, 530 if its number is above
+   *   `channel_max`, or 506 if there is no memory for it
    */
   open(number: number): void {
     // If both sides closed the channel at once and the client reopens it, the client's close-ok
@@ -32,6 +38,9 @@ export class AmqpChannels {
         Reply.NotAllowed,
         `channel ${number} is above the channel_max of ${this.most}`,
       );
+    }
+    if (!admitsAmqpReceiver("channel", this.link.name)) {
+      throw new WireFault(NO_AMQP_MEMORY.code, NO_AMQP_MEMORY.detail);
     }
     const channel = new AmqpChannel(number, this.link);
     this.#open.set(number, channel);

@@ -4,6 +4,8 @@ import { WireFault } from "../wire/fault.ts";
 import type { MethodOf } from "../wire/methods.ts";
 import { type PropertyNotes, readProperties } from "../wire/properties.ts";
 import type { FieldReader } from "../wire/reader.ts";
+import type { Reservation } from "../../platform/memory/account.ts";
+import type { LargeContent, MemoryPace } from "../connection/memory_pace.ts";
 
 /** The class id of `basic`, the only class in AMQP 0-9-1 that carries content. */
 const BASIC = 60;
@@ -14,10 +16,15 @@ const BASIC = 60;
  */
 const TRUSTED_BYTES = 16 * 1024;
 
+/** When this much of a message has arrived, memory is reserved for the whole message. */
+const LARGE_BYTES = 1024 * 1024;
+
 export interface PublishContent {
   readonly publish: MethodOf<"basic.publish">;
   readonly message: AmqpMessage;
   readonly notes: PropertyNotes;
+  /** The memory that is reserved for a large message until it is stored. */
+  readonly reservation: Reservation | undefined;
 }
 
 /** The memory used by partly received messages on all channels of a connection. */
@@ -39,8 +46,18 @@ export class IncomingContent {
   #propertyBytes = 0;
   #content: Uint8Array = NOTHING;
   #filled = 0;
+  #large: LargeContent | undefined;
 
-  constructor(private readonly maxBytes: number, private readonly partial: PartialBytes) {}
+  constructor(
+    private readonly maxBytes: number,
+    private readonly partial: PartialBytes,
+    private readonly pace: MemoryPace,
+  ) {}
+
+  /** Whether memory is reserved for the message that is arriving. */
+  get reserved(): boolean {
+    return this.#large?.reservation !== undefined;
+  }
 
   get expected(): "nothing" | "header" | "body" {
     if (this.#publish === undefined) return "nothing";
@@ -94,6 +111,9 @@ export class IncomingContent {
         `a body is longer than the ${this.#size} bytes its header says`,
       );
     }
+    if (needed > LARGE_BYTES && needed < total && this.#large === undefined) {
+      this.pace.reserve(this.#large = { bytes: total, reservation: undefined });
+    }
     if (needed > this.#content.length) {
       this.#allocate(Math.min(total, Math.max(needed, this.#content.length * 2)));
     }
@@ -127,12 +147,24 @@ export class IncomingContent {
     const notes = this.#notes!;
     const content = this.#content;
     const propertyBytes = this.#propertyBytes;
+    const reservation = this.#large?.reservation;
+    if (this.#large !== undefined) this.#large.reservation = undefined;
     this.drop();
-    return { publish, message: { exchange, routingKey, content, propertyBytes }, notes };
+    return {
+      publish,
+      message: { exchange, routingKey, content, propertyBytes },
+      notes,
+      reservation,
+    };
   }
 
   /** Discards a partly received message. */
   drop(): void {
+    if (this.#large !== undefined) {
+      this.#large.reservation?.release();
+      this.pace.forget(this.#large);
+      this.#large = undefined;
+    }
     this.partial.bytes -= this.#content.length;
     this.#publish = undefined;
     this.#notes = undefined;

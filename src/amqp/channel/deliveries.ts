@@ -7,6 +7,7 @@ import { withHeader } from "../wire/headers.ts";
 import { notesOf } from "../wire/properties.ts";
 import { integerField } from "../wire/table.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
+import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
 
 /**
  * The maximum number of consumers on all channels of one connection. It is far above the size of
@@ -23,6 +24,8 @@ export interface DeliveryLink {
   readonly consumers: { count: number };
   /** The authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
+  /** The name of the connection, as operators see it. */
+  readonly name: string;
   /** True if the socket's output buffer is full or if deliveries have stopped. */
   readonly congested: boolean;
   deliver(
@@ -141,15 +144,21 @@ export class Deliveries {
 
   // ---------------------------------------------------------------------------------------- consumers
 
+  /** Whether the client has acknowledged or rejected every delivery. */
+  get allSettled(): boolean {
+    return this.#unacked.size === 0;
+  }
+
   consumer(tag: string): Consumer | undefined {
     return this.#consumers.get(tag);
   }
 
   /**
    * The error to return for basic.consume if the connection already has the maximum number of
-   * consumers. It is undefined if another consumer is allowed.
+   * consumers, or if memory is short. It is undefined if another consumer is allowed.
    */
   get consumeRefusal(): AmqpRefusal | undefined {
+    if (!admitsAmqpReceiver("consumer", this.link.name)) return NO_AMQP_MEMORY;
     if (this.link.consumers.count < MOST_CONSUMERS) return undefined;
     return refuse(
       Reply.ResourceError,

@@ -5,6 +5,7 @@ import type { VirtualHost } from "../virtual_host.ts";
 import type { Arguments, MethodName } from "../wire/methods.ts";
 import type { PartialBytes } from "./content.ts";
 import type { Deliveries } from "./deliveries.ts";
+import type { MemoryPace } from "../connection/memory_pace.ts";
 
 /** The parts of an AMQP connection that its channels use. */
 export interface ChannelLink {
@@ -12,6 +13,9 @@ export interface ChannelLink {
   readonly publishing: Publishing;
   readonly outbound: Outbound;
   readonly partial: PartialBytes;
+  readonly memoryPace: MemoryPace;
+  /** The name of the connection, as operators see it. */
+  readonly name: string;
   readonly consumers: { count: number };
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;

@@ -9,6 +9,8 @@ import type { PublishContent } from "./content.ts";
 import type { OpenChannel } from "./link.ts";
 import type { ChannelSteps, PublishStep } from "./steps.ts";
 import { Transaction } from "./transaction.ts";
+import { NO_AMQP_MEMORY } from "../memory_use.ts";
+import { OUT_OF_MEMORY } from "../../broker/memory_use.ts";
 
 /**
  * Handles the publishes of one channel in all three modes: plain, with publisher confirms, and
@@ -59,8 +61,14 @@ export class Publishes implements AmqpPublisher {
     if (this.#confirms) {
       return refuse(Reply.PreconditionFailed, "cannot switch from confirm to tx mode");
     }
-    this.transaction ??= new Transaction(this.channel.deliveries, this.channel.link.partial);
+    const { deliveries, link } = this.channel;
+    this.transaction ??= new Transaction(deliveries, link.partial, link.name);
     return undefined;
+  }
+
+  /** Whether publisher confirms are turned on. */
+  get confirming(): boolean {
+    return this.#confirms !== undefined;
   }
 
   flushConfirms(): void {
@@ -108,6 +116,7 @@ export class Publishes implements AmqpPublisher {
       return refusal;
     }
     const publication = publishing.place(accepted);
+    if (publication.largeQueue !== undefined) channel.link.memoryPace.feeds(publication.largeQueue);
     publishing.submit(publication);
     publication.decided = this.#decided;
     return publication;
@@ -132,7 +141,8 @@ export class Publishes implements AmqpPublisher {
       if (refusal !== undefined) return confirms.refuse(confirms.next());
       counters.confirmed++;
       confirms.acknowledge(confirms.next());
-    } else if (outcome !== "stored" && !(outcome instanceof StorageFailure)) {
+    } else if (refusal === NO_AMQP_MEMORY) channel.fail(refusal, "basic.publish");
+    else if (outcome !== "stored" && !(outcome instanceof StorageFailure)) {
       counters.skippedToMqtt.add("refused");
     } else if (refusal !== undefined) {
       // Without confirms, only an exception can tell the client that a durable message was not
@@ -169,6 +179,7 @@ export class Publishes implements AmqpPublisher {
       this.channel.link.host.alarm.raise(outcome);
       return storageRefusal(outcome);
     }
+    if (outcome === OUT_OF_MEMORY) return NO_AMQP_MEMORY;
     const denied = outcome.code === Reason.NotAuthorized;
     return refuse(denied ? Reply.AccessRefused : Reply.PreconditionFailed, outcome.reason);
   }
@@ -178,6 +189,19 @@ export class Publishes implements AmqpPublisher {
    * fails.
    */
   async commit(transaction: Transaction): Promise<AmqpRefusal | undefined> {
+    const reservation = transaction.reserveForCommit();
+    if (reservation === undefined) {
+      transaction.end(false);
+      return NO_AMQP_MEMORY;
+    }
+    try {
+      return await this.#commit(transaction);
+    } finally {
+      reservation.release();
+    }
+  }
+
+  async #commit(transaction: Transaction): Promise<AmqpRefusal | undefined> {
     const { publishing } = this.channel.link;
     const { publishes } = transaction;
     for (const { accepted } of publishes) {
@@ -217,6 +241,7 @@ const ONLY_SUSPENDED = refuse(
 function routingRefusal({ full, onlySuspended, denied }: Publication): AmqpRefusal | undefined {
   if (denied !== undefined) return denied;
   if (onlySuspended) return ONLY_SUSPENDED;
+  if (full?.bound === "broker.limits.memory") return NO_AMQP_MEMORY;
   return full &&
     refuse(Reply.PreconditionFailed, `queue '${full.queue.name}' is full, by ${full.bound}`);
 }
@@ -256,6 +281,7 @@ class Publish implements PublishStep {
 
   finish(): void {
     const { content, publishes } = this;
+    content.reservation?.release();
     if (this.#waits) publishes.channel.link.waits(-1, -content.message.content.length);
     if (this.#refusal !== undefined) publishes.channel.fail(this.#refusal, "basic.publish");
     if (this.#publication !== undefined) {

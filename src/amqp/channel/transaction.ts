@@ -5,9 +5,18 @@ import { AmqpQueue } from "../queues/queue.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { PartialBytes } from "./content.ts";
 import type { Deliveries, Settlement } from "./deliveries.ts";
+import { memory, type Reservation } from "../../platform/memory/account.ts";
+import { AMQP_UNFINISHED, NO_AMQP_MEMORY } from "../memory_use.ts";
 
 /** The estimated memory overhead of an uncommitted publish, in bytes. */
 const PUBLISH_BYTES = 512;
+
+/** The estimated memory of the objects that route and store one publish during a commit. */
+const COMMIT_BYTES = 1_024;
+/** How many further copies of the messages exist while storage writes them. */
+const COPIES_IN_COMMIT = 2;
+const SMALL_COMMIT_BYTES = 1024 * 1024;
+const NOTHING_RESERVED: Reservation = { release() {} };
 
 /**
  * Holds the publishes, acknowledgements and rejections of a channel in `tx` mode since its last
@@ -21,8 +30,22 @@ export class Transaction {
   /**
    * @param partial the connection's memory limit for partly received messages. Uncommitted
    *   publishes count towards the same limit.
+   * @param client the name of the connection
    */
-  constructor(private readonly deliveries: Deliveries, private readonly partial: PartialBytes) {}
+  constructor(
+    private readonly deliveries: Deliveries,
+    private readonly partial: PartialBytes,
+    private readonly client: string,
+  ) {}
+
+  /** Reserves the memory that the commit needs. Returns undefined if there is no room. */
+  reserveForCommit(): Reservation | undefined {
+    const onHeap = this.publishes.length * COMMIT_BYTES;
+    const bytes = onHeap + COPIES_IN_COMMIT * this.#bytes;
+    // A small commit is never refused, because it may hold the acknowledgements that free memory.
+    if (bytes < SMALL_COMMIT_BYTES) return NOTHING_RESERVED;
+    return memory.reserve(AMQP_UNFINISHED, bytes, "client", this.client, onHeap);
+  }
 
   publish(accepted: AcceptedPublish, mandatory: boolean): AmqpRefusal | undefined {
     const { partial } = this;
@@ -32,6 +55,7 @@ export class Transaction {
         `the open transactions of this connection are larger than ${partial.most} bytes`;
       return refuse(Reply.ResourceError, detail);
     }
+    if (!memory.admits(AMQP_UNFINISHED, bytes, "client", this.client)) return NO_AMQP_MEMORY;
     partial.bytes += bytes;
     this.#bytes += bytes;
     this.publishes.push({ accepted, mandatory });

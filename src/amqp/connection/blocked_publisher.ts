@@ -7,6 +7,8 @@ import type { Alarm, AlarmListener } from "../alarm.ts";
 export class BlockedPublisher implements AlarmListener {
   #asked = false;
   #told = false;
+  /** The reason why the memory limit blocks this connection, if it does. */
+  #shortage: string | undefined;
 
   /**
    * @param tell sends connection.blocked with the reason, or connection.unblocked if the reason is
@@ -41,8 +43,17 @@ export class BlockedPublisher implements AlarmListener {
   }
 
   alarmCleared(): void {
-    if (this.#told) this.tell(undefined);
-    this.#told = false;
+    if (this.#told && this.#shortage === undefined) {
+      this.tell(undefined);
+      this.#told = false;
+    }
     this.resume();
+  }
+
+  /** Blocks the connection for lack of memory, or ends that block if `reason` is undefined. */
+  memoryShort(reason: string | undefined): void {
+    this.#shortage = reason;
+    if (reason !== undefined) this.alarmRaised(reason);
+    else if (this.alarm.reason === undefined) this.alarmCleared();
   }
 }

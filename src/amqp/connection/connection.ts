@@ -28,6 +28,8 @@ import {
 } from "../wire/methods.ts";
 import { FieldReader } from "../wire/reader.ts";
 import type { FieldTable } from "../wire/table.ts";
+import { MemoryPace } from "./memory_pace.ts";
+import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
 
 /**
  * The memory limit for partly received messages on one connection, as a multiple of the maximum
@@ -54,12 +56,14 @@ interface Held {
  * - too many of its publishes wait for storage
  * - storage is full, failing or overloaded
  * - the client has reached a rate limit
+ * - the broker is near its memory limit
  * - the client does not read what the broker sends
  */
 export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEvents, Closable {
   readonly host: VirtualHost;
   readonly publishing: Publishing;
   readonly partial: PartialBytes;
+  readonly memoryPace: MemoryPace;
   readonly consumers = { count: 0 };
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
@@ -140,6 +144,12 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
       () => this.#intake.wake(),
     );
     const { timers } = host;
+    this.memoryPace = new MemoryPace({
+      name: this.name,
+      tell: (reason) => this.#blocked.memoryShort(reason),
+      wake: () => this.#intake.wake(),
+      refuse: () => this.raise(NO_AMQP_MEMORY, "basic.publish"),
+    }, timers);
     const { proved } = arrival;
     this.#handshake = new Handshake({ access, offer, vhost: host.name, proved, timers }, this);
     this.#handshakeTimer = timers.after(context.handshakeTimeoutMs, () => {
@@ -172,6 +182,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
 
   countRead(bytes: number): void {
     this.host.counters.bytesReceived += bytes;
+    this.memoryPace.read(bytes);
   }
 
   resting(): void {
@@ -185,7 +196,16 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   }
 
   #admitsPublish(): boolean {
+    if (this.memoryPace.blocked && this.#mayWaitForMemory) return false;
     return this.host.alarm.reason === undefined && this.#pace!.admits();
+  }
+
+  /**
+   * Whether reading may stop until there is memory. Otherwise the publishes are refused, because
+   * the client gets a nack or because its later acknowledgements or commit would free memory.
+   */
+  get #mayWaitForMemory(): boolean {
+    return this.consumers.count === 0 && this.partial.bytes === 0 && this.channels.onlyPublish;
   }
 
   goOn(): void {
@@ -197,6 +217,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   beforeNextRead(): Promise<void> | undefined {
     const room = this.outbound.untilRoom();
     this.#waitsForRoom = room !== undefined;
+    if (room === undefined && this.memoryPace.mustWait()) return this.#intake.paused();
     return room ?? this.#intake.untilRoom(this.publishing, this.host.provider);
   }
 
@@ -362,6 +383,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     }
     this.#blocked.join(this.#handshake.capabilities.connectionBlocked);
     this.#log("an AMQP client connected", "info");
+    if (!admitsAmqpReceiver("connection", this.name)) this.raise(NO_AMQP_MEMORY, undefined);
   }
 
   get name(): string {
@@ -410,6 +432,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.#handshakeTimer?.cancel();
     this.#heartbeats?.stop();
     this.#pace?.stop();
+    this.memoryPace.stop();
     this.#blocked.leave();
     this.#held = undefined;
     this.#intake.wake();

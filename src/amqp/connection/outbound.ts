@@ -54,6 +54,11 @@ export class Outbound implements WriteEvents {
     this.lastWriteAt = clock.monotonic();
   }
 
+  /** The number of bytes that wait to be written to the socket. */
+  get buffered(): number {
+    return this.#socket.buffered;
+  }
+
   /** True if the buffered output has reached `broker.amqp.outbound_high_water`. */
   get congested(): boolean {
     if (this.#socket.buffered < this.highWater) return false;

@@ -10,6 +10,8 @@ import {
 } from "../reply.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { type FieldTable, fieldText } from "../wire/table.ts";
+import { memory } from "../../platform/memory/account.ts";
+import { AMQP_BYTES, AMQP_OBJECTS, NO_AMQP_MEMORY } from "../memory_use.ts";
 
 /**
  * The sender of a request to declare, bind or delete. It is either an AMQP connection, which can
@@ -88,9 +90,13 @@ export function comparedArgument(
   return [name, valueIn(received), valueIn(current)];
 }
 
+/** Returns a refusal if there is no room for one more queue, exchange or binding. */
 export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
   const { maxObjects } = host.settings;
-  if (host.objectCount < maxObjects) return undefined;
+  if (host.objectCount < maxObjects) {
+    const admitted = memory.admits(AMQP_OBJECTS, AMQP_BYTES.object, "broker", AMQP_OBJECTS);
+    return admitted ? undefined : NO_AMQP_MEMORY;
+  }
   return refuse(
     Reply.ResourceError,
     `there are as many queues, exchanges and bindings as broker.amqp.max_objects allows ` +

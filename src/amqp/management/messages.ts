@@ -19,6 +19,8 @@ import {
   shortFrom,
   wordFrom,
 } from "./json.ts";
+import { NO_AMQP_MEMORY } from "../memory_use.ts";
+import { OUT_OF_MEMORY } from "../../broker/memory_use.ts";
 
 /** The maximum number of messages in one response of the management API. */
 const MOST_MESSAGES = 10_000;
@@ -121,12 +123,18 @@ export async function publishMessage(
   );
   granted(publication.denied);
   const { full } = publication;
+  if (full?.bound === "broker.limits.memory") {
+    publication.withdraw();
+    granted(NO_AMQP_MEMORY);
+  }
   const failure = full === undefined
     ? await publishing.commit([publication], [])
     : { reason: `queue '${full.queue.name}' is full, by ${full.bound}` };
   if (failure !== undefined) {
     publication.withdraw();
-    throw failure instanceof StorageFailure ? failure : new ApiError(400, failure.reason);
+    throw failure instanceof StorageFailure
+      ? failure
+      : new ApiError(failure === OUT_OF_MEMORY ? 503 : 400, failure.reason);
   }
   publication.enqueue();
   return publication.routed;

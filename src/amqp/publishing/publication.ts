@@ -82,6 +82,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
    * undefined in all other cases.
    */
   denied: AmqpRefusal | undefined;
+  /** The name of a destination queue that is among the largest users of memory, if any. */
+  largeQueue: string | undefined;
   #full: Full[] | undefined;
   #missed: { readonly queue: AmqpQueue; readonly cause: MissCause }[] | undefined;
   readonly #entries: QueueEntry<AmqpQueue>[] = [];
@@ -160,6 +162,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
    */
   offer(queue: AmqpQueue, slack?: number): void {
     const bound = queue.boundReached(bodyBytes(this.message), this.notes.persistent, slack);
+    if (queue.isLarge) this.largeQueue = queue.name;
     if (bound === undefined) return this.enter(queue);
     (this.#full ??= []).push({ queue, bound });
     reportFull(this.host, queue, bound);

@@ -14,6 +14,9 @@ import { furtherKeys, MOST_FURTHER_KEYS } from "./further_keys.ts";
 import { behindSuspendedBindings, isReadersBoundedQueue } from "./missed_copies.ts";
 import { Publication } from "./publication.ts";
 
+/** How many messages of a transaction are forwarded to MQTT at a time. This bounds their memory. */
+const CROSSING_AT_ONCE = 4_096;
+
 /** The identity of an AMQP publisher. */
 export interface AmqpPublisher {
   /** The user whose permissions are checked. It is null for an operator, who needs none. */
@@ -184,12 +187,16 @@ export class Publishing {
    */
   async commit(publications: readonly Publication[], drops: readonly AmqpDropRow[]) {
     const crossing = publications.filter(({ handOver }) => handOver !== undefined);
-    await Promise.all(crossing.map((publication) =>
-      new Promise<void>((decided) => {
-        publication.decided = decided;
-        this.submit(publication);
-      })
-    ));
+    for (let at = 0; at < crossing.length; at += CROSSING_AT_ONCE) {
+      await Promise.all(
+        crossing.slice(at, at + CROSSING_AT_ONCE).map((publication) =>
+          new Promise<void>((decided) => {
+            publication.decided = decided;
+            this.submit(publication);
+          })
+        ),
+      );
+    }
     for (const { outcome } of crossing) if (outcome !== "stored") return outcome;
     const own = publications.filter(({ handOver }) => handOver === undefined);
     const rows = [...drops, ...own.flatMap(({ rows }) => rows)];

@@ -1,6 +1,7 @@
 import type { AmqpStore } from "../../storage/amqp.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
 import type { QueueEntry } from "./entry.ts";
+import { memory } from "../../platform/memory/account.ts";
 
 /** The size of the in-memory cache of stored messages for all queues together, in bytes. */
 const RESIDENT_BYTES = 64 * 1024 * 1024;
@@ -42,6 +43,19 @@ export class Contents {
     private readonly host: { readonly store: AmqpStore; readonly residence: Residence },
   ) {}
 
+  /** The total size of the messages that are in memory and also in storage. */
+  get cachedBytes(): number {
+    return this.#bytes - this.unstoredBytes;
+  }
+
+  /** Evicts the contents of those of `entries` that are in storage. */
+  dropCached(entries: Iterable<QueueEntry>): void {
+    for (const entry of entries) {
+      if (this.cachedBytes === 0) return;
+      if (entry.durable) this.release(entry);
+    }
+  }
+
   keep(entry: QueueEntry, message: AmqpMessage): void {
     entry.message = message;
     this.#count(entry, 1);
@@ -62,11 +76,12 @@ export class Contents {
 
   /**
    * Whether a message's content should be evicted from memory. This is true if the message is also
-   * in storage, and either this queue or all queues together exceed their cache size.
+   * in storage, and memory is short or the cache of this queue or of all queues is too large.
    */
   isSpare({ durable }: QueueEntry): boolean {
     return durable &&
-      (this.#bytes > RESIDENT_BYTES_PER_QUEUE || this.host.residence.bytes > RESIDENT_BYTES);
+      (memory.short || this.#bytes > RESIDENT_BYTES_PER_QUEUE ||
+        this.host.residence.bytes > RESIDENT_BYTES);
   }
 
   /**

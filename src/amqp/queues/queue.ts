@@ -15,6 +15,9 @@ import { ReadyEntries } from "./ready_entries.ts";
 import type { Removals } from "./removals.ts";
 import { Ring } from "./ring.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
+import { memory } from "../../platform/memory/account.ts";
+import { SMALL_OWNER_BYTES } from "../../platform/memory/holders.ts";
+import { AMQP_BYTES, AMQP_MESSAGES } from "../memory_use.ts";
 
 /**
  * The maximum total size, in bytes, of the messages that one queue holds only in memory. It applies
@@ -66,7 +69,11 @@ export interface QueueHost {
  * The name of the size limit that makes a full queue refuse a message. It is the queue's own
  * `x-max-length` or a broker-wide setting.
  */
-export type Bound = "x-max-length" | "broker.amqp.max_ready" | "broker.amqp.max_ready_bytes";
+export type Bound =
+  | "x-max-length"
+  | "broker.amqp.max_ready"
+  | "broker.amqp.max_ready_bytes"
+  | "broker.limits.memory";
 
 /**
  * An AMQP queue, which keeps messages in order and delivers them to its consumers round-robin. It
@@ -204,7 +211,29 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
       ? !this.stores(persistent) && this.contents.unstoredBytes >= UNSTORED_BYTES * slack
       // An empty queue accepts one message that is larger than the limit.
       : count + dying.count > 0 && bytes + dying.bytes > maxReadyBytes * slack;
-    return full ? "broker.amqp.max_ready_bytes" : undefined;
+    if (full) return "broker.amqp.max_ready_bytes";
+    // A dead letter only moves between queues, so it needs no new memory.
+    if (slack > 1 || this.#passesOn) return undefined;
+    return memory.admits(AMQP_MESSAGES, AMQP_BYTES.entry, "queue", this.name)
+      ? undefined
+      : "broker.limits.memory";
+  }
+
+  /** Whether a consumer would take a new message at once, so that the message needs no memory. */
+  get #passesOn(): boolean {
+    return memory.short && !memory.full && this.#ready.count === 0 &&
+      this.memoryBytes < SMALL_OWNER_BYTES && this.#ring.someCapacity();
+  }
+
+  /** Whether memory is near its limit and this queue is among the largest users. */
+  get isLarge(): boolean {
+    return memory.isLarge(AMQP_MESSAGES, "queue", this.name) && !this.#passesOn;
+  }
+
+  /** The estimated memory of the queue's messages in bytes, without cached stored contents. */
+  get memoryBytes(): number {
+    const entries = this.#ready.count + this.#pending.count + this.unackedCount + this.dying.count;
+    return this.contents.unstoredBytes + entries * AMQP_BYTES.entry;
   }
 
   /** Whether the queue can accept one more message without dropping another. */

@@ -71,6 +71,11 @@ export class LiveQueue implements DeliverySource, Borrower {
     session.outbox.addSource(this);
   }
 
+  /** The estimated memory of the queued deliveries, in bytes. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** The number of queued deliveries. */
   get length(): number {
     return this.#waiting.length;

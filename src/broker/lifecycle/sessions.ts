@@ -31,6 +31,7 @@ import {
 } from "./claim.ts";
 
 export type { DisconnectCause } from "./disconnects.ts";
+import { sessionRefusal } from "../memory_use.ts";
 
 /**
  * The Session Expiry Interval that means "never expires" (MQTT 5 3.1.2.11.2).
@@ -202,6 +203,11 @@ export class Sessions {
     }
     const right = rightTo(held, request.user, this.deps.access);
     if (right === "none") return ANOTHER_USERS;
+    if (held === undefined || expiry > 0 && !held.durable) {
+      const owner = { clientId, user: request.user, durable: expiry > 0 };
+      const refusal = sessionRefusal(owner, request.level);
+      if (refusal !== undefined) return refusal;
+    }
     const retriedWill = this.deps.wills.retries.reconnecting(clientId);
     if (retriedWill !== undefined) await retriedWill;
     // Delete the stored state of an ended session with this client id first, or refuse the CONNECT.

@@ -26,6 +26,7 @@ import { DROPPED, type Route } from "../routes.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Destination } from "../destination.ts";
 import type { Destinations, Pipeline, PublishCallback, PublishRequest } from "./pipeline.ts";
+import { admitsPublish, OUT_OF_MEMORY } from "../memory_use.ts";
 
 export type { PublishCallback, PublishRequest };
 
@@ -99,10 +100,12 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Returns a refusal if a QoS 1 or 2 publish must also be copied to a destination that is full,
-   * such as an AMQP queue. Returns undefined if the publish can go ahead.
+   * Returns a refusal if there is no memory for a publish. Also returns a refusal if a QoS 1 or 2
+   * publish must be copied to a destination that is full, such as an AMQP queue.
    */
   noRoom(request: PublishRequest, route: Route, rights: Rights | undefined): Refusal | undefined {
+    const noMemory = this.#noMemory(request, route);
+    if (noMemory !== undefined) return noMemory;
     if (request.qos === 0 || route.kind === "channel" && route.channel.kind === "queue") {
       return undefined;
     }
@@ -111,6 +114,10 @@ export class Publisher implements Pipeline {
       if (refusal !== undefined) return refusal;
     }
     return undefined;
+  }
+
+  #noMemory(request: PublishRequest, route: Route): Refusal | undefined {
+    return admitsPublish(request, route, this.destinations.broadcast) ? undefined : OUT_OF_MEMORY;
   }
 
   #packetRefusal(request: PublishRequest): Refusal | undefined {
@@ -273,7 +280,11 @@ export class Publisher implements Pipeline {
       ? { user: callback.user ?? "", rules }
       : undefined;
     const refusal = this.refusal(request, route, rules) ??
-      (copies !== undefined || callback.promised ? undefined : this.noRoom(request, route, rights));
+      (copies !== undefined
+        ? this.#noMemory(request, route)
+        : callback.promised
+        ? undefined
+        : this.noRoom(request, route, rights));
     if (refusal !== undefined) {
       copies?.refused(false);
       return this.refuse(request, clientId, callback, token, refusal);

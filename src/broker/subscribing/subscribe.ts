@@ -27,6 +27,7 @@ import type { Grantable, Joins } from "./joins.ts";
 import type { ConsumerGroups } from "../channels/consumer_groups.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
+import { admitsFilter, OUT_OF_MEMORY } from "../memory_use.ts";
 
 export interface SubscribeRequest {
   readonly filters: readonly FilterRequest[];
@@ -229,6 +230,7 @@ export class Subscriptions {
       const again = granted.has(asked.filter);
       const fresh = before === undefined && !again;
       if (place >= most || (fresh && held >= maxSubscriptions)) return this.#tooMany;
+      if (fresh && !admitsFilter(session, asked.filter)) return OUT_OF_MEMORY;
       const replaced = again ? declares : before?.partitions?.indices.length ?? 0;
       if (declares > replaced && slices + declares - replaced > MOST_SLICES) {
         return TOO_MANY_SLICES;

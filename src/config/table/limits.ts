@@ -32,6 +32,13 @@ function against(
 export const LIMIT_KEYS = [
   { path: "broker.limits", kind: block, doc: "Limits on the resources that clients can use." },
   {
+    path: "broker.limits.memory",
+    kind: size("32MiB"),
+    default: { says: "85% of the memory of the machine, or of the broker's cgroup" },
+    doc: "The maximum resident memory of the broker's process. Near this limit the broker drops " +
+      "its caches, reads publishers more slowly, and then refuses new work.",
+  },
+  {
     path: "broker.limits.max_message_size",
     kind: size("1", LARGEST_PACKET),
     default: "1MiB",

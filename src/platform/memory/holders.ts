@@ -1,7 +1,15 @@
 /** Lists the parts of the broker that hold memory, and finds the owners that hold the most. */
 
 /** The kind of thing that memory is held for. */
-export type OwnerKind = "client" | "queue" | "channel" | "provider" | "bridge" | "table" | "broker";
+export type OwnerKind =
+  | "client"
+  | "user"
+  | "queue"
+  | "channel"
+  | "provider"
+  | "bridge"
+  | "table"
+  | "broker";
 
 /** Reports that `bytes` are held for one owner. The name is a client id, a queue name and so on. */
 export type ReportBytes = (bytes: number, kind: OwnerKind, name: string) => void;

@@ -22,6 +22,7 @@ const WILDCARD = /[+#]/;
  * retained messages.
  */
 export class MemoryLatestStore extends MemoryStore implements LatestStore {
+  #bytes = 0;
   readonly kind = "latest";
   #values = new ValueBlocks();
 
@@ -48,10 +49,20 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     if (message.payload.byteLength === 0 && (held === undefined || isDeletion(held))) {
       return undefined;
     }
-    this.count.track(message, held?.message);
+    this.#track(message, held?.message);
     const record = { offset: this.nextOffset++, message: ownedMessage(message) };
     this.#values.set(record);
     return record;
+  }
+
+  /** Returns the total size of the values in bytes. */
+  bytes(): number {
+    return this.#bytes;
+  }
+
+  #track(added: Message | undefined, removed: Message | undefined): void {
+    this.count.track(added, removed);
+    this.#bytes += (added ? recordSize(added) : 0) - (removed ? recordSize(removed) : 0);
   }
 
   /** Returns the size of a topic's value in bytes, or 0 if it has none. */
@@ -65,7 +76,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
    * the count of used bytes.
    */
   erase(topic: string): void {
-    this.count.track(undefined, this.#values.get(topic)?.message);
+    this.#track(undefined, this.#values.get(topic)?.message);
     this.#values.delete(topic);
   }
 
@@ -173,7 +184,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     for (const { offset, message } of state.records) {
       this.#values.set({ offset, message: ownedMessage(message) });
       this.count.adjust(recordSize(message));
-      this.count.track(message);
+      this.#track(message, undefined);
     }
   }
 }

@@ -365,6 +365,15 @@ export class MemoryProvider implements Provider {
     return Promise.resolve();
   }
 
+  measureMemory(report: (bytes: number, channel: string) => void): void {
+    const { used, estimatedMemory } = this.#count;
+    // The overhead of objects is known only in total, so each channel gets its share.
+    const factor = used === 0 ? 1 : estimatedMemory / used;
+    for (const stores of [this.#appends, this.#latests, this.#queues]) {
+      for (const [channel, store] of stores) report(Math.round(store.bytes() * factor), channel);
+    }
+  }
+
   statistics(): ProviderStatistics {
     return {
       bytes: this.#count.used,

@@ -1,0 +1,150 @@
+import { memory, NO_MEMORY, type Reservation } from "../../platform/memory/account.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
+import { AMQP_MESSAGES, AMQP_UNFINISHED } from "../memory_use.ts";
+
+/** The interval at which a blocked connection checks whether there is memory again. */
+const CHECK_MS = 100;
+
+/**
+ * How many checks a large message waits for memory before it is refused. It waits longer while
+ * other large messages are on their way, because they give their memory back.
+ */
+const MOST_CHECKS = { alone: 20, behindOthers: 600 };
+
+/** How many copies of a message can exist between the socket and the database. */
+const COPIES = 4;
+
+/** A large message that has partly arrived, and the memory that is reserved for it. */
+export interface LargeContent {
+  readonly bytes: number;
+  reservation: Reservation | undefined;
+}
+
+/** The parts of an AMQP connection that the memory limit acts on. */
+export interface PacedConnection {
+  readonly name: string;
+  /** Sends connection.blocked with the reason, or connection.unblocked without one. */
+  tell(reason: string | undefined): void;
+  /** Makes the paused read loop ask again whether it may read. */
+  wake(): void;
+  /** Closes the connection for lack of memory. */
+  refuse(): void;
+}
+
+/**
+ * Slows down one AMQP connection near the memory limit.
+ *
+ * - A connection that sends much rests between its reads.
+ * - A large message is read only when memory is reserved for it.
+ * - A publisher gets connection.blocked while it feeds one of the largest queues.
+ */
+export class MemoryPace {
+  #restMs = 0;
+  #restTimer: Timer | undefined;
+  #checkTimer: Timer | undefined;
+  /** The large queue that this connection has published to. It is "" if all memory is full. */
+  #feeds: string | undefined;
+  /** The large messages that wait for a reservation. */
+  readonly #waiting = new Set<LargeContent>();
+  readonly #reservations = new Set<Reservation>();
+  #checks = 0;
+
+  constructor(private readonly connection: PacedConnection, private readonly timers: Timers) {}
+
+  /** Counts the bytes of one socket read. */
+  read(bytes: number): void {
+    this.#restMs = memory.restAfter(bytes);
+  }
+
+  /** Whether the connection must wait before its next socket read. */
+  mustWait(): boolean {
+    if (this.#restMs > 0) {
+      this.#restTimer = this.timers.after(this.#restMs, () => {
+        this.#restTimer = undefined;
+        this.connection.wake();
+      });
+      this.#restMs = 0;
+    }
+    return this.#restTimer !== undefined || this.#waiting.size > 0;
+  }
+
+  /** Whether the connection's publishes add to a shortage of memory. */
+  get blocked(): boolean {
+    if (memory.full) this.feeds("");
+    return this.#feeds !== undefined;
+  }
+
+  /** Records that the connection has published to a queue that is a large user of memory. */
+  feeds(queue: string): void {
+    this.#feeds = queue || (this.#feeds ?? "");
+    this.#block();
+  }
+
+  /** Reserves memory for a large message. Without memory, reading pauses until there is some. */
+  reserve(content: LargeContent): void {
+    if (this.#reserveFor(content)) return;
+    this.#waiting.add(content);
+    this.#block();
+  }
+
+  /** Stops waiting for the memory of a message that is complete or discarded. */
+  forget(content: LargeContent): void {
+    if (this.#waiting.delete(content)) this.connection.wake();
+  }
+
+  #reserveFor(content: LargeContent): boolean {
+    const bytes = content.bytes * COPIES;
+    if (!memory.hasRoom(bytes, 0)) return false;
+    const reservation = memory.reserve(AMQP_UNFINISHED, bytes, "client", this.connection.name, 0);
+    if (reservation === undefined) return false;
+    this.#reservations.add(reservation);
+    content.reservation = {
+      release: () => {
+        this.#reservations.delete(reservation);
+        reservation.release();
+      },
+    };
+    return true;
+  }
+
+  #block(): void {
+    if (this.#checkTimer !== undefined) return;
+    this.connection.tell(NO_MEMORY);
+    this.#checks = 0;
+    this.#checkLater();
+  }
+
+  #checkLater(): void {
+    this.#checkTimer = this.timers.after(CHECK_MS, () => this.#check());
+  }
+
+  #check(): void {
+    for (const content of this.#waiting) {
+      if (this.#reserveFor(content)) this.#waiting.delete(content);
+    }
+    const queue = this.#feeds;
+    if (queue !== undefined && !memory.full && !memory.isLarge(AMQP_MESSAGES, "queue", queue)) {
+      this.#feeds = undefined;
+    }
+    if (this.#waiting.size === 0) this.#checks = 0;
+    else {
+      this.#checks += memory.reserving ? 1 : MOST_CHECKS.behindOthers / MOST_CHECKS.alone;
+      if (this.#checks > MOST_CHECKS.behindOthers) return this.connection.refuse();
+    }
+    if (this.#feeds !== undefined || this.#waiting.size > 0) this.#checkLater();
+    else {
+      this.#checkTimer = undefined;
+      this.connection.tell(undefined);
+    }
+    this.connection.wake();
+  }
+
+  /** Stops all waits and gives reserved memory back. Call it when the connection closes. */
+  stop(): void {
+    this.#restTimer?.cancel();
+    this.#checkTimer?.cancel();
+    this.#restTimer = this.#feeds = undefined;
+    this.#waiting.clear();
+    for (const reservation of this.#reservations) reservation.release();
+  }
+}

@@ -1,0 +1,96 @@
+/** Tells the memory account what AMQP holds, and refuses AMQP work near the limit. */
+import { memory, NO_MEMORY } from "../platform/memory/account.ts";
+import type { MemoryHolder } from "../platform/memory/holders.ts";
+import { type AmqpRefusal, refuse, Reply } from "./reply.ts";
+import type { Contents } from "./queues/contents.ts";
+import type { QueueEntry } from "./queues/entry.ts";
+
+/** The holder of the messages in queues. */
+export const AMQP_MESSAGES = "amqp_messages";
+/** The holder of queues, exchanges and bindings. */
+export const AMQP_OBJECTS = "amqp_objects";
+/** The holder of connections with their channels, consumers and unsent output. */
+export const AMQP_CONNECTIONS = "amqp_connections";
+/** The holder of messages that have arrived only in part, and of open transactions. */
+export const AMQP_UNFINISHED = "amqp_unfinished";
+
+/** Estimates of the memory that one object needs, in bytes. */
+export const AMQP_BYTES = {
+  connection: 16_000,
+  channel: 3_000,
+  consumer: 500,
+  /** A queue, an exchange or a binding. */
+  object: 1_500,
+  /** A message in a queue, without its content. */
+  entry: 160,
+} as const;
+
+/** The refusal of AMQP work for lack of memory. */
+export const NO_AMQP_MEMORY: AmqpRefusal = refuse(Reply.ResourceError, NO_MEMORY);
+
+/** The parts of a connection that take memory. */
+export interface MeasuredConnection {
+  readonly name: string;
+  readonly channels: { readonly size: number };
+  readonly consumers: { readonly count: number };
+  readonly partial: { readonly bytes: number };
+  readonly outbound: { readonly buffered: number };
+}
+
+/** The parts of a queue that take memory. */
+interface MeasuredQueue {
+  readonly memoryBytes: number;
+  readonly consumerCount: number;
+  readonly contents: Contents;
+  readonly ready: Iterable<QueueEntry>;
+}
+
+/** The parts of the virtual host that take memory. */
+interface MeasuredHost {
+  readonly objectCount: number;
+  readonly connections: Iterable<MeasuredConnection>;
+  readonly queues: ReadonlyMap<string, MeasuredQueue>;
+}
+
+/** Registers the queues and connections of the virtual host with the memory account. */
+export function countAmqp(host: MeasuredHost): void {
+  const ofConnections = (name: string, bytes: (each: MeasuredConnection) => number) =>
+    ({
+      name,
+      measure(report) {
+        for (const each of host.connections) report(bytes(each), "client", each.name);
+      },
+    }) satisfies MemoryHolder;
+  memory.add({
+    name: AMQP_MESSAGES,
+    measure: (report) =>
+      host.queues.forEach((each, name) => report(each.memoryBytes, "queue", name)),
+  });
+  memory.add({
+    name: "amqp_cache",
+    measure: (report) =>
+      host.queues.forEach(({ contents }, name) => report(contents.cachedBytes, "queue", name)),
+    drop() {
+      for (const { contents, ready, consumerCount } of host.queues.values()) {
+        // Consumers would only read the same messages from storage again.
+        if (consumerCount === 0) contents.dropCached(ready);
+      }
+    },
+  });
+  memory.add({
+    name: AMQP_OBJECTS,
+    measure: (report) => report(host.objectCount * AMQP_BYTES.object, "broker", AMQP_OBJECTS),
+  });
+  memory.add(ofConnections(AMQP_UNFINISHED, ({ partial }) => partial.bytes));
+  memory.add(ofConnections(
+    AMQP_CONNECTIONS,
+    ({ channels, consumers, outbound }) =>
+      AMQP_BYTES.connection + channels.size * AMQP_BYTES.channel +
+      consumers.count * AMQP_BYTES.consumer + outbound.buffered,
+  ));
+}
+
+/** Returns whether there is memory for one more connection, channel or consumer of a client. */
+export function admitsAmqpReceiver(what: "connection" | "channel" | "consumer", name: string) {
+  return memory.admitsReceiver(AMQP_CONNECTIONS, AMQP_BYTES[what], "client", name);
+}

@@ -1,0 +1,150 @@
+/** Tells the memory account what the broker core holds, and refuses MQTT work near the limit. */
+import { memory, NO_MEMORY } from "../platform/memory/account.ts";
+import type { ReportBytes } from "../platform/memory/holders.ts";
+import { BROADCAST_LOG, RETAINED } from "../storage/contract.ts";
+import type { StoredWill } from "../storage/contract.ts";
+import { Reason, type Refusal } from "./refusals/reason.ts";
+import type { Route } from "./routes.ts";
+
+/** The holder of durable sessions with their filters and Wills. */
+const SESSIONS = "sessions";
+/** The holder of sessions that end with their connection. */
+const CONNECTIONS = "connections";
+/** The holder of the messages that wait in memory for a connected client. */
+const DELIVERIES = "deliveries";
+/** The holder of packets that have arrived only in part. */
+export const UNFINISHED_PACKETS = "unfinished_packets";
+/** The holder of the messages in memory providers. */
+export const MEMORY_STORAGE = "memory_storage";
+/** The name under which publishes are counted that no holder keeps. */
+const PUBLISHES = "publishes";
+
+/** Estimates of the memory that one object needs, in bytes. */
+const SESSION_BYTES = 2_000;
+const CONNECTION_BYTES = 8_000;
+const FILTER_BYTES = 400;
+const PUBLISH_BYTES = 256;
+
+/** The refusal of MQTT work for lack of memory. */
+export const OUT_OF_MEMORY: Refusal = {
+  code: Reason.QuotaExceeded,
+  reason: NO_MEMORY,
+  limit: "memory",
+};
+
+/** The identity of a client, for which the account keeps the memory of its session. */
+interface SessionOwner {
+  readonly clientId: string;
+  readonly user: string;
+  readonly durable: boolean;
+}
+
+/** The parts of a session that take memory. */
+interface MeasuredSession extends SessionOwner {
+  readonly subscriptions: ReadonlyMap<string, unknown>;
+  readonly will: { readonly armed: StoredWill | undefined };
+  readonly link: { readonly buffered: number } | undefined;
+}
+
+/**
+ * Registers the sessions with the memory account.
+ * @param waitingBytes returns the size of the messages that wait in memory for a session
+ */
+export function countSessions<S extends MeasuredSession>(
+  sessions: { values(): Iterable<S> },
+  waitingBytes: (session: S) => number,
+): void {
+  memory.add({ name: SESSIONS, measure: (report) => measureSessions(sessions, true, report) });
+  memory.add({ name: CONNECTIONS, measure: (report) => measureSessions(sessions, false, report) });
+  memory.add({
+    name: DELIVERIES,
+    measure(report) {
+      for (const session of sessions.values()) {
+        const { link, clientId } = session;
+        if (link !== undefined) report(link.buffered + waitingBytes(session), "client", clientId);
+      }
+    },
+  });
+}
+
+/**
+ * Reports the size of the durable sessions, or of the others. The durable sessions of one user are
+ * reported together, so that a user with ever new client ids becomes a large owner.
+ */
+function measureSessions(
+  sessions: { values(): Iterable<MeasuredSession> },
+  durable: boolean,
+  report: ReportBytes,
+): void {
+  const users = new Map<string, number>();
+  for (const session of sessions.values()) {
+    if (session.durable !== durable) continue;
+    const { user, clientId, link, will, subscriptions } = session;
+    let bytes = (link === undefined ? SESSION_BYTES : CONNECTION_BYTES) +
+      (will.armed?.payload.length ?? 0);
+    for (const filter of subscriptions.keys()) bytes += filterBytes(filter);
+    if (durable && user !== "") users.set(user, bytes + (users.get(user) ?? 0));
+    else report(bytes, "client", clientId);
+  }
+  for (const [user, bytes] of users) report(bytes, "user", user);
+}
+
+/** Estimates the memory of one filter. Each level can need a node in the subscription tree. */
+function filterBytes(filter: string): number {
+  return FILTER_BYTES + 8 * filter.length;
+}
+
+function admitsFor({ clientId, user, durable }: SessionOwner, bytes: number): boolean {
+  if (!durable) return memory.admitsReceiver(CONNECTIONS, bytes, "client", clientId);
+  return user === ""
+    ? memory.admits(SESSIONS, bytes, "client", clientId)
+    : memory.admits(SESSIONS, bytes, "user", user);
+}
+
+/** Returns the refusal for a new session if there is no memory for it. */
+export function sessionRefusal(owner: SessionOwner, level: 4 | 5): Refusal | undefined {
+  if (admitsFor(owner, CONNECTION_BYTES)) return undefined;
+  // MQTT 3.1.1 has no code for a quota. Its clients try again after "server unavailable".
+  return level === 5 ? OUT_OF_MEMORY : { ...OUT_OF_MEMORY, code: Reason.ServerUnavailable };
+}
+
+/** Returns whether there is memory for one more filter of a session. */
+export function admitsFilter(owner: SessionOwner, filter: string): boolean {
+  return admitsFor(owner, filterBytes(filter));
+}
+
+/** The parts of a publish that decide how much memory it needs. */
+interface SizedPublish {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+  readonly retain: boolean;
+  readonly qos: number;
+}
+
+/**
+ * Returns whether there is memory for a publish. Near the limit, a publish is refused if it would
+ * add to a large channel in memory, or if all its subscribers are large users of memory.
+ */
+export function admitsPublish(
+  { topic, payload, retain, qos }: SizedPublish,
+  route: Route,
+  broadcast: { subscribers(topic: string): readonly SessionOwner[] },
+): boolean {
+  const bytes = payload.length + PUBLISH_BYTES;
+  if (!memory.short) {
+    memory.grew(bytes);
+    return true;
+  }
+  const channel = route.kind === "channel" ? route.channel : undefined;
+  // An empty message deletes the stored value of its topic, which frees memory.
+  if (payload.length === 0 && (channel ? channel.kind === "latest" : retain)) return true;
+  if (channel !== undefined) return memory.admits(PUBLISHES, bytes, "channel", channel.name);
+  if (retain && !memory.admits(PUBLISHES, 0, "channel", RETAINED)) return false;
+  const subscribers = broadcast.subscribers(topic);
+  const logged = qos > 0 && subscribers.some(({ durable }) => durable);
+  if (logged && !memory.admits(PUBLISHES, 0, "channel", BROADCAST_LOG)) return false;
+  const receiver = subscribers.find(({ clientId }) =>
+    !memory.isLarge(PUBLISHES, "client", clientId)
+  );
+  return memory.admits(PUBLISHES, bytes, "client", (receiver ?? subscribers[0])?.clientId ?? "");
+}

@@ -1,0 +1,63 @@
+/** Measures the memory of the process, and gives unused memory back to the operating system. */
+import process from "node:process";
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { TRIM_WORKER } from "./worker_name.ts";
+
+/** The memory use of the process at one moment, in bytes. */
+export interface MemoryReading {
+  readonly resident: number;
+  /** The used part of the main thread's JavaScript heap, including garbage. */
+  readonly heap: number;
+  /** The heap size at which the runtime ends the process. */
+  readonly heapLimit: number;
+}
+
+/** The operations on the process that the memory account needs. Tests replace them. */
+export interface ProcessMemory {
+  read(): MemoryReading;
+  /** Runs a full garbage collection on the main thread. */
+  collect(): void;
+  /** Returns freed memory to the operating system. */
+  trim(): Promise<void>;
+}
+
+/** The time that a worker thread needs to end after its last message. */
+const THREAD_END_MS = 40;
+
+/** Returns the memory of the machine, or the limit of the process's cgroup if that is lower. */
+export function availableMemory(): number {
+  return Math.min(Deno.systemMemoryInfo().total, process.constrainedMemory() || Infinity);
+}
+
+/** Returns the operations on the real process. `spawn` starts a worker thread with a given role. */
+export function processMemory(spawn: (name: string) => Worker): ProcessMemory {
+  let collectGarbage: (() => void) | undefined;
+  return {
+    read() {
+      const { rss, heapUsed } = Deno.memoryUsage();
+      return { resident: rss, heap: heapUsed, heapLimit: getHeapStatistics().heap_size_limit };
+    },
+    collect() {
+      if (collectGarbage === undefined) {
+        // V8 adds the function `gc` only to contexts that are created after the flag is set.
+        setFlagsFromString("--expose-gc");
+        collectGarbage = runInNewContext("gc") as () => void;
+      }
+      collectGarbage();
+    },
+    // The C library keeps freed buffers resident until `malloc_trim` is called. A program cannot
+    // call that function, but Deno calls it whenever a worker thread ends.
+    async trim() {
+      const worker = spawn(TRIM_WORKER);
+      await new Promise((resolve, reject) => {
+        worker.onmessage = resolve;
+        worker.onerror = (event) => {
+          event.preventDefault();
+          reject(new Error(event.message));
+        };
+      });
+      await new Promise((resolve) => setTimeout(resolve, THREAD_END_MS));
+    },
+  };
+}
