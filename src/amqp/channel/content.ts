@@ -115,7 +115,9 @@ export class IncomingContent {
       this.pace.reserve(this.#large = { bytes: total, reservation: undefined });
     }
     if (needed > this.#content.length) {
-      this.#allocate(Math.min(total, Math.max(needed, this.#content.length * 2)));
+      // A reserved message gets its whole buffer at once, because each smaller one is garbage.
+      const whole = this.reserved && this.partial.bytes + total <= this.partial.most;
+      this.#allocate(whole ? total : Math.min(total, Math.max(needed, this.#content.length * 2)));
     }
     this.#fill(bytes, start, end);
     return this.#filled === total ? this.#finish() : undefined;

@@ -29,6 +29,9 @@ const [NORMAL, SHORT, SLOWING, REFUSING, FULL] = BEGINS_AT.keys();
 /** A state ends only this far below its beginning, so that the state does not flap. */
 const HYSTERESIS = 0.02;
 
+/** While memory is reserved, the state `full` begins later by at most this share of the limit. */
+const MOST_RESERVED_PEAK = 0.07;
+
 /** From this fill on, every owner that holds a noticeable amount counts as a large user. */
 const ALL_ARE_LARGE_AT = 0.9;
 
@@ -236,10 +239,12 @@ export class MemoryAccount {
 
   /** Derives the state from the fill, and keeps the choice of the largest users up to date. */
   #judge(): void {
-    const { fill } = this.#gauge!;
+    const { fill, limit } = this.#gauge!;
+    // Reserved work ends soon. Its peak is no reason to refuse every other client.
+    const peak = Math.min(this.#reserved.bytes / limit, MOST_RESERVED_PEAK);
     const before = this.#level;
     this.#level = BEGINS_AT.findLastIndex((begins, level) =>
-      fill >= begins - (level <= before ? HYSTERESIS : 0)
+      fill >= begins - (level <= before ? HYSTERESIS : 0) + (level === FULL ? peak : 0)
     );
     if (this.#level < SLOWING) this.#largest = undefined;
     else {

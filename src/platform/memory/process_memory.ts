@@ -1,7 +1,7 @@
 /** Measures the memory of the process, and gives unused memory back to the operating system. */
 import process from "node:process";
-import { getHeapStatistics, setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
+import { getHeapStatistics } from "node:v8";
+import { collectGarbage } from "./garbage.ts";
 import { TRIM_WORKER } from "./worker_name.ts";
 
 /** The memory use of the process at one moment, in bytes. */
@@ -32,20 +32,12 @@ export function availableMemory(): number {
 
 /** Returns the operations on the real process. `spawn` starts a worker thread with a given role. */
 export function processMemory(spawn: (name: string) => Worker): ProcessMemory {
-  let collectGarbage: (() => void) | undefined;
   return {
     read() {
       const { rss, heapUsed } = Deno.memoryUsage();
       return { resident: rss, heap: heapUsed, heapLimit: getHeapStatistics().heap_size_limit };
     },
-    collect() {
-      if (collectGarbage === undefined) {
-        // V8 adds the function `gc` only to contexts that are created after the flag is set.
-        setFlagsFromString("--expose-gc");
-        collectGarbage = runInNewContext("gc") as () => void;
-      }
-      collectGarbage();
-    },
+    collect: collectGarbage,
     // The C library keeps freed buffers resident until `malloc_trim` is called. A program cannot
     // call that function, but Deno calls it whenever a worker thread ends.
     async trim() {

@@ -6,6 +6,7 @@ import { type Port, post } from "../post.ts";
 import { roleOf } from "../worker_name.ts";
 import { SqliteWriter } from "./writer.ts";
 import type { PublishAnswer } from "../../database/messages.ts";
+import { bufferCollector } from "../../../platform/memory/garbage.ts";
 
 /**
  * How long the writer thread blocks while it waits for the next batch of publishes in shared
@@ -39,9 +40,11 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const handle = (request: unknown) => part.handle(request as never);
   let mailbox: Mailbox | undefined;
   let received = 0;
+  const collectBuffers = bufferCollector();
   const answerTo = ({ data }: MessageEvent) => {
     received++;
     let answer = handle(data);
+    collectBuffers();
     if (data.ask !== "publish") return post(scope, answer, buffersOf(answer));
     if (mailbox === undefined) {
       mailbox = new Mailbox();
