@@ -8,11 +8,12 @@ import type { Credentials } from "../auth/credentials.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { plain } from "../config/finding.ts";
 import { reason } from "../config/walk.ts";
-import { readCarried, storeCarried } from "../mosquitto/carry_over.ts";
+import { readCarried } from "../mosquitto/carry_over.ts";
 import { Installation } from "../mosquitto/installation.ts";
 import { keyName } from "../config/mosquitto_format.ts";
 import { KEYS } from "../mosquitto/keys.ts";
 import { linesOf, MosquittoImport, readText } from "../mosquitto/move.ts";
+import { storeCarried } from "../mosquitto/store_state.ts";
 import { DATABASE_NAME, translate } from "../mosquitto/translate.ts";
 import { systemClock } from "../platform/clock.ts";
 import { removeIfThere } from "../platform/files.ts";
@@ -44,7 +45,8 @@ export interface MoveOptions {
 
 /**
  * Runs `--from-mosquitto` and returns the exit code. The code is 0 if the broker can start with the
- * generated files, even if some settings could not be translated.
+ * generated files, even if some settings could not be translated. The code is 1 if mosquitto's
+ * database could not be read in full.
  */
 export async function fromMosquitto(
   command: FromMosquittoCommand,
@@ -59,7 +61,7 @@ export async function fromMosquitto(
   if (fault !== undefined) return refuse(`${move.source} ${fault}`);
   const now = systemClock.wall();
   const installation = new Installation(move);
-  const carried = readCarried(installation, move, now);
+  using carried = readCarried(installation, move, now);
   const file = translate(installation, carried, move);
   const database = join(move.directory, DATABASE_NAME);
   const paths = [...move.files.keys(), database, ...BESIDE_DATABASE.map((end) => database + end)];
@@ -95,13 +97,17 @@ export async function fromMosquitto(
   }
   for (const path of move.files.keys()) on.stdout(`wrote ${plain(path)}\n`);
   if (carried !== undefined) {
-    const { retained, sessions } = carried;
-    const waiting = sessions.reduce((sum, session) => sum + session.waiting.length, 0);
+    const { retained, sessions, waiting } = carried;
     on.stdout(
       `wrote ${
         plain(database)
       } as mosquitto saved it last: retained messages ${retained.length}, ` +
         `sessions ${sessions.length}, waiting messages ${waiting}\n`,
+    );
+  }
+  if (move.databaseIncomplete) {
+    return refuse(
+      "the files are written, but mosquitto's database could not be read in full; see the note about persistence above",
     );
   }
   on.stdout(`start with: saguin --config ${plain(file)}\n`);

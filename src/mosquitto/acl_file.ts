@@ -27,6 +27,11 @@ export class AclFile {
   /** The `pattern` rules. They apply to all clients, regardless of their position in the file. */
   readonly patterns: AclLine[] = [];
   readonly users = new Map<string, AclLine[]>();
+  /**
+   * The rules of the users whose names saguin's ACL file cannot hold. Their deny rules must still
+   * apply, or else the `pattern` rules would give these users more than they had.
+   */
+  readonly unnamed: AclLine[] = [];
 
   /**
    * Reads and parses the file.
@@ -63,9 +68,9 @@ export class AclFile {
     ) {
       this.move.note(
         line,
-        "has no name that acl.yaml can hold, where * is any text: its topics are left out; rename the user",
+        "has no name that acl.yaml can hold, where * is any text: its grants are left out, and its denials hold for all users without an entry; rename the user",
       );
-      return [];
+      return this.unnamed;
     }
     if (!this.users.has(name)) this.users.set(name, []);
     return this.users.get(name)!;

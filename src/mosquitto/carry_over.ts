@@ -1,36 +1,28 @@
-/** Finds mosquitto.db, and imports its retained messages and sessions into a storage provider. */
+/** Finds mosquitto.db, and selects the retained messages and sessions that saguin can import. */
 import { existsSync } from "node:fs";
 import { isAbsolute, join } from "node:path/posix";
-import type { Credentials } from "../auth/credentials.ts";
-import { passwordMark } from "../auth/login.ts";
-import { publishedHeaders } from "../broker/session/delivery.ts";
-import type { Configuration } from "../config/configuration.ts";
 import { quoted } from "../config/finding.ts";
 import { type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
-import {
-  BROADCAST_LOG,
-  type ChannelImage,
-  type Login,
-  RETAINED,
-  type SessionImage,
-  type StorageImport,
-  type StoreKind,
-} from "../storage/contract.ts";
-import { FIRST_OFFSET, type Message } from "../storage/record.ts";
+import { utf8Length } from "../storage/record.ts";
 import { filterFault, isSystem, matches, topicFault } from "../topics/filter.ts";
 import { isLocalId } from "./bridges.ts";
-import { type SavedMessage, type SavedSession, SavedState } from "./database.ts";
-import type { Installation } from "./installation.ts";
-import type { MosquittoImport } from "./move.ts";
+import { type MessageNumber, type SavedSession, SavedState, unpack } from "./database.ts";
+import { NoMosquittoDatabase } from "./database_file.ts";
+import type { Installation, Section } from "./installation.ts";
+import type { MosquittoImport, Remark } from "./move.ts";
+import type { SavedMessage } from "./saved_message.ts";
 
-export interface ImportedState {
-  readonly retained: readonly SavedMessage[];
-  readonly sessions: readonly SavedSession[];
-}
+/** The number of notes about single messages or sessions. Further ones are only counted. */
+const NAMED_LOSSES = 100;
+
+/** The size that a queued message is assumed to have in addition to its own bytes. */
+const QUEUED_OVERHEAD_BYTES = 256;
+
+const FINISH = "let mosquitto finish them, then run the command again";
 
 /**
- * Reads mosquitto.db and returns the unexpired retained messages and sessions that saguin can
- * import. Returns undefined if there is no readable mosquitto.db.
+ * Opens mosquitto.db and selects what can be imported. Returns undefined if there is no readable
+ * mosquitto.db. The caller must dispose of the result, which holds the file open.
  */
 export function readCarried(
   { broker, bridges }: Installation,
@@ -57,22 +49,73 @@ export function readCarried(
       } that this account can see: ${lost}; stop mosquitto first, which writes it`,
     );
   }
-  const saved = move.read(at, lost, (path) => new SavedState(path));
-  if (saved === undefined) return undefined;
-  const behind = (count: number, what: string, remedy: string) => {
-    if (count > 0) move.note(at, `leaves behind ${what} (${count}); ${remedy}`);
-  };
-  const finish = "let mosquitto finish them, then run the command again";
-  behind(saved.unreleased, "QoS 2 publishes that were not released", finish);
-  const current = ({ expiresAt }: { expiresAt: number }) =>
-    expiresAt <= 0 || expiresAt > secondsOf(now);
-  const usable = (message: SavedMessage) =>
-    current(message) && !isSystem(message.topic) && topicFault(message.topic) === undefined;
-  const sessions = [...saved.sessions.values()].filter(current).flatMap((session) => {
+  const saved = move.read(at, lost, (path) => {
+    try {
+      return new SavedState(path);
+    } catch (error) {
+      move.databaseIncomplete = !(error instanceof NoMosquittoDatabase);
+      throw error;
+    }
+  });
+  return saved && new ImportedState(saved, bridges, move, at, now);
+}
+
+/** The unexpired retained messages and sessions of mosquitto.db that saguin can import. */
+export class ImportedState implements Disposable {
+  readonly retained: readonly MessageNumber[];
+  readonly sessions: readonly SavedSession[];
+  /** The largest sizes in the imported data, in bytes. The new limits must not be below them. */
+  readonly largest = { message: 0, topic: 0, clientId: 0, queue: 0 };
+  #losses = 0;
+
+  /** @param at the line of mosquitto.conf that the notes about the database refer to */
+  constructor(
+    readonly saved: SavedState,
+    private readonly bridges: readonly Section[],
+    private readonly move: MosquittoImport,
+    private readonly at: Remark,
+    private readonly now: Nanoseconds,
+  ) {
+    // An empty payload means that the topic has no retained message.
+    this.retained = saved.retained.filter((number) => this.#usable(number)?.payload.length);
+    this.sessions = [...saved.sessions.values()].filter((session) => this.#current(session))
+      .flatMap((session) => this.#session(session) ?? []);
+    for (const position of saved.skipped) {
+      this.#lose(`a damaged record at byte ${position}`, "check the storage device");
+    }
+    if (this.#losses > NAMED_LOSSES) {
+      move.note(at, `leaves behind more of these kinds (${this.#losses - NAMED_LOSSES})`);
+    }
+    if (saved.damagedAt === undefined) return;
+    move.databaseIncomplete = true;
+    move.note(
+      at,
+      `names a database that is cut or damaged at byte ${saved.damagedAt}: only the data before that byte comes over; use a backup if you have one`,
+    );
+  }
+
+  /** The number of messages that wait for the imported sessions. */
+  get waiting(): number {
+    return this.sessions.reduce(
+      (sum, { waiting, exchanges }) =>
+        sum + waiting.length + exchanges.filter(({ stage }) => stage === "sent").length,
+      0,
+    );
+  }
+
+  [Symbol.dispose](): void {
+    this.saved[Symbol.dispose]();
+  }
+
+  #session(session: SavedSession): SavedSession | undefined {
+    const { largest } = this;
     const id = quoted(session.clientId);
-    if (bridges.some((bridge) => isLocalId(bridge, session.clientId))) {
-      behind(session.waiting.length, `messages that wait for the bridge ${id}`, finish);
-      return [];
+    const behind = (count: number, what: string, remedy: string) => {
+      if (count > 0) this.#lose(`${what} (${count})`, remedy);
+    };
+    if (this.bridges.some((bridge) => isLocalId(bridge, session.clientId))) {
+      const count = session.waiting.length + session.exchanges.length;
+      return void behind(count, `messages that wait for the bridge ${id}`, FINISH);
     }
     const subscriptions = session.subscriptions.filter(({ filter }) =>
       filterFault(filter) === undefined && !/^\$(share|saguin)(\/|$)/.test(filter)
@@ -82,116 +125,64 @@ export function readCarried(
       `shared or reserved filters of ${id}`,
       "let it subscribe again",
     );
-    const owed = session.waiting.filter(usable);
-    const waiting = owed.filter(({ topic }) =>
-      subscriptions.some(({ filter }) => matches(filter, topic))
-    );
-    behind(
-      owed.length - waiting.length,
-      `messages for ${id} that none of its own filters matches`,
-      finish,
-    );
-    return { ...session, subscriptions, waiting };
-  });
-  return { retained: saved.retained.filter(usable), sessions };
+    let [unmatched, bytes] = [0, 0];
+    const waiting = session.waiting.filter((entry) => {
+      const message = this.#usable(unpack(entry).message);
+      if (message === undefined) return false;
+      const matched = subscriptions.some(({ filter }) => matches(filter, message.topic));
+      if (matched) bytes += message.bytes + QUEUED_OVERHEAD_BYTES;
+      else unmatched++;
+      return matched;
+    });
+    behind(unmatched, `messages for ${id} that none of its own filters matches`, FINISH);
+    // The client knows the packet identifier of an open exchange, so the exchange must be completed
+    // even if its message has expired.
+    const exchanges = session.exchanges.filter(({ entry }) => {
+      const message = this.#valid(unpack(entry).message);
+      if (message !== undefined) bytes += message.bytes + QUEUED_OVERHEAD_BYTES;
+      return message !== undefined;
+    });
+    largest.queue = Math.max(largest.queue, bytes);
+    largest.clientId = Math.max(largest.clientId, utf8Length(session.clientId));
+    for (const { filter } of subscriptions) {
+      largest.topic = Math.max(largest.topic, utf8Length(filter));
+    }
+    return { ...session, subscriptions, waiting, exchanges };
+  }
+
+  #current({ expiresAt }: { readonly expiresAt: number }): boolean {
+    return expiresAt <= 0 || expiresAt > secondsOf(this.now);
+  }
+
+  /** Reads a message, and returns it if it is valid and has not expired. */
+  #usable(number: MessageNumber): SavedMessage | undefined {
+    const message = this.#valid(number);
+    return message && this.#current(message) ? message : undefined;
+  }
+
+  /** Reads a message, and returns it if saguin can store it. A loss is reported to the user. */
+  #valid(number: MessageNumber): SavedMessage | undefined {
+    const message = this.saved.message(number);
+    if (message === undefined || isSystem(message.topic)) return undefined;
+    const { topic } = message;
+    const fault = topicFault(topic) ??
+      (/^\$(share|saguin)\//.test(topic) ? "the topic is reserved" : undefined);
+    if (fault !== undefined) return this.#lose(`a message of ${quoted(topic)}`, fault);
+    if (message.lostProperty) {
+      this.#lose(`a property of a message of ${quoted(topic)}`, "MQTT forbids its value");
+    }
+    this.largest.message = Math.max(this.largest.message, message.bytes);
+    this.largest.topic = Math.max(this.largest.topic, utf8Length(topic));
+    return message;
+  }
+
+  #lose(what: string, remedy: string): undefined {
+    const says = `leaves behind ${what}; ${remedy}`;
+    if (this.move.hasNote(this.at, says)) return;
+    if (++this.#losses <= NAMED_LOSSES) this.move.note(this.at, says);
+  }
 }
 
-/**
- * Writes the retained messages and sessions from mosquitto's database into saguin's storage, and
- * completes the import.
- */
-export async function storeCarried(
-  { retained, sessions }: ImportedState,
-  target: StorageImport,
-  configuration: Configuration,
-  credentials: Credentials,
-  now: Nanoseconds,
-): Promise<void> {
-  const longest = configuration.limits.maxSessionExpiryMs / 1_000;
-  const images = sessions.map((session): SessionImage => {
-    const left = session.expiresAt > 0 ? session.expiresAt - secondsOf(now) : session.expiry;
-    const record = {
-      clientId: session.clientId,
-      login: loginOf(session, configuration, credentials),
-      expiry: Math.min(left || longest, longest),
-      awaySince: now,
-      subscriptions: session.subscriptions.map((each) => ({ ...each, logOffset: FIRST_OFFSET })),
-      will: undefined,
-      willDue: 0n,
-      window: 65_535,
-    };
-    return { record, cursor: FIRST_OFFSET, inFlight: [] };
-  });
-  const waiting = sessions.flatMap(({ clientId, waiting }) =>
-    waiting.map((saved) => messageOf(saved, clientId, now))
-  );
-  // A topic has one retained message, and an empty payload means that it has none.
-  const values = [...new Map(retained.map((saved) => [saved.topic, saved])).values()]
-    .filter(({ payload }) => payload.byteLength > 0)
-    .map((saved) => messageOf(saved, "", now));
-  const log = channelOf(BROADCAST_LOG, "append", waiting);
-  await target.write({ channels: [log], sessions: images, groups: [] });
-  await target.write({
-    channels: [channelOf(RETAINED, "latest", values)],
-    sessions: [],
-    groups: [],
-  });
-  await target.finish();
-}
-
-function channelOf(name: string, kind: StoreKind, messages: readonly Message[]): ChannelImage {
-  return {
-    name,
-    kind,
-    floor: FIRST_OFFSET,
-    next: FIRST_OFFSET + messages.length,
-    records: messages.map((message, i) => ({ offset: FIRST_OFFSET + i, message })),
-    jobs: [],
-    positions: [],
-    holds: [],
-  };
-}
-
-/**
- * Returns the user who owns a session imported from mosquitto. The session's user name is looked up
- * in the password file of the listener that the client last used. If the name is not found, returns
- * undefined, and the first client that connects with the session's client id gets the session.
- */
-function loginOf(
-  { user, port }: SavedSession,
-  { mqtt }: Configuration,
-  { listeners }: Credentials,
-): Login | undefined {
-  const listener = mqtt.listeners.find((listener) =>
-    listener.kind !== "unix" && listener.address.port === port
-  );
-  const mark = listener && passwordMark(listeners.get(listener.name)!, user);
-  return mark ? { user, listener: listener.name, keepAlive: 0, passwordMark: mark } : undefined;
-}
-
-function messageOf(saved: SavedMessage, onlyFor: string, now: Nanoseconds): Message {
-  const { topic, payload, qos, retain, publisher, expiresAt } = saved;
-  const { contentType, responseTopic, correlationData, payloadFormat, userProperties } =
-    saved.properties;
-  const messageExpiry = expiresAt > 0
-    ? Math.min(expiresAt - secondsOf(now), 0xffff_ffff)
-    : undefined;
-  return {
-    topic,
-    payload,
-    qos,
-    retain,
-    onlyFor,
-    properties: { contentType, responseTopic, correlationData, payloadFormat, messageExpiry },
-    headers: publishedHeaders(userProperties).headers,
-    clientId: publisher,
-    timestamp: now,
-    messageId: "",
-    bridge: "",
-    groupCopy: false,
-  };
-}
-
-function secondsOf(time: Nanoseconds): number {
+export function secondsOf(time: Nanoseconds): number {
   return Math.floor(toMilliseconds(time) / 1_000);
 }

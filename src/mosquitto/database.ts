@@ -1,40 +1,52 @@
 /**
- * Reads mosquitto.db in formats 5 and 6, which mosquitto has written since version 1.6. The file
- * has a header followed by chunks, each with a type and a length. A chunk is a C structure followed
- * by its strings. 64-bit numbers are in the byte order of the machine that wrote them, which is
- * assumed to be little-endian. All other numbers are big-endian.
+ * Reads the sessions of mosquitto.db, and builds an index of its messages. The messages themselves
+ * stay in the file until they are needed.
+ *
+ * A chunk is a C structure followed by its strings. 64-bit numbers are in the byte order of the
+ * machine that wrote them, which is assumed to be little-endian. All other numbers are big-endian.
  */
-import { Buffer } from "node:buffer";
-import { MalformedPacket } from "../mqtt/codec/fault.ts";
-import { PacketReader } from "../mqtt/codec/primitives.ts";
-import { type PacketProperties, readProperties, Section } from "../mqtt/codec/properties.ts";
+import type { Buffer } from "node:buffer";
 import type { StoredSubscription } from "../storage/contract.ts";
 import type { QoS } from "../storage/record.ts";
+import { DatabaseFile, pieces } from "./database_file.ts";
+import { qosAt, type SavedMessage, savedMessage } from "./saved_message.ts";
 
-/**
- * The maximum size of mosquitto.db. The whole file is read into memory, as mosquitto itself does.
- */
-const LARGEST_BYTES = 2 * 1024 ** 3;
-
-const MAGIC = "\x00\xb5\x00mosquitto db";
-const VERSION_AT = MAGIC.length + 4;
 const Chunk = { Message: 2, Delivery: 3, Retained: 4, Subscription: 5, Client: 6 } as const;
 
-/**
- * The state codes with which mosquitto.db marks an outgoing QoS 2 message whose PUBREC has arrived.
- * The subscriber already has such a message, so it is not imported.
- */
+/** mosquitto's state codes for an outgoing QoS 2 message whose PUBLISH may have been sent. */
+const SENT_STATES = [4, 5];
+/** mosquitto's state codes for an outgoing QoS 2 message whose PUBREC has arrived. */
 const RECEIVED_STATES = [6, 9];
 
-export interface SavedMessage {
-  readonly topic: string;
-  readonly payload: Uint8Array;
-  readonly qos: QoS;
-  readonly retain: boolean;
-  readonly publisher: string;
-  /** The expiry time in seconds since 1970, or 0 if the message never expires. */
-  readonly expiresAt: number;
-  readonly properties: Readonly<PacketProperties>;
+/**
+ * The number of a message of mosquitto.db. The messages are numbered from 0, in the order in which
+ * mosquitto received them.
+ */
+export type MessageNumber = number;
+
+/**
+ * A message in a session's queue: its number, QoS and RETAIN flag. They are packed into one number,
+ * because a database can have millions of queued messages.
+ */
+export type Queued = number;
+
+export function queued(message: MessageNumber, qos: QoS, retain: boolean): Queued {
+  return message * 8 + qos * 2 + Number(retain);
+}
+
+export function unpack(entry: Queued): { message: MessageNumber; qos: QoS; retain: boolean } {
+  return { message: Math.floor(entry / 8), qos: (entry % 8 >> 1) as QoS, retain: entry % 2 === 1 };
+}
+
+/** A QoS 2 exchange that was not complete when mosquitto saved its database. */
+export interface OpenExchange {
+  readonly entry: Queued;
+  readonly packetId: number;
+  /**
+   * With `sent`, mosquitto waited for the client's PUBREC. With `received`, it waited for PUBCOMP.
+   * With `unreleased`, the client is the publisher, and mosquitto waited for PUBREL.
+   */
+  readonly stage: "sent" | "received" | "unreleased";
 }
 
 export interface SavedSession {
@@ -49,70 +61,117 @@ export interface SavedSession {
   readonly expiry: number;
   readonly expiresAt: number;
   readonly subscriptions: Omit<StoredSubscription, "logOffset">[];
-  readonly waiting: SavedMessage[];
+  readonly waiting: Queued[];
+  readonly exchanges: OpenExchange[];
 }
 
-export class SavedState {
-  readonly retained: SavedMessage[] = [];
+export class SavedState implements Disposable {
+  /** The retained messages, in the order of the file. */
+  readonly retained: MessageNumber[] = [];
   readonly sessions = new Map<string, SavedSession>();
-  /** The number of incoming QoS 2 messages for which the publisher had not yet sent PUBREL. */
-  unreleased = 0;
-  readonly #messages = new Map<bigint, SavedMessage>();
+  /** The positions of the chunks that were skipped because their content is damaged. */
+  readonly skipped = new Set<number>();
+  readonly #file: DatabaseFile;
+  /** mosquitto's id of each message, and the message's position in the file. */
+  #ids = new BigUint64Array(0);
+  #positions = new Float64Array(0);
 
   /**
-   * Reads and parses the database file.
-   * @throws Error if the file is unreadable, damaged or in an unsupported format
+   * Opens the database file and reads everything except the messages.
+   * @throws Error if the file is unreadable or in an unsupported format
    */
   constructor(path: string) {
-    const { isFile, size } = Deno.statSync(path);
-    if (!isFile || size > LARGEST_BYTES) throw new Error("it is no plain file of at most 2GiB");
-    const read = Deno.readFileSync(path);
-    const bytes = Buffer.from(read.buffer, read.byteOffset, read.length);
-    if (bytes.toString("latin1", 0, MAGIC.length) !== MAGIC || bytes.length < VERSION_AT + 4) {
-      throw new Error("it is no database of mosquitto");
-    }
-    const version = bytes.readUInt32BE(VERSION_AT);
-    if (version !== 5 && version !== 6) {
-      throw new Error(`it is in format ${version}, not in that of mosquitto 1.6 to 2.1`);
-    }
-    for (let at = VERSION_AT + 4; at < bytes.length;) {
-      try {
-        const [chunk] = pieces(bytes, at + 8, [bytes.readUInt32BE(at + 4)]);
-        this.#take(bytes.readUInt32BE(at), chunk, version);
-        at += 8 + chunk.length;
-      } catch (error) {
-        if (!(error instanceof RangeError || error instanceof MalformedPacket)) throw error;
-        throw new Error(`it is cut or damaged at byte ${at}`);
-      }
+    this.#file = new DatabaseFile(path);
+    try {
+      this.#index();
+      this.#each(Chunk.Client, (chunk) => this.#client(chunk));
+      this.#each(Chunk.Subscription, (chunk) => this.#subscription(chunk));
+      this.#each(Chunk.Delivery, (chunk) => this.#delivery(chunk));
+      this.#each(Chunk.Retained, (chunk) => {
+        const message = this.#numberOf(chunk);
+        if (message !== undefined) this.retained.push(message);
+      });
+      this.retained.sort((a, b) => this.#positions[a] - this.#positions[b]);
+    } catch (error) {
+      this.#file[Symbol.dispose]();
+      throw error;
     }
   }
 
-  #take(type: number, chunk: Buffer, version: number): void {
-    if (type === Chunk.Message) this.#messages.set(chunk.readBigUInt64LE(0), message(chunk));
-    else if (type === Chunk.Client) this.#client(chunk, version);
-    else if (type === Chunk.Subscription) this.#subscription(chunk);
-    else if (type === Chunk.Delivery || type === Chunk.Retained) {
-      // mosquitto does not save its own $SYS messages, but it sometimes saves references to them.
-      const saved = this.#messages.get(chunk.readBigUInt64LE(0));
-      if (saved === undefined) return;
-      if (type === Chunk.Delivery) this.#delivery(chunk, saved);
-      else this.retained.push({ ...saved, retain: true });
+  get messageCount(): number {
+    return this.#ids.length;
+  }
+
+  /** The position after which the file cannot be read, or undefined if the file is whole. */
+  get damagedAt(): number | undefined {
+    return this.#file.damagedAt;
+  }
+
+  /** Reads one message from the file. Returns undefined if the message's chunk is damaged. */
+  message(number: MessageNumber): SavedMessage | undefined {
+    return this.#parsed(this.#positions[number], savedMessage);
+  }
+
+  [Symbol.dispose](): void {
+    this.#file[Symbol.dispose]();
+  }
+
+  /** Numbers the messages by their ids, which mosquitto assigns in ascending order. */
+  #index(): void {
+    const file = this.#file;
+    const withId = () =>
+      file.positions(Chunk.Message).filter((at) => this.#parsed(at, idOf, 8) !== undefined);
+    const count = withId().reduce((sum) => sum + 1, 0);
+    this.#ids = new BigUint64Array(count);
+    this.#positions = new Float64Array(count);
+    withId().forEach((at, i) => this.#ids[i] = idOf(file.chunk(at, 8)));
+    this.#ids.sort();
+    for (const at of withId()) this.#positions[this.#numberOf(file.chunk(at, 8))!] = at;
+  }
+
+  /**
+   * Returns the number of the message whose id is at the start of `chunk`. Returns undefined if the
+   * file lacks the message. mosquitto does not save its own $SYS messages, but it sometimes saves
+   * references to them.
+   */
+  #numberOf(chunk: Buffer): MessageNumber | undefined {
+    const id = idOf(chunk);
+    let [low, high] = [0, this.#ids.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#ids[middle] < id) low = middle + 1;
+      else high = middle;
+    }
+    return this.#ids[low] === id ? low : undefined;
+  }
+
+  #each(type: number, take: (chunk: Buffer) => void): void {
+    for (const at of this.#file.positions(type)) this.#parsed(at, take);
+  }
+
+  #parsed<T>(at: number, parse: (chunk: Buffer) => T, most?: number): T | undefined {
+    const chunk = this.#file.chunk(at, most);
+    try {
+      return parse(chunk);
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error;
+      this.skipped.add(at);
     }
   }
 
-  #client(chunk: Buffer, version: number): void {
-    const [port, userBytes] = [16, 18].map((at) => version === 5 ? 0 : chunk.readUInt16BE(at));
+  #client(chunk: Buffer): void {
+    const old = this.#file.version === 5;
+    const [port, userBytes] = [16, 18].map((at) => old ? 0 : chunk.readUInt16BE(at));
     const [clientId, user] = lastTexts(chunk, chunk.readUInt16BE(14), userBytes);
-    const expiresAt = Number(chunk.readBigInt64LE(0));
-    const expiry = chunk.readUInt32BE(8);
     this.sessions.set(clientId, {
       clientId,
       user,
       port,
-      expiry,
-      expiresAt,
+      expiry: chunk.readUInt32BE(8),
+      expiresAt: Number(chunk.readBigInt64LE(0)),
       subscriptions: [],
       waiting: [],
+      exchanges: [],
     });
   }
 
@@ -128,46 +187,29 @@ export class SavedState {
     });
   }
 
-  #delivery(chunk: Buffer, saved: SavedMessage): void {
+  #delivery(chunk: Buffer): void {
     const [clientId] = pieces(chunk, 16, [chunk.readUInt16BE(10)]);
     const [state, retainAndDup, outbound] = chunk.subarray(13, 16);
-    if (!outbound) this.unreleased++;
-    else if (!RECEIVED_STATES.includes(state)) {
-      this.sessions.get(`${clientId}`)?.waiting.push({
-        ...saved,
-        qos: qosAt(chunk, 12),
-        retain: retainAndDup >> 4 !== 0,
-      });
-    }
+    const session = this.sessions.get(`${clientId}`);
+    const message = this.#numberOf(chunk);
+    if (session === undefined || message === undefined) return;
+    const entry = queued(message, qosAt(chunk, 12), retainAndDup >> 4 !== 0);
+    const stage = !outbound
+      ? "unreleased"
+      : RECEIVED_STATES.includes(state)
+      ? "received"
+      : SENT_STATES.includes(state)
+      ? "sent"
+      : undefined;
+    const packetId = chunk.readUInt16BE(8);
+    if (stage === undefined) session.waiting.push(entry);
+    else if (packetId === 0) throw new RangeError("a packet identifier is 0");
+    else session.exchanges.push({ entry, packetId, stage });
   }
 }
 
-function message(chunk: Buffer): SavedMessage {
-  const lengths = [...[22, 24, 26].map((at) => chunk.readUInt16BE(at)), chunk.readUInt32BE(16)];
-  const [publisher, _user, topic, payload, rest] = pieces(chunk, 32, lengths);
-  const reader = new PacketReader();
-  reader.bytes = new Uint8Array(rest);
-  reader.end = rest.length;
-  return {
-    topic: `${topic}`,
-    payload: new Uint8Array(payload),
-    qos: qosAt(chunk, 30),
-    retain: chunk[31] !== 0,
-    publisher: `${publisher}`,
-    expiresAt: Number(chunk.readBigInt64LE(8)),
-    properties: rest.length === 0 ? {} : readProperties(reader, Section.Publish),
-  };
-}
-
-/**
- * Splits the bytes from offset `at` into pieces of the given lengths. The remaining bytes are
- * returned as one more piece.
- */
-function pieces(bytes: Buffer, at: number, lengths: readonly number[]): Buffer[] {
-  if (at < 0 || lengths.reduce((sum, length) => sum + length, at) > bytes.length) {
-    throw new RangeError("a length reaches beyond its chunk");
-  }
-  return [...lengths.map((length) => bytes.subarray(at, at += length)), bytes.subarray(at)];
+function idOf(chunk: Buffer): bigint {
+  return chunk.readBigUInt64LE(0);
 }
 
 /**
@@ -179,9 +221,4 @@ function pieces(bytes: Buffer, at: number, lengths: readonly number[]): Buffer[]
  */
 function lastTexts(chunk: Buffer, first: number, second: number): string[] {
   return pieces(chunk, chunk.length - first - second, [first, second]).map(String);
-}
-
-function qosAt(chunk: Buffer, at: number): QoS {
-  if (chunk.readUInt8(at) > 2) throw new RangeError("a QoS is above 2");
-  return chunk[at] as QoS;
 }

@@ -80,6 +80,10 @@ export class Section {
 const OPENS_DEFAULT =
   /^(port|bind_address|ca(file|path)|certfile|password_file|psk_hint|mount_point)$/;
 
+/** Matches the lines of a listener that never let in a client who could not get in without them. */
+const RESTRICTS =
+  /^(ca(file|path)|(cert|key|crl)file|tls_version|acl_file|max_(qos|connections)|socket_domain|accept_protocol_versions|websockets_origin|require_certificate (true|1)|(listener_)?allow_(anonymous|zero_length_clientid) (false|0))(\s|$)/;
+
 export class Installation {
   readonly broker: Section;
   readonly listeners: Section[] = [];
@@ -90,10 +94,18 @@ export class Installation {
    */
   readonly defaultListener: Section;
   /**
-   * True if no listener is configured. mosquitto then listens only on loopback and allows anonymous
-   * clients.
+   * True if mosquitto.conf has none of `listener`, `port` and `bind_address`. mosquitto 2.0.20 and
+   * later then listen only on loopback.
    */
   readonly localOnly: boolean;
+  /** True if nothing configures a listener. mosquitto then allows anonymous clients by default. */
+  readonly anonymousByDefault: boolean;
+  /** The listeners that mosquitto 2.0 and 2.1 configure so differently that neither is translated. */
+  readonly ambiguous = new Set<Section>();
+  /** The `port` or `bind_address` line that was read after the last `listener` line, if any. */
+  #defaultLine: Remark | undefined;
+  /** The lines that mosquitto 2.0 applies to `listener`, and 2.1 applies to the default listener. */
+  readonly #disputed: { readonly line: Remark; readonly listener: Section }[] = [];
   /**
    * True if a file that mosquitto.conf includes could not be read. The import may then miss access
    * restrictions from that file.
@@ -115,8 +127,18 @@ export class Installation {
     this.broker = new Section(top, move);
     this.defaultListener = new Section(top, move);
     for (const line of linesOf(readText(move.source), move.source)) this.#take(line, false);
-    const opens = this.defaultListener.lines.some(({ key }) => OPENS_DEFAULT.test(key));
-    this.localOnly = !opens && this.listeners.length === 0;
+    for (const { line, listener } of this.#disputed) this.#settle(line, listener);
+    const { lines } = this.defaultListener;
+    const opens = lines.find(({ key }) => OPENS_DEFAULT.test(key));
+    this.anonymousByDefault = !opens && this.listeners.length === 0;
+    this.localOnly = this.listeners.length === 0 &&
+      !lines.some(({ key }) => key === "port" || key === "bind_address");
+    if (opens && this.localOnly) {
+      move.note(
+        opens,
+        "stands without a listener: mosquitto 2.0.11 then listens on all interfaces and 2.0.20 on loopback, so the address is 127.0.0.1; write another address to let other machines in",
+      );
+    }
     if (opens || this.localOnly) this.listeners.push(this.defaultListener);
     else {
       for (const line of this.defaultListener.lines) {
@@ -154,7 +176,10 @@ export class Installation {
       const shown = { ...line, key: line.key.replace(/(?<=[=:]).+/, "...") };
       return move.note(shown, `is no key of mosquitto and is passed over; ${remedy}`);
     }
-    if (name === "listener") return void this.listeners.push(new Section(line, move));
+    if (name === "listener") {
+      this.#defaultLine = undefined;
+      return void this.listeners.push(new Section(line, move));
+    }
     if (name === "connection") return void this.bridges.push(new Section(line, move));
     if (line.value === "") return move.note(line, "has no value and is passed over; write one");
     if (key.advice !== undefined && line.value !== key.unless) move.note(line, key.advice);
@@ -168,14 +193,40 @@ export class Installation {
         : this.#open(name === "plugin" ? "security" : "broker", line);
       this.plugins.push({ options: new Section(line, move), owner });
     } else {
-      const section = name === "port" || name === "bind_address"
-        ? this.defaultListener
-        : this.#open(key.scope, line);
+      const ofDefault = name === "port" || name === "bind_address";
+      if (ofDefault) this.#defaultLine = line;
+      const section = ofDefault ? this.defaultListener : this.#open(key.scope, line);
+      if (this.#defaultLine?.file === line.file && this.listeners.includes(section!)) {
+        this.#disputed.push({ line, listener: section! });
+      }
       if (section !== undefined) section.lines.push(line);
       else {move.note(
           line,
           `stands before any ${key.scope} of its file and is passed over; move it below one`,
         );}
+    }
+  }
+
+  /**
+   * Takes the stricter reading of a line that stands below both a `listener` line and a later `port`
+   * line. A line that only restricts clients applies to both listeners. Any other line that decides
+   * about access leaves both listeners out.
+   */
+  #settle(line: Remark, listener: Section): void {
+    const key = keyName(line.key);
+    const both = [listener, this.defaultListener];
+    const differ =
+      "belongs to the listener above in mosquitto 2.0, and to port or bind_address in 2.1";
+    const remedy = "replace port and bind_address by a listener line";
+    const repeated = listener.all(key).length > 1 || this.defaultListener.get(key) !== undefined;
+    if (!repeated && RESTRICTS.test(`${key} ${line.value}`)) {
+      this.defaultListener.lines.push(line);
+      this.move.note(line, `${differ}, so it holds for both; ${remedy}`);
+    } else if (key === "protocol" || KEYS.get(key)?.advice !== undefined) {
+      this.move.note(line, `${differ}, and is read as in 2.0; ${remedy}`);
+    } else {
+      for (const section of both) this.ambiguous.add(section);
+      this.move.note(line, `${differ}, so both listeners are left out; ${remedy}`);
     }
   }
 

@@ -21,7 +21,12 @@ const PSK = "needs pre-shared keys, which TLS does not offer here; use certifica
 const ADVICE: readonly (readonly [names: string, advice: string, unless?: string])[] = [
   [
     "max_queued_messages",
-    "counts messages, and sessions are bounded in bytes here; see limits.session_queue_bytes",
+    "becomes a size in bytes, and a full queue drops its oldest message instead of the newest; see limits.session_queue_bytes",
+  ],
+  [
+    "max_queued_bytes",
+    "is doubled, since topics count too, and a full queue drops its oldest message instead of the newest; see limits.session_queue_bytes",
+    "0",
   ],
   [
     "max_inflight_messages max_inflight_bytes",
@@ -74,11 +79,6 @@ const ADVICE: readonly (readonly [names: string, advice: string, unless?: string
     NEEDLESS,
   ],
   ["psk_file", PSK],
-  [
-    "allow_zero_length_clientid",
-    "is always true; client_ids in acl.yaml can demand a pattern",
-    "true",
-  ],
   [
     "auto_id_prefix listener_auto_id_prefix",
     "is always auto-; let clients that need another id send it",

@@ -5,9 +5,8 @@
 import { dirname, resolve } from "node:path/posix";
 import { type Address, addressFault, clash, parseAddress } from "../config/address.ts";
 import { originFault } from "../config/table/listeners.ts";
-import { TlsFiles } from "../listeners/tls_files.ts";
-import { readNamedFile } from "../platform/files.ts";
 import type { Installation, Section } from "./installation.ts";
+import { LEFT_OUT, translateTls } from "./listener_tls.ts";
 import { freeName, type MosquittoImport, type Remark } from "./move.ts";
 import { Passwords } from "./passwords.ts";
 
@@ -27,7 +26,11 @@ export interface MosquittoListener {
   readonly named: boolean;
 }
 
-const LEFT_OUT = "the listener is left out";
+/**
+ * Matches the usual names of network interfaces. A WebSocket listener of mosquitto 2.0 accepts such
+ * a name in place of a host.
+ */
+const INTERFACE = /^(lo|(eth|wlan|br|tun|tap|wg|docker|usb|ppp)\d+|(en|wl)[ops]\d\w*)$/;
 
 const UNSERVED: Readonly<Record<string, string>> = {
   psk_hint: "give its clients certificates or passwords",
@@ -70,6 +73,7 @@ export class Listeners {
   }
 
   #add(section: Section): void {
+    if (this.installation.ambiguous.has(section)) return;
     const unserved = Object.entries(UNSERVED).filter(([key]) => section.get(key));
     for (const [key, remedy] of unserved) {
       section.note(key, `has no counterpart: ${LEFT_OUT}; ${remedy}`);
@@ -94,14 +98,15 @@ export class Listeners {
         `is a socket with TLS or WebSocket: ${LEFT_OUT}; use a port`,
       );
     }
-    const tls = encrypted ? this.#tls(section, name) : undefined;
+    const tls = encrypted ? translateTls(section, name, this.move) : undefined;
     if (unserved.length > 0 || (encrypted && tls === undefined)) return;
-    const users = this.#users(section, tls?.client_ca_file !== undefined);
+    const users = this.#users(section, tls?.client_ca_file !== undefined, !!tls?.name_from);
+    const pages = kind === "ws" && this.#pages(section);
     this.all.push({
       section,
       name,
       kind,
-      keys: { name, ...where, tls, ...users, ...kind === "ws" && this.#pages(section) },
+      keys: { name, ...where, tls, ...users, ...this.#connectRules(section), ...pages },
       aclFile: this.#file(section, "acl_file"),
       rulesUnknown: this.installation.incomplete ||
         this.installation.pluginsOf(section).some(mayRule),
@@ -109,7 +114,7 @@ export class Listeners {
     });
   }
 
-  #where(section: Section): { address: string } | { path: string } | undefined {
+  #where(section: Section): { address: string; ipv6_only?: true } | { path: string } | undefined {
     const { move, installation } = this;
     const [port, written] = section === installation.defaultListener
       ? [`${section.number("port") ?? 1883}`, section.get("bind_address")?.value.split(/\s/)[0]]
@@ -117,7 +122,7 @@ export class Listeners {
     if (port === "0" && written !== undefined) {
       return { path: resolve(dirname(move.source), written) };
     }
-    const host = written ?? this.#host(section);
+    const host = this.#host(section, written);
     const address = `${host.includes(":") ? `[${host}]` : host}:${port}`;
     if (port === "0" || addressFault(address) !== undefined) {
       return move.note(
@@ -132,95 +137,65 @@ export class Listeners {
       );
     }
     this.#addresses.push(parseAddress(address));
-    return { address };
+    // mosquitto never serves IPv4 on an IPv6 socket.
+    return /^[0:]+$/.test(host) && host.includes(":") ? { address, ipv6_only: true } : { address };
   }
 
-  #host(section: Section): string {
-    const device = section.get("bind_interface")?.value;
-    if (device !== undefined) {
-      const host = Deno.networkInterfaces().find(({ name, family }) =>
-        name === device && family === "IPv4"
-      )?.address ?? "127.0.0.1";
-      section.note(
-        "bind_interface",
-        `has no counterpart, so the address is ${host}; write the one that the interface always has`,
-      );
-      return host;
-    }
-    if (this.installation.localOnly) return "127.0.0.1";
+  /** Returns the host to listen on. `written` is the host that mosquitto.conf names, if any. */
+  #host(section: Section, written: string | undefined): string {
     const domain = section.word("socket_domain", "ipv4", "ipv6");
-    if (domain === "ipv6") {
-      section.note("socket_domain", "does not keep IPv4 out here; write an IPv6 address for that");
+    const interfaces = Deno.networkInterfaces();
+    const isDevice = written !== undefined &&
+      (INTERFACE.test(written) || interfaces.some(({ name }) => name === written));
+    const line = section.get("bind_interface");
+    const device = line?.value.split(/\s/)[0] ?? (isDevice ? written : undefined);
+    if (device === undefined) {
+      if (written === "localhost" && domain) return domain === "ipv4" ? "127.0.0.1" : "::1";
+      if (written !== undefined) return written;
+      if (this.installation.localOnly) return "127.0.0.1";
+      return domain === undefined ? "" : domain === "ipv4" ? "0.0.0.0" : "::";
     }
-    return domain === "ipv4" ? "0.0.0.0" : "";
-  }
-
-  #tls(section: Section, name: string) {
-    const { move } = this;
-    const [cert, key, file, folder, list] = ["certfile", "keyfile", "cafile", "capath", "crlfile"]
-      .map((each) => section.get(each));
-    const requireCertificate = section.flag("require_certificate") === true;
-    if (cert === undefined || key === undefined || (requireCertificate && !file && !folder)) {
-      return move.note(
-        section.head,
-        `lacks one of certfile, keyfile and cafile: ${LEFT_OUT}; write what is missing`,
-      );
-    }
-    const clientCaFile = requireCertificate
-      ? move.authorities(name, file, folder, LEFT_OUT)
-      : undefined;
-    if (requireCertificate && clientCaFile === undefined) return undefined;
-    const version = section.word("tls_version", "tlsv1.3", "tlsv1.2", "tlsv1.1", "tlsv1");
-    if (version === "tlsv1.1" || version === "tlsv1") {
-      section.note("tls_version", "is at least 1.2 here; end TLS for older devices in a proxy");
-    }
-    const minVersion = version === "tlsv1.3" ? "1.3" : "1.2";
-    const [certFile, keyFile] = [move.path(cert), move.path(key)];
-    const crlFile = requireCertificate && list ? move.path(list) : undefined;
-    const { faults } = new TlsFiles(
-      { certFile, keyFile, clientCaFile, crlFile, minVersion, requireCertificate },
-      (path) =>
-        move.files.has(path) ? new TextEncoder().encode(move.files.get(path)) : readNamedFile(path),
+    // If the line has a host too, the interface outranks it. A loopback host is stricter and stays.
+    if (written !== undefined && /^(127\.[\d.]+|::1|localhost)$/.test(written)) return written;
+    const six = domain === "ipv6" || written?.includes(":");
+    const own = interfaces.filter(({ name, family, address }) =>
+      name === device && family === (six ? "IPv6" : "IPv4") && !address.startsWith("fe80")
+    ).map(({ address }) => address);
+    const host = own.find((address) => address === written) ?? own[0] ??
+      (six ? "::1" : "127.0.0.1");
+    this.move.note(
+      line ?? section.head,
+      `names an interface, which has no counterpart, so the address is ${host}; write the one that the interface always has`,
     );
-    const lines = {
-      cert_file: cert,
-      chain_file: file ?? folder,
-      key_file: key,
-      client_ca_file: file ?? folder,
-      crl_file: list,
-    };
-    for (const fault of faults) {
-      move.note(lines[fault.key]!, `cannot be used and ${LEFT_OUT}: ${fault.file} ${fault.says}`);
-    }
-    if (faults.length > 0) return undefined;
+    return host;
+  }
+
+  /** Returns the keys that restrict the client id and the MQTT version of a CONNECT. */
+  #connectRules(section: Section) {
+    const { installation } = this;
+    const emptyIds = installation.security(section).flag("allow_zero_length_clientid");
+    const levels = section.get("accept_protocol_versions")?.value.replace(/#.*/, "").match(
+      /[345]/g,
+    );
     return {
-      cert_file: certFile,
-      key_file: keyFile,
-      min_version: minVersion,
-      client_ca_file: clientCaFile,
-      crl_file: crlFile,
+      client_id_from_user: section.flag("use_username_as_clientid") || undefined,
+      require_client_id: emptyIds === false || undefined,
+      client_id_prefix: installation.broker.get("clientid_prefixes")?.value,
+      protocol_versions: levels?.map((level) => ["3.1", "3.1.1", "5"][Number(level) - 3]),
     };
   }
 
-  #users(section: Section, certified: boolean) {
+  /**
+   * Returns the keys that decide who may log in.
+   * @param certified true if every client needs a certificate
+   * @param named true if the certificate gives the user name
+   */
+  #users(section: Section, certified: boolean, named: boolean) {
     const { installation } = this;
-    const idIsName = section.flag("use_username_as_clientid");
-    if (idIsName) {
-      section.note(
-        "use_username_as_clientid",
-        "has no counterpart: clients keep their own ids, and %c is written as %u; let each send its user name as its id",
-      );
-    }
-    if (certified && section.flag("use_identity_as_username")) return { allow_anonymous: false };
-    if (certified && section.flag("use_subject_as_username")) {
-      section.note(
-        "use_subject_as_username",
-        "has no counterpart: the Common Name alone is the user; rename the users of acl.yaml",
-      );
-      return { allow_anonymous: false };
-    }
-    const anonymous = !idIsName && (section.flag("listener_allow_anonymous") ??
-      installation.security(section).flag("allow_anonymous") ?? installation.localOnly);
+    if (named) return { allow_anonymous: false };
+    const anonymous = !section.flag("use_username_as_clientid") &&
+      (section.flag("listener_allow_anonymous") ??
+        installation.security(section).flag("allow_anonymous") ?? installation.anonymousByDefault);
     const original = this.#file(section, "password_file");
     const copy = original === undefined && anonymous ? undefined : this.#passwords.copy(original);
     if (original === undefined && !anonymous) {

@@ -31,9 +31,15 @@ export function readText(path: string): string {
   return new TextDecoder().decode(readNamedFile(path));
 }
 
+function noteText(at: Remark, says: string): string {
+  return plain(`${at.file}:${at.line}: ${at.key.slice(0, 80)} ${says}`);
+}
+
 export class MosquittoImport {
   /** The text of each file to write, by path. */
   readonly files = new Map<string, string>();
+  /** True if mosquitto has a database, and the import could not read all of it. */
+  databaseIncomplete = false;
   readonly #notes = new Map<string, Remark>();
 
   /**
@@ -47,7 +53,11 @@ export class MosquittoImport {
    * shows the line's key but not its value, which may be a password.
    */
   note(at: Remark, says: string): undefined {
-    this.#notes.set(plain(`${at.file}:${at.line}: ${at.key.slice(0, 80)} ${says}`), at);
+    this.#notes.set(noteText(at, says), at);
+  }
+
+  hasNote(at: Remark, says: string): boolean {
+    return this.#notes.has(noteText(at, says));
   }
 
   /**

@@ -9,6 +9,9 @@ import type { Section } from "./installation.ts";
 import type { MosquittoListener } from "./listeners.ts";
 import { freeName, type MosquittoImport } from "./move.ts";
 
+/** The filters for the topics of the clouds. They begin with `$`, so `#` does not match them. */
+const CLOUD_FILTERS = ["$aws/#", "$iothub/#", "$dps/#"];
+
 export class TranslatedAcl {
   /**
    * True if the mosquitto configuration restricted what any client could do. If false, the import
@@ -30,6 +33,14 @@ export class TranslatedAcl {
     private readonly systemTopics: boolean,
   ) {
     const all = new Map(listeners.map((listener) => [listener.name, this.#assign(listener)]));
+    for (const { section } of this.restricted ? listeners.filter(isOpen) : []) {
+      move.note(
+        section.head,
+        `has no ACL file, but acl.yaml is in force, and # matches no topic that begins with $; add a rule to the role everything for such topics other than ${
+          CLOUD_FILTERS.join(", ")
+        }`,
+      );
+    }
     const [first] = all.values();
     const alike = new Set(
       all.values().map((each) => JSON.stringify([each.anonymous, ...each.users])),
@@ -43,11 +54,10 @@ export class TranslatedAcl {
   }
 
   #assign(listener: MosquittoListener) {
-    const { aclFile, section, rulesUnknown } = listener;
+    const { aclFile, section } = listener;
     const features = this.#deniedFeatures(section);
-    const prefix = this.broker.get("clientid_prefixes")?.value;
-    const open = aclFile === undefined && !rulesUnknown;
-    this.restricted ||= !open || features.length > 0 || prefix !== undefined;
+    const open = isOpen(listener);
+    this.restricted ||= !open || features.length > 0;
     const file = aclFile &&
       this.move.read(
         aclFile,
@@ -60,10 +70,7 @@ export class TranslatedAcl {
         "checks no password, and a name that is only typed counts for nothing here: its clients have the roles of anonymous; give it a password_file",
       );
     }
-    const idIsName = section.flag("use_username_as_clientid");
-    const patterns = (file?.patterns ?? []).map((line) =>
-      idIsName ? { ...line, filter: line.filter.replaceAll("%c", "%u") } : line
-    );
+    const patterns = file?.patterns ?? [];
     const denials = patterns.filter(({ deny }) => deny);
     const common = [
       ...open
@@ -72,18 +79,17 @@ export class TranslatedAcl {
       ...features,
     ];
     const entry = (role: string, user: string, own: readonly AclLine[] = []) => {
-      const roles = [
+      return [
         ...this.#role(role, own.map(ruleOf)),
         ...common,
         ...this.#role("denied", denials.flatMap((line) => this.#denial(line, user, own))),
       ];
-      return prefix === undefined ? roles : { roles, client_ids: `${prefix}*` };
     };
     const users = new Map(
       [...file?.users ?? []].map(([user, own]) => [user, entry(`user-${user}`, user, own)]),
     );
     return {
-      users: users.set("*", entry("", "")),
+      users: users.set("*", entry("others", "", file?.unnamed.filter(({ deny }) => deny))),
       anonymous: entry("anonymous", "", file?.anonymous),
     };
   }
@@ -117,7 +123,7 @@ export class TranslatedAcl {
 
   #everything(): string[] {
     return this.#role("everything", [
-      { topic: "#", allow: ["read", "write"] },
+      ...["#", ...CLOUD_FILTERS].map((topic) => ({ topic, allow: ["read", "write"] })),
       ...this.systemTopics ? [{ topic: "$SYS/#", allow: ["read"] }] : [],
     ]);
   }
@@ -147,6 +153,11 @@ export class TranslatedAcl {
     this.#roles.set(name, rules);
     return [name];
   }
+}
+
+/** Returns true if the clients of a mosquitto listener could use every topic. */
+function isOpen({ aclFile, rulesUnknown }: MosquittoListener): boolean {
+  return aclFile === undefined && !rulesUnknown;
 }
 
 function ruleOf({ filter, deny, verbs }: AclLine): object {

@@ -5,7 +5,6 @@ import { plain } from "../config/finding.ts";
 import { writeSize } from "../config/units.ts";
 import { seconds, SESSION_EXPIRY, translateBridges } from "./bridges.ts";
 import type { ImportedState } from "./carry_over.ts";
-import type { SavedMessage } from "./database.ts";
 import type { Installation, Section } from "./installation.ts";
 import { Listeners, type MosquittoListener } from "./listeners.ts";
 import type { MosquittoImport } from "./move.ts";
@@ -18,6 +17,16 @@ const MIB = 1024 * KIB;
 
 /** The message size limit to use if mosquitto had none. saguin always needs a limit. */
 const MESSAGE_BYTES = 16 * MIB;
+
+/** The size of a session's queue if mosquitto's queues had no limit. saguin always needs a limit. */
+const UNLIMITED_QUEUE_BYTES = 1024 * MIB;
+
+/** The message size that is assumed when mosquitto's count of queued messages becomes bytes. */
+const QUEUED_MESSAGE_BYTES = 16 * KIB;
+
+/** saguin's default limits of a topic and a client id. Longer imported ones raise the limits. */
+const TOPIC_BYTES = KIB;
+const CLIENT_ID_BYTES = 256;
 
 const UNIT_SECONDS = { s: 1, h: 3_600, d: 86_400, w: 604_800, m: 2_592_000, y: 31_536_000 };
 
@@ -43,7 +52,7 @@ export function translate(
         "mosquitto restricted nobody, so this file is not in force until broker.mqtt.acl_file names it.",
       ],
       "As at mosquitto, a filter delivers what its client may read, and any user may take over any",
-      "client id. Remove shared_client_ids to keep users out of each other's sessions.",
+      "client id that its listener admits. Remove shared_client_ids to keep users out of each other's sessions.",
       "A channel that you add needs channel: rules; topic: rules grant only topics without one.",
     ]),
   );
@@ -56,7 +65,6 @@ export function translate(
       mqtt: {
         listen: new Map([...byKind].map(([kind, all]) => [kind, all.map(({ keys }) => keys)])),
         acl_file: permissions.restricted ? aclFile : undefined,
-        min_protocol_version: oldestProtocol(listeners),
         sys_interval: seconds(sysInterval),
       },
       limits: limits(broker, listeners, carried),
@@ -73,7 +81,7 @@ export function translate(
     "saguin.yaml",
     yamlText(document, [
       `Made from ${plain(move.source)}.`,
-      "Messages and sessions have limits here, also where mosquitto had none.",
+      "Messages, topics, client ids and sessions have limits here, also where mosquitto had none.",
       "The retention is that of channels, when you add some; retained messages stay.",
       ...move.notes,
     ]),
@@ -96,26 +104,47 @@ function limits(
     broker.bound("max_packet_size") ?? Infinity,
     (payload ?? Infinity) + KIB,
   );
-  const message = written === Infinity ? MESSAGE_BYTES : Math.min(written, 256 * MIB);
+  const largest = carried?.largest ?? { message: 0, topic: 0, clientId: 0, queue: 0 };
+  const message = written === Infinity
+    ? Math.min(Math.max(MESSAGE_BYTES, largest.message + KIB), 256 * MIB)
+    : Math.min(written, 256 * MIB);
   // The session queue must hold twice the largest imported backlog. Otherwise the next message
   // would evict imported messages.
-  const waiting = (carried?.sessions ?? []).reduce(
-    (most, { waiting }) => Math.max(most, bytesOf(waiting)),
-    0,
-  );
-  const asked = broker.bound("max_queued_bytes") ??
-    (broker.bound("max_queued_messages", MIB) ?? KIB) * KIB;
+  const queue = Math.max(queueBytes(broker, message), message, 2 * largest.queue);
   return {
     max_message_size: writeSize(message),
-    session_queue_bytes: writeSize(Math.ceil(Math.max(asked, message, 2 * waiting) / MIB) * MIB),
+    max_topic_length: largest.topic > TOPIC_BYTES ? largest.topic : undefined,
+    max_client_id_length: largest.clientId > CLIENT_ID_BYTES ? largest.clientId : undefined,
+    session_queue_bytes: writeSize(Math.ceil(queue / MIB) * MIB),
     max_session_expiry: sessionExpiry(broker) ?? SESSION_EXPIRY,
-    max_keepalive: seconds(broker.bound("max_keepalive", 65_535)),
+    max_keepalive: seconds(keepAlive(broker)),
     max_connections: connections(broker, listeners),
   };
 }
 
-function bytesOf(messages: readonly SavedMessage[]): number {
-  return messages.reduce((sum, { topic, payload }) => sum + topic.length + payload.length + KIB, 0);
+/**
+ * Converts mosquitto's two limits of a session's queue to one size in bytes. For each limit, 0 means
+ * that there is no limit.
+ */
+function queueBytes(broker: Section, messageBytes: number): number {
+  const count = broker.get("max_queued_messages")
+    ? broker.bound("max_queued_messages") ?? Infinity
+    : 1_000;
+  const bytes = broker.bound("max_queued_bytes", Number.MAX_SAFE_INTEGER) ?? Infinity;
+  // mosquitto counts only the payloads, and saguin also counts topics and its own overhead.
+  const both = Math.min(count * Math.min(messageBytes, QUEUED_MESSAGE_BYTES), 2 * bytes);
+  return bytes === Infinity ? Math.min(both, UNLIMITED_QUEUE_BYTES) : both;
+}
+
+function keepAlive(broker: Section): number | undefined {
+  const most = broker.bound("max_keepalive", 65_535);
+  if (most !== undefined && most < 65_535) {
+    broker.note(
+      "max_keepalive",
+      "holds for MQTT 5 clients only, and older clients keep their own Keep Alive; write protocol_versions: [5] to refuse them",
+    );
+  }
+  return most;
 }
 
 function connections(broker: Section, listeners: readonly MosquittoListener[]): number | undefined {
@@ -153,22 +182,6 @@ function logLevel(broker: Section): string {
     return "info";
   }
   return types.includes("warning") ? "warn" : "error";
-}
-
-function oldestProtocol(listeners: readonly MosquittoListener[]): string | undefined {
-  const key = "accept_protocol_versions";
-  const accepted = listeners.map(({ section }) =>
-    section.get(key)?.value.match(/[345]/g)?.sort().join("") ?? "345"
-  );
-  const oldest = Math.min(...accepted.map((levels) => Number(levels[0])));
-  for (const [i, { section }] of listeners.entries()) {
-    if (accepted[i] === "345".slice(oldest - 3)) continue;
-    section.note(
-      key,
-      "is one oldest version for all listeners here; see broker.mqtt.min_protocol_version",
-    );
-  }
-  return [undefined, "3.1.1", "5"][oldest - 3];
 }
 
 /**

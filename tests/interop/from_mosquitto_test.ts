@@ -1,6 +1,5 @@
 /** The same clients at Debian's mosquitto and at what `--from-mosquitto` makes of its installation. */
 import assert from "node:assert/strict";
-import { SavedState } from "../../src/mosquitto/database.ts";
 import { Installed } from "../mosquitto/installed.ts";
 import { tcpConnection, webSocketClient } from "../mqtt/listeners/clients.ts";
 import { runToEnd } from "../support/broker_process.ts";
@@ -275,8 +274,4 @@ Deno.test("R11 retained messages, sessions and what waits for them come over fro
     ]]);
   }
   await nothingBeforeMarker(back, hub, "zigbee2mqtt/a/set");
-
-  const file = `${installed.directory}/mosquitto.db`;
-  Deno.truncateSync(file, Deno.statSync(file).size - 3);
-  assert.throws(() => new SavedState(file), /cut or damaged/);
 });

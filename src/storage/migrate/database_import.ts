@@ -101,7 +101,11 @@ class NewDatabase {
       "records",
       `channel, offset, topic, ${MESSAGE_COLUMNS}, group_copy, only_for`,
     );
-    this.#insertValue = insert("latest_values", `channel, topic, offset, ${MESSAGE_COLUMNS}`);
+    this.#insertValue = insert(
+      "latest_values",
+      `channel, topic, offset, ${MESSAGE_COLUMNS}`,
+      "REPLACE",
+    );
     this.#insertJob = insert(
       "queue_items",
       `channel, offset, attempts, first_delivered, last_delivered, topic, ${MESSAGE_COLUMNS}`,
