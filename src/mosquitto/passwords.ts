@@ -33,6 +33,7 @@ export class Passwords {
 
   #usable(file: string): string[] {
     const users = new Map<string, string>();
+    const hashes = new Map<string, string>();
     for (const [i, written] of readText(file).split("\n").entries()) {
       const read = readLine(written.trim());
       if (read === undefined) continue;
@@ -42,8 +43,11 @@ export class Passwords {
         continue;
       }
       const hash = readHash(read.hash);
-      const fault = users.has(read.user)
-        ? "repeats an earlier one; check which password is meant"
+      const earlier = hashes.get(read.user) ?? read.hash;
+      hashes.set(read.user, earlier === read.hash ? earlier : "");
+      if (earlier !== read.hash) users.delete(read.user);
+      const fault = earlier !== read.hash
+        ? "repeats a user with another password, and versions of mosquitto differ in which one counts, so neither does; set one with saguin --passwd add"
         : userNameFault(read.user) ?? ("fault" in hash ? hash.fault : undefined);
       if (fault === undefined) users.set(read.user, `${read.user}:${read.hash}\n`);
       else this.move.note(at, `of ${quoted(read.user)} is left out: it ${fault}`);

@@ -1,45 +1,19 @@
 /** The same clients at Debian's mosquitto and at what `--from-mosquitto` makes of its installation. */
 import assert from "node:assert/strict";
 import { Installed } from "../mosquitto/installed.ts";
-import { tcpConnection, webSocketClient } from "../mqtt/listeners/clients.ts";
+import { webSocketClient } from "../mqtt/listeners/clients.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
 import { nothingBeforeMarker, subscribed, taken, takenAll } from "../support/clients.ts";
 import type { ConnectOptions, PublishOptions } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { mosquitto } from "./moving/mosquitto.ts";
 
 const authority = Certified.authority("plant");
 const CERTIFICATES = new Map(
   ["press", "scada", "stolen"].map((name) => [name, authority.issue({ commonName: name })]),
 );
-
-/** Stops in order at the end of its scope, which makes it write its database. */
-async function mosquitto(installed: Installed, file = "mosquitto.conf", port = 1883) {
-  // It reads no byte order mark, and as root it would change to an account that cannot enter here.
-  installed.rewrite(/^(mosquitto.conf|acl|passwd)$/, (text) => text.replace("\ufeff", ""));
-  installed.write("started", `${installed.read(file)}\nuser root\nset_tcp_nodelay true\n`);
-  const child = new Deno.Command("/usr/sbin/mosquitto", {
-    args: ["-c", "started"],
-    cwd: installed.directory,
-    stdout: "null",
-    stderr: "null",
-  }).spawn();
-  let ended = false;
-  const status = child.status.then(() => ended = true);
-  await until("mosquitto to answer", async () => {
-    assert.ok(!ended, "mosquitto does not start");
-    using probe = await tcpConnection(installed.port(port)).then(WireClient.over, () => undefined);
-    await probe?.connect({ clientId: "probe" });
-    return await probe?.expect("connack");
-  });
-  return {
-    async [Symbol.asyncDispose]() {
-      child.kill();
-      await status;
-    },
-  };
-}
 
 /** `who` is `port/user/certificate`, where a user that ends in ! has a wrong password. */
 async function connect(installed: Installed, who: string, options: ConnectOptions = {}) {

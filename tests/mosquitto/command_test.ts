@@ -4,7 +4,7 @@ import { parse } from "yaml";
 import { KEYS } from "../../src/mosquitto/keys.ts";
 import { aclFindings } from "../auth/support.ts";
 import { runToEnd } from "../support/broker_process.ts";
-import { published, subscribed } from "../support/clients.ts";
+import { pinged, published, subscribed } from "../support/clients.ts";
 import { Guarded } from "../support/guarded.ts";
 import { WireClient } from "../support/wire.ts";
 import { Installed } from "./installed.ts";
@@ -64,6 +64,57 @@ listener_allow_anonymous true`,
     undefined,
   ]);
   assert.deepEqual(parse(installed.read("new/acl.yaml")).users.zigbee, ["user-zigbee", "patterns"]);
+});
+
+Deno.test("R10 where versions of mosquitto differ, the stricter reading is taken and named", async () => {
+  const moved = async (text: string) => {
+    using installed = new Installed("house");
+    installed.write("mosquitto.conf", text);
+    const said = await installed.move();
+    return { said, ...parse(installed.read("new/saguin.yaml")).broker };
+  };
+  const local = await moved(
+    "per_listener_settings true\nallow_anonymous true\npassword_file passwd",
+  );
+  assert.equal(local.mqtt.listen.tcp[0].address, "127.0.0.1:1883");
+  assert.match(local.said, /conf:3: password_file .* 2\.0\.20 on loopback/);
+
+  const disputed = await moved(`per_listener_settings true
+listener 1
+allow_anonymous true
+bind_interface lo
+listener 2 0.0.0.0
+port 3
+allow_anonymous true`);
+  assert.deepEqual(disputed.mqtt.listen.tcp.map(({ address }: { address: string }) => address), [
+    "127.0.0.1:1",
+  ]);
+  assert.match(disputed.said, /conf:7: allow_anonymous .* both listeners are left out/);
+});
+
+Deno.test("R10 each listener keeps its MQTT versions, and the user name replaces the client id", async () => {
+  using installed = new Installed("house");
+  installed.write(
+    "mosquitto.conf",
+    `password_file passwd
+max_queued_messages 0
+listener ${installed.port(1883)} 127.0.0.1
+use_username_as_clientid true
+listener ${installed.port(1884)} 127.0.0.1
+accept_protocol_versions 3, 5`,
+  );
+  await installed.move();
+  assert.equal(parse(installed.read("new/saguin.yaml")).broker.limits.session_queue_bytes, "1GiB");
+  await using broker = await installed.start();
+  const as = (userName: string) => ({ userName, password: `${userName}-pw`, clientId: "zigbee" });
+  await assert.rejects(WireClient.connected(installed.port(1884), { ...as("plug"), level: 4 }));
+  using owner = await WireClient.connected(installed.port(1884), as("zigbee"));
+  using guest = await WireClient.connected(broker.port, as("plug"));
+  await pinged(owner);
+  using again = await WireClient.open(broker.port);
+  await again.connect({ ...as("plug"), clientId: "" });
+  assert.equal((await again.expectConnack()).properties.assignedClientId, "plug");
+  await guest.expectClose(0x8e);
 });
 
 Deno.test("R10 a bridge's session outlasts a long outage, as it did at mosquitto", async () => {
