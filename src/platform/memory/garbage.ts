@@ -1,0 +1,37 @@
+/** Runs garbage collections that the runtime would start too late for the memory limit. */
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+
+/** A worker thread collects its garbage when its buffers have grown by this many bytes. */
+const WORKER_BUFFER_BYTES = 16 * 1024 * 1024;
+
+let collect: (() => void) | undefined;
+
+/** Runs a full garbage collection on the calling thread. */
+export function collectGarbage(): void {
+  if (collect === undefined) {
+    // V8 adds the function `gc` only to contexts that are created after the flag is set.
+    setFlagsFromString("--expose-gc");
+    collect = runInNewContext("gc") as () => void;
+  }
+  collect();
+}
+
+/**
+ * Returns a function that a worker thread calls after each request. The function frees the buffers
+ * of finished requests, which an idle thread would otherwise keep until its next large request.
+ */
+export function bufferCollector(): () => void {
+  let kept = 0;
+  let scheduled = false;
+  return () => {
+    if (scheduled || getHeapStatistics().external_memory < kept + WORKER_BUFFER_BYTES) return;
+    scheduled = true;
+    // The current request is garbage only after its handler has returned.
+    setTimeout(() => {
+      collectGarbage();
+      kept = Math.min(getHeapStatistics().external_memory, WORKER_BUFFER_BYTES);
+      scheduled = false;
+    }, 0);
+  };
+}
