@@ -16,6 +16,8 @@ export const ACTION_NAMES = [
   "disconnect-amqp",
   "retry-amqp",
   "purge-amqp",
+  "retry-parked",
+  "skip-parked",
 ] as const;
 
 export type ActionName = typeof ACTION_NAMES[number];

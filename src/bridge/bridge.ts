@@ -31,12 +31,6 @@ const TICK_MS = 1_000;
  */
 const STEADY_MS = 10_000;
 /**
- * The minimum reconnect delay in ms after the peer has sent a message that is too large. The peer
- * resends that message on every connection until an operator removes it, so quick retries are
- * useless.
- */
-const HALTED_MS = 5 * 60_000;
-/**
  * How long shutdown waits for the peer's acknowledgements. Unacknowledged records are sent again
  * after the next start.
  */
@@ -48,8 +42,7 @@ const MOST_REASONS = 8;
 
 /**
  * One configured bridge: an MQTT client connection to another broker (the peer). The bridge
- * reconnects with a growing delay after each failure, and keeps its state across connections. If
- * the peer sends a message that is too large, the bridge is "halted" and retries only rarely.
+ * reconnects with a growing delay after each failure, and keeps its state across connections.
  */
 export class Bridge implements ConnectionEvents {
   readonly deps: BridgeContext;
@@ -60,7 +53,6 @@ export class Bridge implements ConnectionEvents {
   readonly retry: Retry;
   /** The number of connections that the peer has accepted. */
   connections = 0;
-  halted = false;
   /**
    * The time at which the bridge last connected to or disconnected from its peer, in ms on the
    * monotonic clock.
@@ -177,7 +169,6 @@ export class Bridge implements ConnectionEvents {
     if (deps.whyDown === undefined) context.log.info("bridge link up", fields);
     else deps.warn("bridge link up again", { ...fields, down_ms: downMs });
     deps.whyDown = undefined;
-    this.halted = false;
     this.connections++;
     this.#said.clear();
     this.#carriedBefore = deps.sent + deps.received;
@@ -221,29 +212,27 @@ export class Bridge implements ConnectionEvents {
 
   ended({ reason, kind }: ConnectionLoss): void {
     const { deps, deps: { settings, connected } } = this;
-    if (connected) this.#lost(reason);
+    if (connected) this.#lost({ reason, kind });
     if (deps.stopped) return;
     if (kind === "version" && settings.level === undefined && this.#connection!.level === 5) {
       return this.#connect(4);
     }
     deps.whyDown = reason;
-    this.halted = kind === "oversize";
-    this.retry.failed(this.halted ? HALTED_MS : 0);
+    this.retry.failed();
     if (this.#said.has(reason) || this.#said.size >= MOST_REASONS) return;
     this.#said.add(reason);
     const fields = { bridge: settings.name, peer: settings.peer.text, reason };
-    if (this.halted) deps.context.log.error("a bridge has stopped and needs a person", fields);
-    else if (connected) deps.warn("bridge link down", fields);
+    if (connected) deps.warn("bridge link down", fields);
     else deps.warn("a bridge cannot connect and keeps trying", fields);
   }
 
-  #lost(reason: string): void {
+  #lost(loss: ConnectionLoss): void {
     const carried = this.deps.sent + this.deps.received > this.#carriedBefore;
     const upMs = this.#change(false);
     this.inbox.lost();
     this.subscriptions.lost();
     // A message that was set aside has its own retry delay. Reconnect soon for the other rules.
-    const setAside = this.outbox.lost(reason);
+    const setAside = this.outbox.lost(loss);
     if (upMs >= STEADY_MS || carried || setAside) this.retry.reset();
   }
 

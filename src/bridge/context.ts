@@ -13,6 +13,12 @@ export class BridgeContext {
    * message, saguin also refuses the topic's later messages, so that they cannot overtake it.
    */
   chained = false;
+  /** The number of messages of one topic that may be in flight if `chained` is false. */
+  perTopic = 1;
+  /** True for an hour after the peer has left a publish unanswered. Each topic is then serial. */
+  skipping = false;
+  /** The number of times that a topic was parked since the broker started. */
+  parkings = 0;
   /**
    * The reason why the bridge is not connected to its peer. Undefined while it is connected and
    * during the first connection attempt.
@@ -55,8 +61,20 @@ export class BridgeContext {
     this.warn("a bridge did not store a record", { cause, topic, reason, total });
   }
 
+  /** Counts a topic that is parked, and logs it at most once a minute. */
+  parked(filter: string, topic: string, reason: string): void {
+    const total = ++this.parkings;
+    if (this.#mayLog("parked")) {
+      this.warn("a bridge parks a topic", { filter, topic, reason, total });
+    }
+  }
+
   #due(kind: string, topic: string, reason: string): boolean {
     this.lastDrop = `${topic}: ${reason}`;
+    return this.#mayLog(kind);
+  }
+
+  #mayLog(kind: string): boolean {
     const now = this.context.clock.monotonic();
     if (now - (this.#saidAt.get(kind) ?? -Infinity) < SAID_EVERY_MS) return false;
     this.#saidAt.set(kind, now);

@@ -3,6 +3,9 @@ import type { BridgeRule } from "../config/bridges.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
 import type { Bridge } from "./bridge.ts";
 
+/** The maximum number of parked topics that the status of a bridge lists. */
+const PARKED_SHOWN = 20;
+
 export type BridgeReport = ReturnType<typeof report>;
 
 export function report(bridge: Bridge) {
@@ -11,6 +14,8 @@ export function report(bridge: Bridge) {
   const rules = settings.rules.map((rule) => ruleReport(bridge, rule));
   const held = inbox.reason ?? rules.find(({ reason }) => reason !== null)?.reason;
   const retries = [bridge, inbox, subscriptions].map(({ retry }) => retry.count);
+  const { parking, advice } = bridge.outbox;
+  const parked = parking.totals();
   return {
     name: settings.name,
     peer: settings.peer.text,
@@ -33,12 +38,15 @@ export function report(bridge: Bridge) {
     unsent: { ...deps.unsent },
     unstored: { ...deps.unstored },
     last_drop: deps.lastDrop ?? null,
+    parked_topics: parked.topics,
+    parked_records: parked.records,
+    parked: [...parking.describe().take(PARKED_SHOWN)],
+    advice: advice.text ?? null,
     rules,
   };
 }
 
-function stateOf({ deps, halted, subscriptions }: Bridge) {
-  if (halted) return "stopped";
+function stateOf({ deps, subscriptions }: Bridge) {
   if (!deps.connected) return deps.whyDown === undefined ? "connecting" : "down";
   return subscriptions.asking && subscriptions.refused.size === 0 ? "connecting" : "connected";
 }

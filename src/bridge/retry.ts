@@ -22,11 +22,11 @@ export class Retry {
   }
 
   /** Schedules the next attempt, unless one is already scheduled. */
-  failed(atLeastMs = 0): void {
+  failed(): void {
     if (this.waiting) return;
     const { retryMinMs, retryMaxMs } = this.bounds;
     const longest = Math.min(retryMaxMs, retryMinMs * 2 ** this.#failures++);
-    this.#timer = this.timers.after(atLeastMs + longest * (1 + Math.random()) / 2, () => {
+    this.#timer = this.timers.after(longest * (1 + Math.random()) / 2, () => {
       this.#timer = undefined;
       this.count++;
       this.attempt();

@@ -109,8 +109,12 @@ function* ofStorage(dashboard: Dashboard): Iterable<Problem> {
 }
 
 function* ofBridges(bridges: readonly BridgeRow[]): Iterable<Problem> {
-  for (const { name, state, connected, reason, unsent, unstored } of bridges) {
-    if (reason) {
+  for (const { name, state, connected, reason, unsent, unstored, ...more } of bridges) {
+    if (more.advice) yield warning("bridge", name, `Bridge ${name} is slow: ${more.advice}`);
+    if (connected && more.parked_topics > 0) {
+      const topics = some(more.parked_topics, "topic");
+      yield critical("bridge", name, `Bridge ${name} has parked ${topics}: ${reason}`);
+    } else if (reason) {
       yield critical("bridge", name, `Bridge ${name} is ${connected ? "held" : state}: ${reason}`);
     }
     // A value that was replaced by a newer one does not count as lost.

@@ -22,6 +22,7 @@ import { queue } from "./v1/queues.ts";
 import { refused } from "./v1/refused.ts";
 import { sessions } from "./v1/sessions.ts";
 import { users } from "./v1/users.ts";
+import { parkedTopics } from "./v1/parked.ts";
 import { groups } from "./v1/groups.ts";
 import { Dashboard, type DashboardDependencies } from "./dashboard.ts";
 import { pageAnswers, queueList } from "./lists/routes.ts";
@@ -105,7 +106,13 @@ export function routesOf(
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
     ...deps.api ? [["/api/", apiRoute(deps.api, actions, clock, unguarded)] as const] : [],
     listing("acl", ({ query }) => acl(credentials().acl, query)),
-    listing("bridges", () => jsonResponse(200, { bridges: deps.bridges?.() ?? [] })),
+    listing(
+      "bridges",
+      ({ query }) =>
+        query.has("parked")
+          ? parkedTopics(deps, query)
+          : jsonResponse(200, { bridges: deps.bridges?.() ?? [] }),
+    ),
     listing("config", ({ query }) => config.answer(query)),
     listing("consumers", () => consumers(broker.channels)),
     listing("groups", () => jsonResponse(200, groups(broker))),

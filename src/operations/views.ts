@@ -108,7 +108,22 @@ export interface AmqpView {
   messages(queue: string): Retriable | undefined;
 }
 
+/** The topics of one bridge that wait, because the peer keeps refusing their next record. */
+export interface ParkedView {
+  list(): IteratorObject<object>;
+  /** Tries `topic` now, or all topics if it is undefined. Returns the number of topics. */
+  retry(topic: string | undefined): number;
+  /**
+   * Gives up the refused record of `topic`, or all its waiting records. Returns their number.
+   * @throws StorageFailure
+   */
+  skip(topic: string, all: boolean): Promise<number | "unknown" | "trying">;
+}
+
 export interface BridgeRow {
+  readonly parked_topics: number;
+  /** A sentence that names the configuration line that would make the bridge faster. */
+  readonly advice: string | null;
   readonly name: string;
   readonly state: string;
   readonly connected: boolean;

@@ -139,8 +139,8 @@ export const LOG_HINTS: ReadonlyMap<string, string> = new Map([
     "Some AMQP acknowledgements were not stored, so those messages are delivered again after the next start.",
   ],
   [
-    "a bridge has stopped and needs a person",
-    "The bridge stopped, because its peer sends a message that is larger than limits.max_message_size.",
+    "a bridge parks a topic",
+    "The peer keeps refusing one record. Only its topic waits, and the bridge tries it again by itself.",
   ],
   [
     "a bridge rule is held and tries again",

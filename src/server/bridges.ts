@@ -1,10 +1,12 @@
 /** Starts and stops the bridges of a running broker, and provides their metrics. */
 import { Bridge } from "../bridge/bridge.ts";
+import { parkedView } from "../bridge/outbound/parked_view.ts";
 import { type BridgeReport, report } from "../bridge/report.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
 import type { Scrape } from "../operations/metrics/family.ts";
+import type { ParkedView } from "../operations/views.ts";
 
 type BridgeMetric = readonly [
   name: string,
@@ -16,7 +18,7 @@ type BridgeMetric = readonly [
 const METRICS: readonly BridgeMetric[] = [
   ["info", "Constant 1 naming a bridge's peer.", (b) => ({ [b.peer]: 1 }), "peer"],
   ["connected", "1 while the link is up.", (b) => b.connected],
-  ["stopped", "1 if the bridge has stopped and needs an operator.", (b) => b.state === "stopped"],
+  ["stopped", "Constant 0, because no message can stop a bridge.", () => 0],
   ["held", "1 while the peer or local storage refuses the messages of a rule.", (b) => b.held],
   ["lag_records", "Upper estimate of the records that wait to be sent.", (b) => b.lag_records],
   ["lag_seconds", "Age of the oldest record that waits to be sent.", (b) => b.lag_seconds],
@@ -35,6 +37,8 @@ const METRICS: readonly BridgeMetric[] = [
     "Attempts after a failure to connect, send, subscribe or store.",
     (b) => b.retries,
   ],
+  ["parked_topics", "Topics whose next record the peer keeps refusing.", (b) => b.parked_topics],
+  ["parked_records", "Records that wait on parked topics.", (b) => b.parked_records],
 ];
 
 export class BridgeService {
@@ -66,6 +70,12 @@ export class BridgeService {
 
   reports(): BridgeReport[] {
     return this.#bridges.map(report);
+  }
+
+  /** Returns the parked topics of the bridge `name`, or undefined if there is no such bridge. */
+  parked(name: string): ParkedView | undefined {
+    const bridge = this.#bridges.find(({ deps }) => deps.settings.name === name);
+    return bridge && parkedView(bridge.outbox.parking);
   }
 
   get families(): readonly Family<Scrape>[] {

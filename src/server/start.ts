@@ -188,6 +188,7 @@ export async function startBroker(
         service?.families ?? []
       ),
       problems: () => [...certificates.problems(), ...backups?.problems() ?? []],
+      parked: (name: string) => bridges?.parked(name),
       bridges: bridges && (() => bridges.reports()),
       ingest: ingest?.tables,
       amqp: amqp?.view,

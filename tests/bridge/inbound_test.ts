@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { until } from "../support/wait.ts";
 import { acl } from "../support/guarded.ts";
 import { ScriptedPeer } from "./peers.ts";
 import { Ear, publish, rule, Site, to } from "./sites.ts";
@@ -71,7 +72,11 @@ Deno.test("D18.6 D18.12 a repeat is stored once, and what cannot land is counted
   assert.equal((await burst.upTo(["orders=2999"])).length, 3_000);
 
   peer.deliver(11, "far/log", "x".repeat(2 * 1024 * 1024));
-  assert.match((await site.bridge(({ state }) => state === "stopped")).reason!, /max_message_size/);
+  peer.deliver(12, "far/orders", "after");
+  await burst.upTo(["orders=after"]);
+  const after = await site.bridge(({ last_drop }) => /max_message_size/.test(last_drop!));
+  assert.equal(after.reconnects, 0);
+  await until("its PUBACK", () => peer.all("puback").some(({ messageId }) => messageId === 11));
 });
 
 Deno.test("D18.6 with local_user the ACL file judges what comes in", async () => {

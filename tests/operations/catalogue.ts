@@ -155,4 +155,6 @@ export const BRIDGE_CATALOGUE: readonly Metric[] = [
   ["saguin_bridge_unstored_total", "counter", "bridge", "cause"],
   ["saguin_bridge_reconnects_total", "counter", "bridge"],
   ["saguin_bridge_retries_total", "counter", "bridge"],
+  ["saguin_bridge_parked_topics", "gauge", "bridge"],
+  ["saguin_bridge_parked_records", "gauge", "bridge"],
 ];

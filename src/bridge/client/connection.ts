@@ -39,10 +39,10 @@ export interface ConnectionLoss {
   readonly reason: string;
   /**
    * The cause of the disconnect, if it needs special handling. `version` means that the peer does
-   * not support this MQTT version. `oversize` means that the peer sent a message that is too large
-   * to accept.
+   * not support this MQTT version. `unanswered` means that the peer answers pings, but not a
+   * publish. `resend` means that the bridge reconnects in order to send messages again.
    */
-  readonly kind?: "version" | "oversize";
+  readonly kind?: "version" | "unanswered" | "resend";
 }
 
 export interface ConnectionEvents {
@@ -67,11 +67,6 @@ export interface ConnectionEvents {
   ended(loss: ConnectionLoss): void;
 }
 
-/**
- * The number of bytes by which a packet from the remote broker may exceed the local message size
- * limit. The margin leaves room for properties that the remote broker adds to a message.
- */
-const LABEL_BYTES = 1024;
 /**
  * The number of bytes in the output buffer above which the bridge stops adding messages to the
  * connection.
@@ -115,7 +110,8 @@ export class PeerConnection {
    * arrives from the peer.
    */
   #askedAt: number | undefined;
-  #owed: { readonly message: Message; readonly since: number } | undefined;
+  /** The oldest unacknowledged message. `pinged` is true once a PINGREQ was sent because of it. */
+  #owed: { readonly message: Message; readonly since: number; pinged: boolean } | undefined;
 
   constructor(
     private readonly bridge: BridgeConfiguration,
@@ -173,18 +169,11 @@ export class PeerConnection {
       const text = errorText(error);
       const unknown = /failed to lookup|getaddrinfo/.test(text);
       this.end({ reason: unknown ? `unknown host ${this.bridge.peer.host}: ${text}` : text });
-    } else if (error.code === Reason.PacketTooLarge) this.#oversize();
-    else this.end({ reason: `the peer does not speak MQTT: ${error.reason}` });
+    } else this.end({ reason: `the peer does not speak MQTT: ${error.reason}` });
   };
 
-  #oversize(): void {
-    const reason = "the peer holds a record larger than limits.max_message_size " +
-      `(${this.context.limits.maxMessageSize}); raise the limit, or remove the record there`;
-    this.end({ reason, kind: "oversize" });
-  }
-
   async #read(link: ByteLink): Promise<void> {
-    const input = new ServerPackets(this.level, this.context.limits.maxMessageSize + LABEL_BYTES);
+    const input = new ServerPackets(this.level, this.context.limits.maxMessageSize);
     while (!this.#ended) {
       const count = await link.read(input.room());
       if (count === null) return;
@@ -192,6 +181,8 @@ export class PeerConnection {
       this.#heardAt = this.context.clock.monotonic();
       this.#askedAt = undefined;
       for (let packet; !this.#ended && (packet = input.next());) this.#take(packet);
+      // The peer's acknowledgements wait behind a large message that is still arriving.
+      if (input.inLargePacket) this.#owed = undefined;
       const pause = this.#ended ? undefined : this.events.read();
       if (pause === undefined) continue;
       this.#paused = true;
@@ -201,10 +192,8 @@ export class PeerConnection {
   }
 
   #take(packet: PeerAcknowledgement | Incoming): void {
-    if ("payload" in packet) {
-      if (packet.payload.length > this.context.limits.maxMessageSize) this.#oversize();
-      else this.events.published(packet);
-    } else if (!this.#open) this.#connack(packet);
+    if ("payload" in packet) this.events.published(packet);
+    else if (!this.#open) this.#connack(packet);
     else if (packet.type === PacketType.Disconnect) {
       this.end({ reason: `the peer hung up${packet.code ? ": " + refusalText(packet) : ""}` });
     } else if (packet.packetId !== 0) this.events.answered(packet);
@@ -246,26 +235,36 @@ export class PeerConnection {
   #watch(keepAliveMs: number): void {
     const now = this.context.clock.monotonic();
     const message = this.events.unanswered();
-    const patienceMs = keepAliveMs + (message?.payload.length ?? 0) / SLOWEST_BYTES_PER_MS;
+    const sendingMs = (message?.payload.length ?? 0) / SLOWEST_BYTES_PER_MS;
+    const patienceMs = keepAliveMs + sendingMs;
+    const timeoutMs = Math.min(this.bridge.publishTimeoutMs, 2 * keepAliveMs);
     if (this.#paused) this.#askedAt = undefined;
     if (this.#paused || message !== this.#owed?.message) {
-      this.#owed = message && { message, since: now };
+      this.#owed = message && { message, since: now, pinged: false };
     }
     // Some peers drop a message but still answer pings. MQTT allows a resend only on a new
     // connection.
-    if (now - (this.#owed?.since ?? now) >= 2 * patienceMs) {
-      return this.end({ reason: "the peer left a message unanswered" });
+    const owedMs = now - (this.#owed?.since ?? now) - sendingMs;
+    if (owedMs >= timeoutMs && this.#owed!.pinged) {
+      const kind = this.#askedAt === undefined ? "unanswered" : undefined;
+      return this.end({ reason: "the peer left a message unanswered", kind });
     }
+    // The answer to a ping shows whether the peer ignores the message or the link is dead.
+    const asks = owedMs >= timeoutMs / 2 && !this.#owed!.pinged;
+    if (asks) this.#owed!.pinged = true;
     if (now - (this.#askedAt ?? now) >= patienceMs) {
       return this.end({ reason: "the peer did not answer within keep_alive" });
     }
     let dueMs = Math.min(this.#heardAt, this.#wroteAt) + keepAliveMs - now;
-    if (dueMs <= 0) {
+    if (dueMs <= 0 || asks) {
       this.send(PINGREQ);
       this.#askedAt ??= now;
       dueMs = Math.min(keepAliveMs, this.#askedAt + patienceMs - now);
     }
-    this.#timer = this.context.timers.after(dueMs, () => this.#watch(keepAliveMs));
+    this.#timer = this.context.timers.after(
+      Math.min(dueMs, timeoutMs / 4),
+      () => this.#watch(keepAliveMs),
+    );
   }
 
   get congested(): boolean {

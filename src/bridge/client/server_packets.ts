@@ -32,6 +32,11 @@ export interface Incoming extends PublishPacket {
 }
 
 const READ_BYTES = 64 * 1024;
+/**
+ * The number of bytes by which a packet from the peer may exceed the local message size limit. The
+ * margin leaves room for properties that the peer adds to a message.
+ */
+const LABEL_BYTES = 1024;
 const LONGEST_HEADER_BYTES = 5;
 /** The maximum length of a peer's Reason String in the log and on the web page. */
 const LONGEST_REASON = 300;
@@ -61,8 +66,18 @@ export class ServerPackets {
   /** The total size of the packet that is only partly received. */
   #wanted = 0;
   #opened = false;
+  /** The number of bytes of an oversized PUBLISH that have not arrived yet. They are discarded. */
+  #discarding = 0;
+  /** The oversized PUBLISH, without its payload. It is returned when its last byte has arrived. */
+  #oversized: Incoming | undefined;
 
+  /** @param largest the value of `limits.max_message_size` */
   constructor(private readonly level: 4 | 5, private readonly largest: number) {}
+
+  /** True while a packet has arrived only in part. */
+  get inLargePacket(): boolean {
+    return this.#wanted > 0 || this.#discarding > 0;
+  }
 
   /**
    * Returns the buffer for the next socket read. Call this method only after all complete packets
@@ -87,6 +102,7 @@ export class ServerPackets {
    * @throws MalformedPacket
    */
   next(): PeerAcknowledgement | Incoming | undefined {
+    if (this.#oversized !== undefined) return this.#discard();
     if (!this.#hasHeader()) return undefined;
     const reader = this.#reader;
     reader.bytes = this.#bytes;
@@ -98,7 +114,8 @@ export class ServerPackets {
     }
     reader.end = reader.variableByteInteger() + reader.at;
     this.#wanted = reader.end - this.#start;
-    if (this.#wanted > this.largest) {
+    if (this.#wanted > this.largest + LABEL_BYTES) {
+      if (first >> 4 === PacketType.Publish) return this.#beginOversized(first);
       reader.fail(Reason.PacketTooLarge, `a packet has ${this.#wanted} bytes`);
     }
     if (reader.end > this.#end) return undefined;
@@ -106,6 +123,36 @@ export class ServerPackets {
     this.#wanted = 0;
     this.#opened = true;
     return first >> 4 === PacketType.Publish ? this.#publish(first) : this.#answer(first >> 4);
+  }
+
+  /** Reads the topic and packet identifier of an oversized PUBLISH, once they have arrived. */
+  #beginOversized(first: number): Incoming | undefined {
+    const reader = this.#reader;
+    const size = this.#wanted;
+    const topicBytes = reader.at + 2 > this.#end
+      ? 0
+      : reader.bytes[reader.at] << 8 | reader.bytes[reader.at + 1];
+    reader.end = Math.min(reader.end, reader.at + 2 + topicBytes + ((first & 6) === 0 ? 0 : 2));
+    this.#wanted = reader.end - this.#start;
+    if (reader.end > this.#end) return undefined;
+    this.#oversized = { ...this.#publish(first), fault: this.#tooLarge(size) };
+    this.#wanted = 0;
+    this.#discarding = size;
+    return this.#discard();
+  }
+
+  #discard(): Incoming | undefined {
+    const count = Math.min(this.#discarding, this.#end - this.#start);
+    this.#start += count;
+    this.#discarding -= count;
+    if (this.#discarding > 0) return undefined;
+    const packet = this.#oversized;
+    this.#oversized = undefined;
+    return packet;
+  }
+
+  #tooLarge(bytes: number): string {
+    return `its ${bytes} bytes are more than limits.max_message_size (${this.largest})`;
   }
 
   #hasHeader(): boolean {
@@ -129,6 +176,7 @@ export class ServerPackets {
     }
     const [dup, retain] = [(first & 8) !== 0, (first & 1) !== 0];
     const payload = reader.rest().slice();
+    if (payload.length > this.largest) fault = this.#tooLarge(payload.length);
     return {
       type: PacketType.Publish,
       dup,

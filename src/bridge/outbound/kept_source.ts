@@ -46,10 +46,13 @@ export class KeptSource implements BridgeSource {
           return store.next();
         },
       },
+      provider,
       start: store.floor(),
       perishable: true,
       passed: (position, floor) =>
         rule.deps.notSent("keep_full", rule.filter, "more waited than keep", floor - position),
+      lost: (topic, count) =>
+        rule.deps.notSent("keep_full", topic, "a parked topic waited too long", count),
     }, lane);
     return new KeptSource(rule, provider, store, tail, reader, lane);
   }
@@ -93,7 +96,7 @@ export class KeptSource implements BridgeSource {
 
   async #remove(): Promise<void> {
     const { store, rule } = this;
-    const end = this.reader.stored;
+    const end = await this.reader.held.removeDelivered(this.reader.stored);
     for (let from = store.floor(); from < end && !rule.deps.stopped; from += REMOVED_AT_ONCE) {
       const length = Math.min(REMOVED_AT_ONCE, end - from);
       await store.removeMany(Array.from({ length }, (_, at) => from + at));

@@ -1,8 +1,8 @@
 import { Fifo } from "../../platform/fifo.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 import type { Message } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
-import { Retry } from "../retry.ts";
-import { TurnoverMap } from "../../platform/turnover_map.ts";
+import type { HoldOwner, Parking, PeerRefusal, TopicHold } from "./parking.ts";
 
 /** A message that a bridge has queued for sending to the other broker (the peer). */
 export interface Parcel {
@@ -16,16 +16,24 @@ export interface Parcel {
   /** Called once, when the peer has accepted the message or it was dropped and counted. */
   done(): void;
   /**
-   * The previous message of the same topic. The bridge uses this link to keep the order when
-   * several messages of one topic are in flight. It is set only if the remote broker is a saguin
-   * broker.
+   * Offers an unsent message back to its source, which can read it from storage again. Returns true
+   * if the source takes the message. `done` is then not called.
+   * @param refusal set for the message that the peer refused, and unset for the messages behind it
    */
+  takeBack?(refusal: PeerRefusal | undefined): boolean;
+  /** Returns true if a newer value has replaced the message, so that a retry is pointless. */
+  outdated?(): boolean;
+  /** The previous message of the same topic. It is set only if the peer is a saguin broker. */
   ahead?: Parcel;
   /**
    * The sequence number with which the message was last sent. Only another saguin broker gets
    * sequence numbers, which it uses to keep each topic in order.
    */
   turn?: number;
+  /** How the peer has refused this message before, if this is a new try of a held topic. */
+  heldFor?: PeerRefusal["kind"];
+  /** True once the peer has acknowledged the message. */
+  accepted?: true;
   finished?: true;
 }
 
@@ -40,47 +48,46 @@ export function aheadOf(parcel: Parcel): Parcel | undefined {
 
 /** The queued and in-flight messages of one topic. */
 interface TopicWindow {
+  readonly topic: string;
   /**
-   * The number of this topic's messages that are ready to send, in flight or waiting for a retry.
-   * They all have the same QoS, because the remote broker keeps the order only within one QoS
-   * level.
+   * The messages that were released for sending, oldest first. They all have the same QoS, because
+   * the peer keeps the order only within one QoS level.
    */
-  out: number;
-  qos: number;
-  /** The message of this topic that most recently became ready to send. */
-  last: Parcel | undefined;
-  /**
-   * The messages of this topic that the remote broker refused while an earlier message was still
-   * unacknowledged. To keep the order, they are resent only after the earlier message is
-   * acknowledged or dropped.
-   */
-  bounced: Parcel[] | undefined;
+  readonly out: Fifo<Parcel>;
+  /** The number of released messages that are ready to send or in flight. */
+  open: number;
   waiting: Fifo<Parcel> | undefined;
+  /**
+   * True if a released message must be sent again. When no message of the topic is in flight any
+   * more, the topic starts again from its oldest unfinished message.
+   */
+  rewinding: boolean;
+  refused: { readonly parcel: Parcel; readonly refusal: PeerRefusal } | undefined;
+  /** Set while the topic waits in memory for a retry, because its source did not take it back. */
+  hold: TopicHold | undefined;
 }
 
 /**
- * A queue of messages that a bridge must send to the remote broker. The queue has no size limit, so
- * the caller must limit it.
+ * A queue of messages that a bridge must send to the peer. The queue has no size limit, so the
+ * caller must limit it.
  *
- * Messages of one topic are sent in order, and different topics are sent in parallel. If the remote
- * broker refuses a message that is also in local storage, the message is retried. Later messages of
- * its topic wait until the retry succeeds.
+ * Messages of one topic are sent in order, and different topics are sent in parallel. If the peer
+ * refuses a message that is also in local storage, only the topic of that message waits.
  */
-export class BridgeLane {
+export class BridgeLane implements HoldOwner {
   /**
    * The messages that may be sent to the peer now, because they do not have to wait for an earlier
    * message of their topic.
    */
   readonly ready = new Fifo<Parcel>();
-  readonly retry: Retry;
+  readonly holds = new Set<TopicHold>();
+  readonly retry = { count: 0 };
   /**
-   * The peer's reason for refusing a message of this queue. Undefined if no refused message is
-   * waiting for a retry.
+   * True if each topic may fill the whole window at any peer, unless `inflight_per_topic` is
+   * written. A refused message can then be overtaken.
    */
-  reason: string | undefined;
+  wholeWindow = false;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
-  readonly #refused = new Set<Parcel>();
-  #due: Parcel[] = [];
 
   /**
    * Creates an empty queue of outgoing messages.
@@ -89,25 +96,40 @@ export class BridgeLane {
    */
   constructor(
     private readonly deps: BridgeContext,
-    private readonly filter: string,
+    readonly parking: Parking,
+    readonly filter: string,
     readonly stored: boolean,
     private readonly wake: (lane: BridgeLane) => void,
-  ) {
-    this.retry = new Retry(deps.settings, deps.context.timers, () => {
-      for (const parcel of this.#due.splice(0)) this.ready.push(parcel);
-      wake(this);
-    });
+  ) {}
+
+  /** The topic and the reason of the oldest refusal that still holds a topic of this queue. */
+  get reason(): string | undefined {
+    const [hold] = this.holds;
+    return hold && `${hold.topic}: ${hold.refusal.reason}`;
   }
 
   get chained(): boolean {
     return this.stored && this.deps.chained;
   }
 
+  /** Returns the number of messages that wait behind the in-flight messages of a topic. */
+  waitingOn(topic: string): number {
+    return this.#lines.get(topic)?.waiting?.length ?? 0;
+  }
+
   add(parcel: Parcel): void {
     const { topic } = parcel.message;
     let line = this.#lines.get(topic);
     if (line === undefined) {
-      line = { out: 0, qos: 0, last: undefined, bounced: undefined, waiting: undefined };
+      line = {
+        topic,
+        out: new Fifo(),
+        open: 0,
+        waiting: undefined,
+        rewinding: false,
+        refused: undefined,
+        hold: undefined,
+      };
       this.#lines.set(topic, line);
       return this.#letOut(line, parcel);
     }
@@ -115,74 +137,151 @@ export class BridgeLane {
     this.#advance(line);
   }
 
+  /** Releases more messages if a new connection allows more of one topic to be in flight. */
+  reconnected(): void {
+    for (const line of this.#lines.values()) this.#advance(line);
+  }
+
+  /** Forgets all messages. The peer's answers to messages that are still in flight are ignored. */
+  clear(): void {
+    for (const { out } of this.#lines.values()) {
+      while (out.length > 0) out.shift()!.finished = true;
+    }
+    for (const hold of this.holds) this.parking.forget(hold);
+    this.#lines.clear();
+    this.ready.clear();
+  }
+
+  /** Ends the sending of a message that the peer has accepted, or that was dropped and counted. */
   finish(parcel: Parcel): void {
-    const { topic } = parcel.message;
-    const line = this.#lines.get(topic)!;
-    line.out--;
+    if (parcel.finished) return;
+    const line = this.#lines.get(parcel.message.topic)!;
     parcel.finished = true;
-    if (aheadOf(parcel) === undefined && line.bounced !== undefined) {
-      for (const each of line.bounced) this.#offer(each);
-      line.bounced = undefined;
-    }
-    if (this.#refused.delete(parcel) && this.#refused.size === 0) {
-      this.reason = undefined;
-      this.retry.reset();
-      this.deps.warn("a bridge rule goes on", { filter: this.filter });
-    }
-    this.#advance(line);
-    if (line.out === 0) this.#lines.delete(topic);
+    while (line.out.peek()?.finished) line.out.shift();
+    if (line.hold !== undefined) this.parking.release(line.hold, parcel.accepted === true);
+    line.hold = undefined;
+    this.#closed(line);
     parcel.done();
   }
 
-  /**
-   * Schedules the resending of a message that the peer refused. The peer may have refused it only
-   * because an earlier message of the topic had failed. The message is therefore resent when all
-   * earlier messages of its topic are finished.
-   */
-  bounce(parcel: Parcel): void {
-    if (aheadOf(parcel) === undefined) this.#offer(parcel);
-    else (this.#lines.get(parcel.message.topic)!.bounced ??= []).push(parcel);
+  /** Sends a message again, after all in-flight messages of its topic have been answered. */
+  resend(parcel: Parcel): void {
+    if (parcel.finished) return;
+    const line = this.#lines.get(parcel.message.topic)!;
+    if (!line.rewinding) this.#withdraw(line);
+    line.rewinding = true;
+    this.#closed(line);
   }
 
-  refuse(parcel: Parcel, reason: string): void {
+  /** Holds the topic of a message that the peer has refused, or drops a message that is not stored. */
+  refuse(parcel: Parcel, refusal: PeerRefusal): void {
+    if (parcel.finished) return;
     const { topic } = parcel.message;
     if (!this.stored) {
-      this.deps.notSent("broadcast_refused", topic, reason);
+      this.deps.notSent("broadcast_refused", topic, refusal.reason);
       return this.finish(parcel);
     }
-    if (this.reason === undefined) {
-      this.deps.warn("a bridge rule is held and tries again", {
-        filter: this.filter,
-        topic,
-        reason,
-      });
+    this.#lines.get(topic)!.refused ??= { parcel, refusal };
+    this.resend(parcel);
+  }
+
+  /** Removes the unsent messages of a topic from `ready`. */
+  #withdraw(line: TopicWindow): void {
+    for (let left = this.ready.length; left > 0; left--) {
+      const parcel = this.ready.shift()!;
+      if (parcel.message.topic === line.topic) line.open--;
+      else this.ready.push(parcel);
     }
-    this.reason = `${topic}: ${reason}`;
-    this.#refused.add(parcel);
-    this.#due.push(parcel);
-    this.retry.failed();
+  }
+
+  /** Continues a topic after one of its released messages has left flight. */
+  #closed(line: TopicWindow): void {
+    if (--line.open === 0 && line.rewinding) this.#rewind(line);
+    this.#advance(line);
+    if (line.open === 0 && line.hold === undefined) this.#lines.delete(line.topic);
+  }
+
+  #rewind(line: TopicWindow): void {
+    const { refused, out } = line;
+    line.rewinding = false;
+    line.refused = undefined;
+    const taken = refused?.parcel.takeBack?.(refused.refusal) === true;
+    const unsent = new Fifo<Parcel>();
+    for (const queue of [out, line.waiting]) {
+      for (let parcel; (parcel = queue?.shift());) {
+        parcel.ahead = parcel.turn = undefined;
+        if (parcel.finished) continue;
+        if (taken && (parcel === refused.parcel || parcel.takeBack?.(undefined))) continue;
+        unsent.push(parcel);
+      }
+    }
+    line.waiting = unsent;
+    if (refused !== undefined && !taken) this.#hold(line, refused.refusal);
+    else if (line.hold !== undefined && !taken) this.#letOut(line, unsent.shift()!);
+    else if (line.hold !== undefined) {
+      this.parking.forget(line.hold);
+      line.hold = undefined;
+    }
+  }
+
+  /** Keeps the unsent messages of a refused topic in memory until the next try. */
+  #hold(line: TopicWindow, refusal: PeerRefusal): void {
+    if (line.hold !== undefined) return this.parking.refused(line.hold, refusal);
+    line.hold = this.parking.hold(this, line.topic, {
+      count: () => line.open + line.waiting!.length,
+      retry: () => {
+        const first = line.waiting!.peek()!;
+        if (first.outdated?.()) {
+          this.deps.unsent.superseded++;
+          return this.#giveUp(line, 1);
+        }
+        first.heldFor = line.hold!.refusal.kind;
+        this.#letOut(line, line.waiting!.shift()!);
+      },
+      skip: (all) => {
+        const count = all ? line.waiting!.length : 1;
+        this.#giveUp(line, count);
+        return Promise.resolve(count);
+      },
+    }, refusal);
+  }
+
+  /** Ends the hold of a topic without sending its first `count` messages. */
+  #giveUp(line: TopicWindow, count: number): void {
+    const parcels = Array.from({ length: count }, () => line.waiting!.shift()!);
+    this.parking.release(line.hold!, false);
+    line.hold = undefined;
+    this.#advance(line);
+    if (line.open === 0) this.#lines.delete(line.topic);
+    for (const parcel of parcels) {
+      parcel.finished = true;
+      parcel.done();
+    }
   }
 
   #advance(line: TopicWindow): void {
-    // Messages that are never retried cannot get out of order, so they need not wait for an
-    // acknowledgement.
-    const most = this.stored && !this.chained ? this.deps.settings.inflightPerTopic : Infinity;
-    for (let next; line.out < most && !line.bounced && (next = line.waiting?.peek());) {
+    if (line.rewinding || line.hold !== undefined) return;
+    const most = this.#mostPerTopic;
+    for (let next; line.open < most && (next = line.waiting?.peek());) {
       // A peer preserves order only among messages of the same QoS.
-      if (line.out > 0 && (next.message.qos !== line.qos || this.reason !== undefined)) return;
+      if (line.open > 0 && next.message.qos !== line.out.last()!.message.qos) return;
       this.#letOut(line, line.waiting!.shift()!);
     }
   }
 
-  #letOut(line: TopicWindow, parcel: Parcel): void {
-    line.out++;
-    line.qos = parcel.message.qos;
-    if (this.chained) parcel.ahead = line.last;
-    line.last = parcel;
-    this.#offer(parcel);
+  get #mostPerTopic(): number {
+    const { chained, perTopic, skipping, settings } = this.deps;
+    // Messages that are never retried cannot get out of order, so they need not wait for an
+    // acknowledgement.
+    if (!this.stored || chained) return Infinity;
+    if (skipping) return 1;
+    return this.wholeWindow && !settings.inflightWritten ? Infinity : perTopic;
   }
 
-  #offer(parcel: Parcel): void {
+  #letOut(line: TopicWindow, parcel: Parcel): void {
+    line.open++;
+    if (this.chained) parcel.ahead = line.out.last();
+    line.out.push(parcel);
     this.ready.push(parcel);
     this.wake(this);
   }

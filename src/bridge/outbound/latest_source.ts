@@ -189,6 +189,6 @@ export class LatestSource implements BridgeSource {
       this.#position.touch();
       this.tick();
     };
-    this.lane.add({ message, perishable: false, done });
+    this.lane.add({ message, perishable: false, done, outdated: () => this.#waiting.has(topic) });
   }
 }

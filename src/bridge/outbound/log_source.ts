@@ -2,8 +2,11 @@ import { AppendCursor, type ReadChannel } from "../../broker/channels/append_cur
 import { saveTo, StoredPosition } from "../../broker/channels/stored_position.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { Fifo } from "../../platform/fifo.ts";
+import type { Provider } from "../../storage/contract.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
+import { HeldTopics } from "./held_topics.ts";
 import type { BridgeLane } from "./lane.ts";
+import type { PeerRefusal } from "./parking.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { ReadSize } from "./read_size.ts";
 
@@ -24,6 +27,8 @@ const SHARED_BYTES = 64 * 1024;
  */
 export interface Readable {
   readonly channel: ReadChannel;
+  /** The storage provider that holds the log. */
+  readonly provider: Provider;
   /** The offset at which a bridge rule starts to read if it has no stored read position. */
   readonly start: Offset;
   readonly perishable: boolean;
@@ -32,11 +37,20 @@ export interface Readable {
    * `position` up to `floor`, the oldest offset still stored.
    */
   readonly passed: (position: Offset, floor: Offset) => void;
+  /** Called when `count` records of a held topic were deleted before the peer accepted them. */
+  readonly lost: (topic: string, count: number) => void;
+}
+
+/** A record that is ready for the peer. `topic` is its topic on this broker. */
+interface ReadRecord extends StoredRecord {
+  readonly topic: string;
 }
 
 interface TakenRecord {
   readonly offset: Offset;
+  readonly topic: string;
   readonly timestamp: Nanoseconds;
+  readonly bytes: number;
   done: boolean;
 }
 
@@ -58,7 +72,8 @@ export class LogSource implements BridgeSource {
    * when it and all earlier records are acknowledged.
    */
   readonly #open = new Fifo<TakenRecord>();
-  readonly #read = new Fifo<StoredRecord>();
+  readonly #read = new Fifo<ReadRecord>();
+  readonly held: HeldTopics;
   readonly #position: StoredPosition;
   readonly #cursor: AppendCursor;
   readonly #readSize: ReadSize;
@@ -77,13 +92,14 @@ export class LogSource implements BridgeSource {
     const filters = [rule.filter];
     this.#cursor = new AppendCursor(log.channel, stored ?? log.start, () => filters, log.passed);
     this.#readSize = new ReadSize(rule.deps.context);
+    this.held = new HeldTopics(rule, log, lane);
     const save = saveTo(log.channel.store, reader, clock);
     this.#position = new StoredPosition({
       label: `${reader} on ${log.channel.store.channel}`,
       stored: { offset: stored ?? 0 },
       current: () => ({ offset: this.position }),
       // Sending waits for these writes, so they get priority over the writes of idle sessions.
-      save: (standing) => save(standing, "answering"),
+      save: (standing) => this.held.storeWith(() => save(standing, "answering")),
       // A failed write also advances the window, so that records are still forwarded when the disk
       // is full.
       tried: (offset) => {
@@ -105,11 +121,12 @@ export class LogSource implements BridgeSource {
       lane,
       (await log.channel.store.position(rule.reader))?.offset,
     );
+    await source.held.load(source.position);
     await rule.guarded(log.channel.store.channel, () => source.#position.flush("answering"));
     return source;
   }
 
-  /** The lowest offset that the peer has not acknowledged. */
+  /** The lowest offset that the peer has not acknowledged, apart from held topics. */
   get position(): Offset {
     return (this.#open.peek() ?? this.#read.peek())?.offset ?? this.#cursor.at;
   }
@@ -120,15 +137,34 @@ export class LogSource implements BridgeSource {
   }
 
   get lag(): number {
-    return this.#open.length + this.#read.length +
+    return this.#open.length + this.#read.length + this.held.records +
       Math.max(0, this.log.channel.end - this.#cursor.at);
   }
 
   get since(): Nanoseconds | undefined {
-    return (this.#open.peek() ?? this.#read.peek()?.message)?.timestamp;
+    return this.held.since ?? (this.#open.peek() ?? this.#read.peek()?.message)?.timestamp;
+  }
+
+  /**
+   * Moves the rule to `offset`, and forgets its held topics. Records that are in flight may still
+   * arrive at the peer.
+   * @throws StorageFailure
+   */
+  async seek(offset: Offset): Promise<void> {
+    await this.#position.seek(offset, () => {
+      this.lane.clear();
+      this.held.clear();
+      for (const queue of [this.#unstored, this.#open, this.#read]) queue.clear();
+      this.#bytes = 0;
+      this.#cursor.drop();
+      this.#cursor.moveTo(offset);
+    });
+    this.fill();
+    await this.held.store();
   }
 
   tick(): void {
+    this.held.tick();
     this.fill();
     // Report records lost to retention at once, even while the link is down.
     if (!this.#reading) this.#cursor.stepToFloor(this.log.channel.store.floor());
@@ -143,7 +179,11 @@ export class LogSource implements BridgeSource {
     const message = this.rule.takes(stored) ? this.rule.addressed(stored) : undefined;
     if (message === undefined) return;
     const pins = message.payload.buffer.byteLength > SHARED_BYTES;
-    this.#read.push({ offset, message: pins ? ownedMessage(message) : message });
+    this.#read.push({
+      offset,
+      topic: stored.topic,
+      message: pins ? ownedMessage(message) : message,
+    });
     this.#bytes += message.payload.length;
   }
 
@@ -166,18 +206,48 @@ export class LogSource implements BridgeSource {
     if (!this.#reading && this.#wantsMore && this.#cursor.behind) void this.#fetch();
   }
 
-  #send({ offset, message }: StoredRecord): void {
-    const taken = { offset, timestamp: message.timestamp, done: false };
+  #send({ offset, topic, message }: ReadRecord): void {
+    const { timestamp, payload: { length: bytes } } = message;
+    if (this.held.takes(topic, offset)) {
+      this.#bytes -= bytes;
+      return this.#position.touch();
+    }
+    const taken = { offset, topic, timestamp, bytes, done: false };
     this.#open.push(taken);
-    const done = () => {
-      taken.done = true;
-      this.#bytes -= message.payload.length;
-      while (this.#open.peek()?.done) this.#unstored.push(this.#open.shift()!.offset);
-      if (this.#planned) return;
-      this.#planned = true;
-      queueMicrotask(this.#answered);
-    };
-    this.lane.add({ message, perishable: this.log.perishable, done });
+    this.lane.add({
+      message,
+      perishable: this.log.perishable,
+      done: () => this.#done(taken),
+      takeBack: (refusal) => refusal ? this.#hold(topic, refusal) : this.#handOver(taken),
+    });
+  }
+
+  #done(taken: TakenRecord): void {
+    taken.done = true;
+    this.#bytes -= taken.bytes;
+    while (this.#open.peek()?.done) this.#unstored.push(this.#open.shift()!.offset);
+    if (this.#planned) return;
+    this.#planned = true;
+    queueMicrotask(this.#answered);
+  }
+
+  /** Moves a refused topic out of the window. Returns false if too many topics are held. */
+  #hold(topic: string, refusal: PeerRefusal): boolean {
+    const records = Array.from({ length: this.#open.length }, (_, at) => this.#open.at(at)!)
+      .filter((each) => each.topic === topic);
+    const unsent = records.filter(({ done }) => !done);
+    const accepted = records.filter(({ done, offset }) => done && offset > unsent[0].offset);
+    if (!this.held.hold(topic, unsent[0], accepted.map(({ offset }) => offset), refusal)) {
+      return false;
+    }
+    for (const taken of unsent) this.#handOver(taken);
+    return true;
+  }
+
+  /** Removes a record from the window if its topic is held. Returns false otherwise. */
+  #handOver(taken: TakenRecord): boolean {
+    if (!taken.done && this.held.takes(taken.topic, taken.offset)) this.#done(taken);
+    return taken.done;
   }
 
   /**

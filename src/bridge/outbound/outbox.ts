@@ -4,12 +4,16 @@ import { Reason } from "../../broker/refusals/reason.ts";
 import { channelExpiry, isExpired } from "../../broker/session/delivery.ts";
 import { PacketType } from "../../mqtt/packet.ts";
 import { Fifo } from "../../platform/fifo.ts";
-import { type Message, NO_HEADERS, type QoS } from "../../storage/record.ts";
-import type { PeerConnection, Terms } from "../client/connection.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
+import { type Message, NO_HEADERS, type QoS, recordSize } from "../../storage/record.ts";
+import type { ConnectionLoss, PeerConnection, Terms } from "../client/connection.ts";
 import { type PeerAcknowledgement, refusalText } from "../client/server_packets.ts";
 import type { BridgeContext } from "../context.ts";
+import { SpeedAdvice } from "./advice.ts";
+import { AnswerOrder, type OrderedPublish } from "./answer_order.ts";
 import { aheadOf, BridgeLane, type Parcel } from "./lane.ts";
-import { TurnoverMap } from "../../platform/turnover_map.ts";
+import { Parking, type PeerRefusal } from "./parking.ts";
+import { PublishRate } from "./publish_rate.ts";
 
 /**
  * The number of packet identifiers, starting from 1, that the bridge reserves for QoS 2 messages.
@@ -43,7 +47,27 @@ const FOR_GOOD: readonly number[] = [
   Reason.PayloadFormatInvalid,
 ];
 
-interface Flight {
+/** Reason codes with which a peer may refuse every message, because it is full or overloaded. */
+const BUSY: readonly number[] = [
+  Reason.UnspecifiedError,
+  Reason.ImplementationSpecificError,
+  Reason.QuotaExceeded,
+];
+
+/**
+ * How long a PUBACK may come after that of a later publish, by MQTT version. The publish then counts
+ * as skipped. MQTT 5 gets more time, because it allows a resend only on a new connection.
+ */
+const SKIPPED_AFTER_MS = { 4: 1_000, 5: 5_000 };
+/** How long a bridge sends one message per topic at a time after the peer has skipped a publish. */
+const SKIPPING_MS = 3_600_000;
+
+/** The estimated bytes that one try costs besides the message: headers and the acknowledgement. */
+const TRY_BYTES = 256;
+/** The estimated bytes of a new connection, including a TLS handshake. */
+const RECONNECT_BYTES = 8 * 1024;
+
+interface Flight extends OrderedPublish {
   readonly packetId: number;
   readonly parcel: Parcel;
   readonly lane: BridgeLane;
@@ -82,16 +106,41 @@ export class BridgeOutbox {
   #planned = false;
   #burst = 0;
   #saidNoRetain = false;
+  readonly parking: Parking;
+  readonly advice: SpeedAdvice;
+  readonly #lanes = new Set<BridgeLane>();
+  readonly #rate: PublishRate | undefined;
+  /** Undefined if the peer is a saguin broker, which skips no publish. */
+  #order: AnswerOrder<Flight> | undefined;
+  /**
+   * The acknowledged messages that have overtaken an unanswered message of their topic. They are
+   * sent again if the peer turns out to have skipped that message.
+   */
+  #early: Flight[] = [];
+  #skippedAt = -Infinity;
+  /**
+   * The in-flight limit while the bridge looks for a message that ends the connection. It starts at
+   * 1 and grows with each acknowledgement.
+   */
+  #careful = Infinity;
+  /** The queue whose next message must be sent alone, as soon as nothing else is in flight. */
+  #alone: BridgeLane | undefined;
 
   /** @param left a callback that is called for every message that is sent to the peer */
   constructor(
     private readonly deps: BridgeContext,
     private readonly relays: Relays,
     private readonly left: (message: Message) => void,
-  ) {}
+  ) {
+    this.parking = new Parking(deps);
+    this.advice = new SpeedAdvice(deps);
+    const { maxPublishRate } = deps.settings;
+    if (maxPublishRate === undefined) return;
+    this.#rate = new PublishRate(maxPublishRate, deps.context, () => this.pump());
+  }
 
   lane(filter: string, stored: boolean): BridgeLane {
-    return new BridgeLane(this.deps, filter, stored, (lane) => {
+    const made = new BridgeLane(this.deps, this.parking, filter, stored, (lane) => {
       this.#turns.add(lane);
       if (this.#planned) return;
       this.#planned = true;
@@ -100,6 +149,8 @@ export class BridgeOutbox {
         this.pump();
       });
     });
+    this.#lanes.add(made);
+    return made;
   }
 
   get inFlight(): number {
@@ -113,8 +164,20 @@ export class BridgeOutbox {
 
   opened(connection: PeerConnection, terms: Terms): void {
     this.#link = { connection, terms };
-    this.deps.chained = terms.relays && this.deps.settings.inflightPerTopic === 1;
+    const { deps, deps: { settings, context } } = this;
+    deps.chained = terms.relays && settings.inflightPerTopic === 1;
+    // A peer with MQTT 3.1.1 cannot refuse one message and accept the next.
+    const ordered = connection.level === 4 && !settings.inflightWritten;
+    deps.perTopic = ordered ? Infinity : settings.inflightPerTopic;
+    this.#order = terms.relays ? undefined : new AnswerOrder(
+      context.timers,
+      SKIPPED_AFTER_MS[connection.level],
+      (flights) => this.#skipped(flights),
+    );
     this.#saidNoRetain = this.#releasing = false;
+    for (const flight of this.#flights.values()) {
+      if (this.#expiredUnseen(flight)) this.#rewind(flight);
+    }
     const flights = [...this.#flights.values()];
     if (terms.sessionPresent) { for (const flight of flights) this.#again.push(flight); }
     else {
@@ -125,6 +188,8 @@ export class BridgeOutbox {
         this.#turns.add(lane);
       }
     }
+    for (const lane of this.#lanes) lane.reconnected();
+    this.parking.wake();
   }
 
   /**
@@ -134,24 +199,82 @@ export class BridgeOutbox {
    * That happens after `STRIKES` disconnects without an acknowledgement for the message. The reason
    * is that many brokers refuse a message by disconnecting, and MQTT 3.1.1 has no other way.
    */
-  lost(reason: string): boolean {
+  lost({ reason, kind }: ConnectionLoss): boolean {
     this.#link = undefined;
     this.#again.clear();
+    this.#order?.stop();
+    for (const flight of this.#early) this.#rewind(flight);
     const [oldest] = this.#flights.values();
-    if (oldest === undefined || oldest.received) return false;
-    const { parcel, lane } = oldest;
+    if (oldest === undefined || oldest.received || kind === "resend") return false;
+    if (kind === "unanswered") {
+      if (this.#order !== undefined) this.#noteSkip(oldest);
+      if (this.#strike(oldest) < STRIKES && oldest.parcel.heldFor === undefined) return false;
+      this.#rewind(oldest, this.#refusal(oldest, "denied", reason, RECONNECT_BYTES));
+      return true;
+    }
+    const strikes = this.#strike(oldest);
+    // A peer that hangs up may not deliver its last acknowledgements, so the oldest message can be
+    // innocent. The last try of a message is therefore made with nothing else in flight.
+    if (strikes >= STRIKES - 1 || this.#careful < Infinity) this.#careful = 1;
+    if (strikes < STRIKES && oldest.parcel.heldFor !== "hangup") return false;
+    const why = `the link ends whenever this is sent: ${reason}`;
+    this.#rewind(oldest, this.#refusal(oldest, "hangup", why, RECONNECT_BYTES));
+    if (this.#flights.size === 0) this.#careful = Infinity;
+    return true;
+  }
+
+  /** Counts a try of a message that the peer did not answer, and returns the number of such tries. */
+  #strike({ parcel }: Flight): number {
     const strikes = (this.#strikes.get(parcel) ?? 0) + 1;
     this.#strikes.set(parcel, strikes);
-    if (strikes < STRIKES) return false;
-    // Set aside all in-flight messages of the topic, so that they stay in order.
-    for (const flight of this.#flights.values()) {
-      const same = flight.lane === lane && flight.parcel.message.topic === parcel.message.topic;
-      if (!same || flight.received) continue;
-      this.#flights.delete(flight.packetId);
-      if (flight.qos === 2) this.#doubtful.add(flight.packetId);
-      lane.refuse(flight.parcel, `the link ends whenever this is sent: ${reason}`);
+    return strikes;
+  }
+
+  #refusal({ parcel }: Flight, kind: PeerRefusal["kind"], reason: string, more = 0): PeerRefusal {
+    return { kind, reason, bytes: recordSize(parcel.message) + TRY_BYTES + more };
+  }
+
+  /**
+   * Stops waiting for all in-flight messages of the topic of `first`, so that they are sent again in
+   * order. If `refusal` is given, `first` counts as refused.
+   */
+  #rewind(first: Flight, refusal?: PeerRefusal): void {
+    const flights = [...this.#flights.values(), ...this.#early]
+      .filter((flight) => sameTopic(flight, first) && !flight.received);
+    this.#early = this.#early.filter((flight) => !sameTopic(flight, first));
+    for (const flight of flights) {
+      const { packetId, lane, parcel } = flight;
+      if (this.#flights.get(packetId) === flight) this.#flights.delete(packetId);
+      flight.settled = true;
+      if (flight.qos === 2) this.#doubt(packetId);
+      if (flight === first && refusal !== undefined) lane.refuse(parcel, refusal);
+      else lane.resend(parcel);
     }
-    return true;
+  }
+
+  /** Resends the topics of publishes that the peer has skipped. */
+  #skipped(flights: readonly Flight[]): void {
+    for (const flight of flights) {
+      if (this.#flights.get(flight.packetId) !== flight) continue;
+      this.#noteSkip(flight);
+      const refused = this.#strike(flight) >= STRIKES || flight.parcel.heldFor !== undefined;
+      const reason = "the peer answers other messages, but not this one";
+      const more = this.#link!.connection.level === 5 ? RECONNECT_BYTES : 0;
+      this.#rewind(flight, refused ? this.#refusal(flight, "denied", reason, more) : undefined);
+    }
+    const { connection } = this.#link!;
+    if (connection.level === 4) this.pump();
+    else connection.end({ reason: "the peer skipped a publish", kind: "resend" });
+  }
+
+  #noteSkip({ parcel }: Flight): void {
+    if (parcel.heldFor !== undefined) return;
+    if (!this.deps.skipping) {
+      const { topic } = parcel.message;
+      this.deps.warn("the peer of a bridge left a publish unanswered", { topic });
+    }
+    this.deps.skipping = true;
+    this.#skippedAt = this.deps.context.clock.monotonic();
   }
 
   answered(answer: PeerAcknowledgement): void {
@@ -162,22 +285,49 @@ export class BridgeOutbox {
       flight.received = true;
       return this.#release(packetId);
     }
-    const { lane, parcel } = flight;
     this.#flights.delete(packetId);
-    if (code < 0x80) {
-      if (parcel.message.messageId !== "") this.deps.sent++;
-      return lane.finish(parcel);
+    if (++this.#careful > this.#link!.terms.window) this.#careful = Infinity;
+    const overtakes = flight.qos === 1 && this.#order?.answered(flight) === true;
+    if (code >= 0x80) this.#refused(flight, answer);
+    else if (overtakes && this.#overtakesOwnTopic(flight)) this.#early.push(flight);
+    else this.#accepted(flight);
+    if (this.#early.length === 0) return;
+    for (const early of this.#early.splice(0)) {
+      if (!sameTopic(early, flight) || this.#overtakesOwnTopic(early)) this.#early.push(early);
+      else this.#accepted(early);
     }
+  }
+
+  #overtakesOwnTopic(flight: Flight): boolean {
+    return this.#order!.before(flight.place).some((earlier) => sameTopic(earlier, flight));
+  }
+
+  #accepted({ lane, parcel }: Flight): void {
+    const { deps } = this;
+    if (parcel.message.messageId !== "") deps.sent++;
+    this.parking.accepted++;
+    parcel.accepted = true;
+    if (deps.skipping) {
+      deps.skipping = deps.context.clock.monotonic() - this.#skippedAt < SKIPPING_MS;
+    } else if (this.#order !== undefined) {
+      const waiting = lane.waitingOn(parcel.message.topic);
+      this.advice.acknowledged(waiting, this.#flights.size, this.#link!.terms.window);
+    }
+    lane.finish(parcel);
+  }
+
+  #refused(flight: Flight, answer: PeerAcknowledgement): void {
+    const { lane, parcel } = flight;
+    const { type, code } = answer;
     // The peer does not know this packet identifier: it either completed the exchange or lost it.
     // Resend, because a duplicate is better than a loss.
-    if (type === PacketType.Pubcomp) {
-      lane.ready.unshift([parcel]);
-      return void this.#turns.add(lane);
-    }
+    if (type === PacketType.Pubcomp) return lane.resend(parcel);
     const reason = `the peer refused it: ${refusalText(answer)}`;
-    if (FOR_GOOD.includes(code)) this.#drop(flight, reason);
-    else if (flight.follows) lane.bounce(parcel);
-    else lane.refuse(parcel, reason);
+    if (FOR_GOOD.includes(code)) return this.#drop(flight, reason);
+    // A saguin refuses a message with this code if it has not stored the message before it.
+    const outOfTurn = flight.follows && code === Reason.ImplementationSpecificError;
+    if (outOfTurn || aheadOf(parcel) !== undefined) return lane.resend(parcel);
+    lane.refuse(parcel, this.#refusal(flight, BUSY.includes(code) ? "busy" : "denied", reason));
   }
 
   /**
@@ -191,15 +341,28 @@ export class BridgeOutbox {
       if (flight.received) this.#release(flight.packetId);
       else this.#write(flight, true);
     }
+    if (this.#alone !== undefined && !this.#sendAlone(this.#alone)) return;
     for (const lane of this.#turns) {
       if (!this.#hasRoom) return;
       let sent = 0;
       while (sent < TURN && lane.ready.length > 0 && this.#hasRoom && this.#sendNext(lane)) sent++;
+      if (this.#alone !== undefined) return;
       if (sent === 0) continue;
       // Adding the lane again moves it to the end, so this loop visits it again after the others.
       this.#turns.delete(lane);
       if (lane.ready.length > 0) this.#turns.add(lane);
     }
+  }
+
+  /**
+   * Sends the message on which the peer has hung up before, once nothing else is in flight. If the
+   * connection ends again, only that message can be the cause. Returns true if others may follow.
+   */
+  #sendAlone(lane: BridgeLane): boolean {
+    if (this.#flights.size > 0 || !this.#hasRoom) return false;
+    this.#alone = undefined;
+    if (lane.ready.length > 0) this.#sendNext(lane);
+    return this.#alone === undefined;
   }
 
   readonly #rested = () => {
@@ -210,8 +373,8 @@ export class BridgeOutbox {
   get #hasRoom(): boolean {
     if (this.#burst >= BURST) return false;
     if (this.#link === undefined || this.#link.connection.congested) return false;
-    const window = Math.min(this.#link.terms.window, LAST_PUBLISH_ID - QOS_2_IDS);
-    return this.#flights.size - this.#again.length < window;
+    const window = Math.min(this.#link.terms.window, LAST_PUBLISH_ID - QOS_2_IDS, this.#careful);
+    return this.#flights.size - this.#again.length < window && (this.#rate?.allows() ?? true);
   }
 
   /**
@@ -220,6 +383,13 @@ export class BridgeOutbox {
    */
   #sendNext(lane: BridgeLane): boolean {
     const parcel = lane.ready.peek()!;
+    if (parcel.finished) return lane.ready.shift() === parcel;
+    const alone = parcel.heldFor === "hangup";
+    if (this.#alone !== undefined) return false;
+    if (alone && this.#flights.size > 0) {
+      this.#alone = lane;
+      return false;
+    }
     const { maxQos, relays } = this.#link!.terms;
     // Stored messages need at least QoS 1, because only acknowledgements advance the position. A
     // peer that detects duplicates by id does not need QoS 2.
@@ -228,15 +398,33 @@ export class BridgeOutbox {
     const packetId = qos === 0 ? 0 : qos === 1 ? this.#nextId() : this.#nextQos2Id();
     if (packetId === undefined) return false;
     lane.ready.shift();
-    if (parcel.perishable && isExpired(parcel.message, this.deps.context.clock.wall())) {
+    // MQTT 3.1.1 has no property that could show that a message has expired.
+    const perishable = parcel.perishable || this.#link!.connection.level === 4;
+    if (perishable && isExpired(parcel.message, this.deps.context.clock.wall())) {
       this.deps.unsent.expired++;
       lane.finish(parcel);
       return true;
     }
-    const flight = { packetId, parcel, lane, qos, received: false, follows: false };
+    const flight = {
+      packetId,
+      parcel,
+      lane,
+      qos,
+      received: false,
+      follows: false,
+      place: 0,
+      settled: false,
+    };
     if (qos > 0) this.#flights.set(packetId, flight);
     this.#write(flight, false);
+    if (alone && this.#flights.size > 0) this.#alone = lane;
     return true;
+  }
+
+  /** Returns true if a message has expired, and the connection cannot tell that to the peer. */
+  #expiredUnseen({ parcel }: Flight): boolean {
+    return this.#link!.connection.level === 4 &&
+      isExpired(parcel.message, this.deps.context.clock.wall());
   }
 
   #nextId(): number {
@@ -260,6 +448,11 @@ export class BridgeOutbox {
     for (let packetId = 1; packetId <= QOS_2_IDS; packetId++) {
       if (!this.#flights.has(packetId)) return packetId;
     }
+  }
+
+  #doubt(packetId: number): void {
+    this.#doubtful.add(packetId);
+    this.#releasing = false;
   }
 
   #release(packetId: number): void {
@@ -289,6 +482,8 @@ export class BridgeOutbox {
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);
     }
     connection.flush();
+    this.#rate?.sent();
+    if (qos === 1) this.#order?.sent(flight);
     if (qos > 0 && this.#burst++ === 0) setImmediate(this.#rested);
     this.left(message);
     if (qos > 0) return;
@@ -311,4 +506,8 @@ export class BridgeOutbox {
     this.deps.notSent("peer_refused", parcel.message.topic, reason);
     lane.finish(parcel);
   }
+}
+
+function sameTopic(a: Flight, b: Flight): boolean {
+  return a.lane === b.lane && a.parcel.message.topic === b.parcel.message.topic;
 }

@@ -57,6 +57,7 @@ export async function openSources(
 function readable({ deps, reader, filter }: OutboundRule, channel: AppendChannel): Readable {
   return {
     channel,
+    provider: channel.provider,
     start: channel.start,
     perishable: false,
     passed: (position, floor) => {
@@ -64,5 +65,7 @@ function readable({ deps, reader, filter }: OutboundRule, channel: AppendChannel
       const reason = `retention removed records of ${channel.name} before they were sent`;
       deps.notSent("retention", filter, reason, floor - position);
     },
+    lost: (topic, count) =>
+      deps.notSent("retention", topic, "retention removed records of a parked topic", count),
   };
 }

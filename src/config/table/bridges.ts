@@ -151,7 +151,30 @@ export const BRIDGE_KEYS = [
     default: "1",
     doc: "How many messages of one topic may be in flight at once. A value above 1 can reorder " +
       "messages: if the remote broker refuses a message, later messages can arrive before the " +
-      "bridge resends it.",
+      "bridge resends it. If the key is not written, one topic may fill the whole window at a " +
+      "saguin broker and over MQTT 3.1.1.",
+  },
+  {
+    path: "bridges.*.max_publish_rate",
+    kind: count(1, 1_000_000, "no limit"),
+    default: "none",
+    doc: "The maximum number of messages that the bridge publishes in one second. Set it below " +
+      "the rate limit of a cloud service.",
+  },
+  {
+    path: "bridges.*.publish_timeout",
+    kind: seconds("1s", "1d"),
+    default: "20s",
+    doc: "How long the bridge waits for the next acknowledgement before it reconnects and sends " +
+      "its messages again. The wait is at most twice `keep_alive`. A large message gets more time.",
+  },
+  {
+    path: "bridges.*.parked_retry_bytes",
+    kind: size("1KiB"),
+    default: "1MiB",
+    doc:
+      "The number of bytes per day that the bridge may spend on failed tries of parked topics. " +
+      "A topic is parked when the remote broker keeps refusing one of its messages.",
   },
   {
     path: "bridges.*.ack_interval",

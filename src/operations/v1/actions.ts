@@ -15,6 +15,7 @@ import {
 import { deadLettersOf, jobsOf } from "../lists/messages.ts";
 import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
+import { retryParked, skipParked } from "./parked.ts";
 
 /**
  * An administrative action that takes longer than this is answered with 202 and continues in the
@@ -164,6 +165,21 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     ),
     "retry-amqp": onMessages((name) => amqpQueueNamed(deps, name).retry),
     "purge-amqp": onMessages((name) => amqpQueueNamed(deps, name).purge),
+    "retry-parked": {
+      keys: ["bridge", "topic"],
+      run(body, done) {
+        const topic = "topic" in body ? textIn(body, "topic") : undefined;
+        return Promise.resolve(done(retryParked(deps, textIn(body, "bridge"), topic)));
+      },
+    },
+    "skip-parked": {
+      keys: ["bridge", "topic", "all"],
+      async run(body, done) {
+        const { all = false } = body;
+        if (typeof all !== "boolean") throw new HttpError(400, "all is true or false");
+        done(await skipParked(deps, textIn(body, "bridge"), textIn(body, "topic"), all));
+      },
+    },
   };
 }
 

@@ -1,0 +1,68 @@
+import { Fifo } from "../../platform/fifo.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
+
+/** A QoS 1 publish that waits for its PUBACK. */
+export interface OrderedPublish {
+  /** The place of the publish in the order of sending. */
+  place: number;
+  /** True once the publish was answered, or the bridge has stopped waiting for the answer. */
+  settled: boolean;
+}
+
+/**
+ * Detects that a peer has skipped a publish. MQTT requires PUBACKs in the order of the publishes.
+ * Some brokers answer slightly out of order, so a publish counts as skipped only after a delay.
+ */
+export class AnswerOrder<Publish extends OrderedPublish> {
+  readonly #sent = new Fifo<Publish>();
+  #places = 0;
+  #highestAnswered = 0;
+  #timer: Timer | undefined;
+
+  /** @param skipped called with the publishes that are still unanswered `delayMs` after a later one */
+  constructor(
+    private readonly timers: Timers,
+    private readonly delayMs: number,
+    private readonly skipped: (publishes: Publish[]) => void,
+  ) {}
+
+  sent(publish: Publish): void {
+    publish.place = ++this.#places;
+    publish.settled = false;
+    this.#sent.push(publish);
+  }
+
+  /** Records an answer. Returns true if an earlier publish is still unanswered. */
+  answered(publish: Publish): boolean {
+    publish.settled = true;
+    this.#highestAnswered = Math.max(this.#highestAnswered, publish.place);
+    this.#watch();
+    return (this.#sent.peek()?.place ?? Infinity) < publish.place;
+  }
+
+  /** Returns the unanswered publishes that were sent before `place`. */
+  before(place: number): Publish[] {
+    const found = [];
+    for (let at = 0, each; (each = this.#sent.at(at)) && each.place < place; at++) {
+      if (!each.settled) found.push(each);
+    }
+    return found;
+  }
+
+  #watch(): void {
+    while (this.#sent.peek()?.settled) this.#sent.shift();
+    const place = this.#highestAnswered;
+    if (this.#timer !== undefined || (this.#sent.peek()?.place ?? Infinity) > place) return;
+    this.#timer = this.timers.after(this.delayMs, () => {
+      const skipped = this.before(place);
+      for (const each of skipped) each.settled = true;
+      this.#timer = undefined;
+      this.#watch();
+      if (skipped.length > 0) this.skipped(skipped);
+    });
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+}

@@ -1,0 +1,39 @@
+import type { Context } from "../../broker/context.ts";
+
+/** The time for which unused publishes are saved up, so that a late timer does not lower the rate. */
+const SAVED_MS = 20;
+
+/** Spreads the publishes of a bridge evenly, so that no second has more than `max_publish_rate`. */
+export class PublishRate {
+  readonly #intervalMs: number;
+  #nextAt = -Infinity;
+  #waiting = false;
+
+  /** @param allowed called when a publish is allowed again after `allows` has returned false */
+  constructor(
+    perSecond: number,
+    private readonly context: Pick<Context, "clock" | "timers">,
+    private readonly allowed: () => void,
+  ) {
+    this.#intervalMs = (1_000 + SAVED_MS) / perSecond;
+  }
+
+  /** Returns true if a publish may be sent now. */
+  allows(): boolean {
+    const waitMs = this.#nextAt - this.context.clock.monotonic();
+    if (waitMs <= 0) return true;
+    if (this.#waiting) return false;
+    this.#waiting = true;
+    this.context.timers.after(Math.ceil(waitMs), () => {
+      this.#waiting = false;
+      this.allowed();
+    });
+    return false;
+  }
+
+  /** Records that a publish was sent. */
+  sent(): void {
+    const earliest = this.context.clock.monotonic() - SAVED_MS;
+    this.#nextAt = Math.max(this.#nextAt, earliest) + this.#intervalMs;
+  }
+}
