@@ -14,6 +14,8 @@ export interface Address {
   readonly port: number;
   /** The address as it is written in the configuration file, for use in messages. */
   readonly text: string;
+  /** The addresses and networks whose connections to a listener begin with a PROXY header. */
+  readonly trustedProxies?: readonly string[];
   /** True if the listener at this address closes the connections that arrive over IPv4. */
   readonly ipv6Only?: boolean;
 }
@@ -62,6 +64,7 @@ function split(text: string): Split {
   } else if (host.includes(":")) {
     return { fault: `is not host:port, or an IPv6 address without brackets; ${REMEDY}` };
   }
+  if (host === "*") host = "";
   const fault = hostFault(host);
   if (fault !== undefined) return { fault };
   const port = portNumber(text.slice(colon + 1));

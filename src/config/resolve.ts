@@ -225,7 +225,11 @@ function resolveOperationsListener(
 }
 
 function addressOf(listener: Block): Address {
-  const address = parseAddress(text(listener, "address"));
+  const trustedProxies = listener.texts("trusted_proxies");
+  const address = {
+    ...parseAddress(text(listener, "address")),
+    ...trustedProxies.length > 0 && { trustedProxies },
+  };
   return listener.flag("ipv6_only") ? { ...address, ipv6Only: true } : address;
 }
 

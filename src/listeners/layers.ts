@@ -2,7 +2,14 @@ import { Reason, type ReasonCode } from "../broker/refusals/reason.ts";
 import type { Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import type { ByteLink } from "./byte_link.ts";
-import { believedName, type ProxyReading, readProxyHeader } from "./proxy_header.ts";
+import {
+  believedName,
+  type ProxyHeader,
+  type ProxyReading,
+  readProxyHeader,
+} from "./proxy_header.ts";
+import { readEitherProxyHeader } from "./proxy_line.ts";
+import { inNetworks } from "../config/networks.ts";
 import type { TlsTerminator } from "./tls_terminator.ts";
 import type { CertificateProof } from "./client_trust.ts";
 
@@ -110,10 +117,12 @@ export function tlsLayer(terminator: TlsTerminator): Layer {
 /** The time that a proxy has to send its PROXY header. */
 export const PROXY_HEADER_MS = 5_000;
 
-export const proxyLayer: Layer = async (
-  { link, address },
-  { log, listener, timers, onRefused },
-) => {
+/** Reads the PROXY header of a new connection. Logs the reason and returns undefined on failure. */
+async function awaitHeader(
+  { link, address }: AcceptedSocket,
+  { log, listener, timers, onRefused }: LayerContext,
+  parse: typeof readProxyHeader,
+): Promise<ProxyHeader | undefined> {
   const deadline = timers.after(PROXY_HEADER_MS, () => {
     onRefused?.(Reason.MaximumConnectTime);
     log.warn("refused a connection by its PROXY header", {
@@ -123,7 +132,7 @@ export const proxyLayer: Layer = async (
     });
     link.close();
   });
-  const reading = await readHeader(link);
+  const reading = await readHeader(link, parse);
   deadline.cancel();
   if (reading === undefined) return undefined;
   if (reading.state === "refused") {
@@ -135,7 +144,32 @@ export const proxyLayer: Layer = async (
     });
     return undefined;
   }
-  const { source, tls } = reading.header;
+  return reading.header;
+}
+
+/**
+ * Returns the handshake of a TCP listener with `trusted_proxies`. A connection from a listed address
+ * must begin with a PROXY header. Every other connection is a direct client.
+ *
+ * The header gives only the client's address. A source address is too weak a proof of the proxy's
+ * identity to let the header name a user.
+ */
+export function trustedProxyLayer(proxies: readonly string[]): Layer {
+  const isProxy = inNetworks(proxies);
+  return async (below, context) => {
+    if (!isProxy(below.address)) return below;
+    const header = await awaitHeader(below, context, readEitherProxyHeader);
+    return header && { ...below, address: header.source ?? below.address };
+  };
+}
+
+/** The handshake of a Unix socket with `proxy_protocol`. The header may also name the user. */
+export const proxyLayer: Layer = async (below, context) => {
+  const header = await awaitHeader(below, context, readProxyHeader);
+  if (header === undefined) return undefined;
+  const { link, address } = below;
+  const { log, listener } = context;
+  const { source, tls } = header;
   const client = source ?? address;
   const proved = believedName(tls);
   if (proved !== undefined) {
@@ -153,10 +187,11 @@ export const proxyLayer: Layer = async (
 /** Reads exactly the bytes of the PROXY header. Returns undefined if the stream ends first. */
 async function readHeader(
   link: ByteLink,
+  parse: typeof readProxyHeader,
 ): Promise<Exclude<ProxyReading, { state: "incomplete" }> | undefined> {
   let bytes = new Uint8Array(0);
   for (let have = 0;;) {
-    const reading = readProxyHeader(bytes.subarray(0, have));
+    const reading = parse(bytes.subarray(0, have));
     if (reading.state !== "incomplete") return reading;
     if (reading.needed > bytes.length) {
       const grown = new Uint8Array(reading.needed);

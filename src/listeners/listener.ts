@@ -3,7 +3,13 @@ import type { Address, TlsConfiguration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log.ts";
 import type { ConnectRate } from "./admission.ts";
 import { ConnLink } from "./conn_link.ts";
-import { type AcceptedSocket, type Layer, proxyLayer, tlsLayer } from "./layers.ts";
+import {
+  type AcceptedSocket,
+  type Layer,
+  proxyLayer,
+  tlsLayer,
+  trustedProxyLayer,
+} from "./layers.ts";
 import { type CertificateValidity, readTlsFiles } from "./tls_files.ts";
 import { TlsTerminator } from "./tls_terminator.ts";
 import { UnixSocket } from "./unix_socket.ts";
@@ -81,8 +87,8 @@ export interface Renewal {
  */
 export class Listener {
   /**
-   * The handshakes that each new connection runs before MQTT, AMQP or HTTP starts: TLS, the PROXY
-   * header, or none.
+   * The handshakes that each new connection runs before MQTT, AMQP or HTTP starts: the PROXY
+   * header, then TLS. A listener may have neither.
    */
   readonly layers: readonly Layer[];
   readonly #terminator: TlsTerminator | undefined;
@@ -105,7 +111,10 @@ export class Listener {
     const layers: Layer[] = [];
     if (configuration.kind === "unix") {
       if (configuration.proxyProtocol) layers.push(proxyLayer);
-    } else if (configuration.tls !== undefined) {
+    } else if (configuration.address.trustedProxies !== undefined) {
+      layers.push(trustedProxyLayer(configuration.address.trustedProxies));
+    }
+    if (configuration.kind !== "unix" && configuration.tls !== undefined) {
       const { tls, path } = configuration;
       const material = this.#validity = readTlsFiles(tls, path);
       this.#terminator = new TlsTerminator(tls, material);

@@ -17,7 +17,8 @@ export function plainHttpListener(
   return operations?.listeners.find((listener) =>
     listener.kind === "unix"
       ? !listener.proxyProtocol
-      : listener.tls === undefined && listener.address.port !== 0
+      : listener.tls === undefined && listener.address.port !== 0 &&
+        listener.address.trustedProxies === undefined
   );
 }
 

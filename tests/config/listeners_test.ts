@@ -161,7 +161,7 @@ Deno.test("keys of another kind of listener are refused with where they belong",
     )),
     [
       "12:33 broker.mqtt.listen.unix.tls is refused: a Unix socket is guarded by its mode; remove it, or write it on a tcp or ws listener",
-      "13:26 broker.mqtt.listen.tcp.proxy_protocol is refused: only a Unix socket takes the PROXY protocol; write it on a unix listener",
+      "13:26 broker.mqtt.listen.tcp.proxy_protocol is refused: only a Unix socket has this key; write trusted_proxies with the addresses of the proxies",
       "13:48 broker.mqtt.listen.tcp.same_origin is refused: only a web page has an origin; write it on a ws listener",
       "13:67 broker.mqtt.listen.tcp.acl_file holds for every listener; write it as broker.mqtt.acl_file",
     ],

@@ -1,5 +1,5 @@
 /** A YAML example of the manual as a whole configuration that lives in a test's directory. */
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { parse, stringify } from "yaml";
 import { Certified } from "../support/certificates.ts";
 import { ROOT } from "./pages.ts";
@@ -49,11 +49,10 @@ export function furnished(text: string, directory: string): string {
     if (isMapping(value)) {
       return Object.fromEntries(Object.entries(value).map(([k, v]) => [k, move(v, k)]));
     }
-    if (typeof value !== "string" || value[0] !== "/" || !/(file|path|dir)$/.test(key)) {
-      return value;
-    }
+    if (typeof value !== "string" || !/(file|path|dir)$/.test(key)) return value;
+    if (value === "none" || value[0] === "@") return value;
     // The path of a socket is limited to about a hundred bytes.
-    const path = directory + value.replace(/^(\/var\/lib|\/run)\/saguin/, "/run");
+    const path = join(directory, value.replace(/^(\/var\/lib|\/run)\/saguin/, "/run"));
     Deno.mkdirSync(dirname(path), { recursive: true });
     const content = standIn(key);
     if (content !== undefined) Deno.writeTextFileSync(path, content, { mode: 0o600 });

@@ -1,6 +1,7 @@
 /**
  * The configuration keys of the MQTT listeners, and of the listeners of the operations HTTP API.
  */
+import { networkFault } from "../networks.ts";
 import type { Key } from "./key.ts";
 import {
   address,
@@ -41,7 +42,7 @@ function tcpKeys(listener: string, service: keyof typeof DEFAULT_PORTS): readonl
         says: `${LOOPBACK_HOST}:${plain}${tls === plain ? "" : `, or port ${tls} with TLS`}`,
       },
       doc: "The host and port to listen on. A host name means all its IP addresses. " +
-        "An empty host means all interfaces, and port 0 means " +
+        "An empty host or `*` means all interfaces, and port 0 means " +
         "any free port.",
     },
     {
@@ -50,6 +51,13 @@ function tcpKeys(listener: string, service: keyof typeof DEFAULT_PORTS): readonl
       default: { says: "false" },
       doc: "Whether the listener closes connections that arrive over IPv4. Without `ipv6_only`, " +
         "the address `[::]` serves both IPv6 and IPv4.",
+    },
+    {
+      path: `${listener}.trusted_proxies`,
+      kind: { of: "texts", fault: networkFault },
+      default: { says: "empty" },
+      doc: "The IP addresses or networks of load balancers, such as `10.0.0.0/8`. A connection " +
+        "from a listed address must begin with a PROXY protocol header of version 1 or 2.",
     },
     {
       path: `${listener}.tls`,

@@ -7,7 +7,7 @@ import type { RefusedKey } from "./key.ts";
 const GATE =
   "is refused: a Unix socket is guarded by its mode; remove it, or write it on a tcp or ws listener";
 const PROXY =
-  "is refused: only a Unix socket takes the PROXY protocol; write it on a unix listener";
+  "is refused: only a Unix socket has this key; write trusted_proxies with the addresses of the proxies";
 const WEB = "is refused: only a web page has an origin; write it on a ws listener";
 const OPERATORS =
   "is refused: an operations listener admits operators only; write a password_file, or remove it";
@@ -22,6 +22,7 @@ export const REFUSED_KEYS: readonly RefusedKey[] = [
   { path: "broker.operations.listen.unix.tls", says: GATE },
   { path: "broker.mqtt.listen.tcp.proxy_protocol", says: PROXY },
   { path: "broker.mqtt.listen.ws.proxy_protocol", says: PROXY },
+  { path: "broker.amqp.listen.tcp.proxy_protocol", says: PROXY },
   { path: "broker.operations.listen.tcp.proxy_protocol", says: PROXY },
   { path: "broker.mqtt.listen.tcp.same_origin", says: WEB },
   { path: "broker.mqtt.listen.tcp.allowed_origins", says: WEB },
