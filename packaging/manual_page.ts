@@ -11,7 +11,7 @@ export function manualPage(written: Date): string {
     ".SH NAME",
     "saguin \\- MQTT and AMQP broker for the edge",
     ".SH SYNOPSIS",
-    "\\fBsaguin \\-\\-config\\fR \\fIFILE\\fR",
+    "\\fBsaguin\\fR [\\fB\\-c\\fR \\fIFILE\\fR] [\\fB\\-p\\fR \\fIPORT\\fR] [\\fB\\-\\-data\\fR \\fIDIRECTORY\\fR]",
     ".SH DESCRIPTION",
     "saguin speaks MQTT and AMQP 0\\-9\\-1 to unmodified clients. Topics that its configuration names are",
     "kept as logs, current values or queues of jobs, and are stored before they are acknowledged.",

@@ -46,6 +46,13 @@ export class Debian implements AsyncDisposable {
     });
   }
 
+  /** The exit code of a command that runs as a service does. */
+  async exitCode(service: Service): Promise<number> {
+    const env = { PATH: Deno.env.get("PATH")!, ...service.env };
+    const args = this.#inside(service);
+    return (await new Deno.Command("unshare", { args, env, clearEnv: true }).output()).code;
+  }
+
   /** A broker on `port`, while `use` runs; it has to stop well. */
   async serve(service: Service, port: number, use: () => Promise<void>): Promise<void> {
     const child = new Deno.Command("unshare", {
@@ -94,8 +101,10 @@ export class Debian implements AsyncDisposable {
 
 async function answers(port: number): Promise<boolean> {
   try {
-    using client = await WireClient.connected(port, { clientId: "first" });
-    await client.disconnect();
+    using client = await WireClient.open(port);
+    await client.connect({ clientId: "first" });
+    // A broker that asks for a login answers too, with a refusal.
+    if ((await client.expect("connack")).reasonCode === 0) await client.disconnect();
     return true;
   } catch (error) {
     if (error instanceof ConnectionEnded) return false;
