@@ -47,8 +47,10 @@ export interface ScalarNode {
   readonly include: boolean;
   /** True if a variable, a flag or a default gave the value. Quotes then have no meaning. */
   readonly supplied?: true;
-  /** The text to print instead of `text`, if the value contains a secret from a variable. */
-  readonly shown?: string;
+  /** The value before its references to variables were replaced. */
+  readonly template?: string;
+  /** True if a variable gave a secret. Messages then show `template` instead of `text`. */
+  readonly secret?: boolean;
 }
 
 export interface MapEntry {

@@ -24,23 +24,15 @@ const INTRODUCTION = `# Configuration
 
 saguin reads its settings from one YAML file. This page shows how to write that file, and then lists every key.
 
-Save this as \`saguin.yaml\`. It accepts MQTT clients on port 1883 without a password, and stores every message
-below \`sensors/\` for 30 days, up to 1 GiB:
+Save this as \`saguin.yaml\`. It accepts MQTT clients of this machine on port 1883, and stores every message
+below \`sensors/\` for 30 days, up to 1 GB:
 
 \`\`\`yaml
-broker:
-  id: gateway-1
-  storage:
-    default: disk
-    default_retention_period: 30d
-    default_retention_bytes: 1GiB
-    providers:
-      disk:
-        type: sqlite
-        file_path: /var/tmp/saguin.db # for a trial; use /var/lib/saguin for a service
 channels:
   readings:
     type: append
+    retention_period: 30d
+    retention_bytes: 1GB
     filter: sensors/#
 \`\`\`
 
@@ -59,9 +51,15 @@ reads password files, the ACL file and certificates again.
 
 ## How to write values
 
-- A duration is a whole number with one of the units \`s\`, \`m\`, \`h\` or \`d\`, such as \`90m\`. Some keys also allow \`ms\`.
-- A size is a number of bytes, or a whole number with \`KiB\`, \`MiB\` or \`GiB\`, such as \`64MiB\`.
-- A path must be absolute, so it begins with \`/\`.
+- A duration is a whole number with one of the units \`s\`, \`m\`, \`h\`, \`d\`, \`w\` or \`y\` (365 days), such as \`90m\`.
+  You can combine units, as in \`1h30m\`. Some keys also allow \`ms\`.
+- A size is a number of bytes, or a whole number with \`KiB\`, \`MiB\`, \`GiB\` or \`TiB\`, such as \`64MiB\`.
+  The units \`kB\`, \`MB\`, \`GB\` and \`TB\` are powers of 1000.
+- \`true\` and \`false\` may be written in capitals.
+- [Environment variables](containers.md) can set any key, and a value can refer to a variable.
+- The data folder is \`saguin-data\` beside the configuration file, unless \`--data\` or \`SAGUIN_DATA\` names another folder.
+- A [complete file](getting-started.md#write-a-configuration) writes the broker's id and all storage keys. Its default listeners differ.
+- A relative path starts at the folder of the file that contains the path.
 - In the tables below, dots separate nested keys, and \`*\` stands for a name that you choose. For example,
   \`channels.*.filter\` is the last line of the file above.
 `;

@@ -56,7 +56,7 @@ export function substitute(
   if (names.length === 0) return node;
   const place = { ...node.place, variable: names.join(", ") };
   const secret = names.some((name) => SECRET.test(name));
-  return { ...node, place, text, supplied: true, ...secret && { shown: node.text } };
+  return { ...node, place, text, supplied: true, template: node.text, secret };
 }
 
 /** Sets the key that each variable with `__` in its name stands for. */
@@ -202,7 +202,7 @@ function folded(name: string): string {
 function singleValue(text: string, place: Place): ScalarNode {
   // Only a key such as `password` holds a secret. The key `password_file` holds a path.
   const secret = /(PASSWORD|SECRET|TOKEN)$/.test(place.file);
-  return { ...scalar(text, place), ...secret && { shown: `\${env:${place.file}}` } };
+  return { ...scalar(text, place), ...secret && { template: `\${env:${place.file}}`, secret } };
 }
 
 /** Parses a variable that holds a list or a mapping. Returns undefined if it is not valid YAML. */

@@ -140,7 +140,10 @@ class Walker {
     const written = key.kind.of === "path" ? pathOf(key.kind, node) : node.text;
     const quoted = node.supplied ? key.kind.of === "mode" : node.quoted;
     const reading = read(key, { text: written, quoted });
-    const shown = node.shown ?? written;
+    // A variable inside a URL may hold a password whose characters hide where the password ends.
+    const shown = node.template !== undefined && (node.secret || key.shown)
+      ? node.template
+      : written;
     const safe = key.shown?.(shown) ?? shown;
     if ("fault" in reading) {
       block.refuse(name);

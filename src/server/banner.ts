@@ -117,6 +117,7 @@ function advice({ mqtt, file }: Configuration): string[] {
       `broker.mqtt.listen.tcp.address: ":1883" in ${plain(file)}.`,
     ];
   }
+  if (hasLogin) return ["To let other machines in, set SAGUIN_BIND=0.0.0.0."];
   return [
     "To let other machines in, start with a login:",
     "  SAGUIN_BIND=0.0.0.0 SAGUIN_USER=NAME SAGUIN_PASSWORD=SECRET saguin",

@@ -234,7 +234,7 @@ Deno.test("02b 16 without an ACL file one sentence, and no user is read", async 
 
 Deno.test("02b 16 what is wrong with either file is told in full, and nothing else is printed", async () => {
   const cases: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = [
-    [{ "/c.yaml": "broker: {}\n" }, /^configuration is invalid:\n\/c\.yaml:\n/],
+    [{ "/c.yaml": "broker: []\n" }, /^configuration is invalid:\n\/c\.yaml:\n/],
     [
       { "/acl.yaml": "users: {a: [r]}\n" },
       /^configuration is invalid:\n\/acl\.yaml:\n.*1:13 users\.a/,

@@ -96,7 +96,7 @@ Deno.test("02b 16 --check-config tells of every named file that is none, at its 
 Deno.test("02b 16 what a shell pipes into a command is read as a configuration", async () => {
   const { directory } = temporaryPlace();
   const file = `${directory}/saguin.yaml`;
-  Deno.writeTextFileSync(file, LEAST);
+  Deno.writeTextFileSync(file, `${LEAST}  mqtt: {allow_anonymous: true}\n`);
   const substituted = await shell('"$0" --check-config <(cat "$1")', file);
   assert.equal(substituted.code, 0, substituted.err);
   assert.match(substituted.out, /^\/dev\/fd\/\d+: ok\n$/);

@@ -1,0 +1,215 @@
+/** Where a setting comes from: a flag, a variable, the file or a default. */
+import assert from "node:assert/strict";
+import { loadCredentials } from "../../src/auth/credentials.ts";
+import { anonymousBeyondLoopback } from "../../src/config/checks/listeners.ts";
+import { Findings } from "../../src/config/finding.ts";
+import { loadConfiguration } from "../../src/config/load.ts";
+import { writeOut } from "../../src/config/output.ts";
+import { NO_FILE, variablesOf } from "../../src/config/overrides.ts";
+import { unknownKeyVariables } from "../../src/config/variables.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
+import { accepted, broker, LEAST, load } from "./support.ts";
+
+const LOGIN = { SAGUIN_USER: "anna", SAGUIN_PASSWORD: "hunter2" };
+
+/** Loads `text`, or no file at all if it is undefined. */
+function given(text, environment = {}, flags = {}, others = {}) {
+  const overrides = { variables: variablesOf(environment), ...flags };
+  if (text !== undefined) return load(text, others, { overrides });
+  return loadConfiguration(NO_FILE, { ...DEFAULT_LOAD_OPTIONS, overrides });
+}
+
+/** The addresses of the MQTT, AMQP and operations listeners, with `|` between the three. */
+function addresses(...what) {
+  const { mqtt, amqp, operations } = accepted(given(...what));
+  return [mqtt, amqp, operations].map((service) =>
+    (service?.listeners ?? []).map((it) => it.address?.text ?? it.socket).join(",")
+  ).join("|");
+}
+
+function database(...what) {
+  const { storage } = accepted(given(...what));
+  return storage.providers.get(storage.default).filePath;
+}
+
+const refusal = (...what) => given(...what).findings ?? "accepted";
+
+Deno.test("a file with only channels gets loopback listeners, a database beside it, 7d and 256MiB", () => {
+  const text = "channels: {log: {type: append}}";
+  assert.equal(addresses(text), "127.0.0.1:1883||127.0.0.1:9883");
+  assert.equal(database(text), "/etc/saguin/saguin-data/saguin.db");
+  const [log] = accepted(given(text)).channels;
+  assert.deepEqual([log.retentionPeriodMs, log.retentionBytes], [604_800_000, 2 ** 28]);
+  assert.equal(database(undefined), `${Deno.cwd()}/saguin-data/saguin.db`);
+});
+
+Deno.test("a complete file keeps :1883 and has no page, but not if it lacks any once required key", () => {
+  assert.equal(addresses(LEAST), ":1883||");
+  const required = [/ {2}id: b\n/, /.*default: disk\n/, /.*_period.*\n/, /.*_bytes.*\n/];
+  for (const key of [...required, /type: sqlite, /, /, file_path: [^}]*/, /, snapshot_dir: none/]) {
+    assert.equal(addresses(LEAST.replace(key, "")), "127.0.0.1:1883||127.0.0.1:9883", String(key));
+  }
+  assert.equal(addresses(broker("operations:")), "127.0.0.1:1883||127.0.0.1:9883");
+  const filled = { SAGUIN_BROKER__ID: "b" };
+  assert.match(addresses(LEAST.replace(required[0], ""), filled), /^127/);
+});
+
+Deno.test("several providers need a default, and each gets a file of its own", () => {
+  const two = "broker: {storage: {providers: {a: {}, b: {}}}}";
+  assert.match(refusal(two), /broker.storage.default is missing/);
+  const named = { SAGUIN_BROKER__STORAGE__DEFAULT: "b" };
+  assert.equal(database(two, named), "/etc/saguin/saguin-data/b.db");
+});
+
+Deno.test("a relative path starts at the file that has it, and at the working directory otherwise", () => {
+  const text = "broker:\n  pid_file: ../p\n  storage:\n    providers: [!include sub/p.yaml]";
+  const others = { "/etc/saguin/sub/p.yaml": "main: {file_path: ./x.db}" };
+  assert.equal(accepted(given(text, {}, {}, others)).pidFile, "/etc/p");
+  assert.equal(database(text, {}, {}, others), "/etc/saguin/sub/x.db");
+  const moved = { SAGUIN_BROKER__STORAGE__PROVIDERS__MAIN__FILE_PATH: "y.db" };
+  assert.equal(database(text, moved, {}, others), `${Deno.cwd()}/y.db`);
+});
+
+Deno.test("flags outrank __ variables, which outrank the file, which outranks short names", () => {
+  const text = broker("mqtt: {listen: {tcp: {address: 127.0.0.1:1}}}");
+  const short = { SAGUIN_MQTT_PORT: "2", SAGUIN_BIND: "::1", SAGUIN_DATA: "/short" };
+  const long = { ...short, SAGUIN_BROKER__MQTT__LISTEN__TCP__ADDRESS: "127.0.0.3:3" };
+  assert.equal(addresses("", short), "[::1]:2||[::1]:9883");
+  assert.equal(addresses(text, short), "127.0.0.1:1||");
+  assert.equal(addresses(text, long), "127.0.0.3:3||");
+  assert.equal(addresses(text, long, { port: "4" }), "127.0.0.3:4||");
+  assert.equal(
+    addresses(LEAST, { SAGUIN_MQTT_PORT: "2", SAGUIN_HTTP_PORT: "3" }),
+    ":2||127.0.0.1:3",
+  );
+  assert.equal(database("", short), "/short/saguin.db");
+  assert.equal(database(text, short), "/data/b.db");
+  assert.equal(database(text, short, { data: "/flag/" }), "/flag/b.db");
+});
+
+Deno.test("SAGUIN_BIND opens listeners only with a login or a choice of anonymous access", () => {
+  const open = { SAGUIN_BIND: "0.0.0.0", SAGUIN_AMQP_PORT: "5672" };
+  for (const text of [undefined, "channels:"]) {
+    assert.match(refusal(text, open), /SAGUIN_BIND:\n.*no login; set SAGUIN_USER/);
+    assert.equal(addresses(text, { ...open, ...LOGIN }), "0.0.0.0:1883|0.0.0.0:5672|0.0.0.0:9883");
+    const anonymous = (value) => ({ ...open, SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS: value });
+    assert.equal(addresses(text, anonymous("TRUE")), "0.0.0.0:1883|0.0.0.0:5672|127.0.0.1:9883");
+    assert.match(refusal(text, anonymous("false")), /admits nobody/);
+  }
+  const address = { SAGUIN_BROKER__MQTT__LISTEN__TCP__ADDRESS: ":1883" };
+  assert.match(refusal(undefined, address), /no login/);
+  assert.equal(addresses(undefined, { SAGUIN_BIND: "*", ...LOGIN }), ":1883||:9883");
+});
+
+Deno.test("anonymous access from other machines is warned of unless it is written", () => {
+  const warned = (...lines) => anonymousBeyondLoopback(accepted(load(broker(...lines)))).length;
+  assert.equal(warned(), 1);
+  assert.equal(warned("mqtt: {listen: {ws: {address: 192.0.2.1:1}, tcp: {address: '*:2'}}}"), 2);
+  assert.equal(warned("mqtt: {allow_anonymous: true}"), 0);
+  assert.equal(warned("mqtt: {password_file: /p}"), 0);
+  assert.equal(warned("mqtt: {listen: {tcp: {address: localhost:1}}}"), 0);
+});
+
+Deno.test("the variables of Kubernetes, empty ones and unknown ones change nothing", () => {
+  const environment = {
+    SAGUIN_MQTT_PORT: "tcp://10.0.0.1:1883",
+    SAGUIN_AMQP_PORT: "tcp://10.0.0.1:5672",
+    SAGUIN_PORT_1883_TCP: "tcp://10.0.0.1:1883",
+    SAGUIN_DATA: "",
+    SAGUIN_CACHE: "/cache",
+    SAGUIN_BROKER__LOG_LEVL: "debug",
+  };
+  assert.equal(writeOut(given("", environment).settings), writeOut(given("").settings));
+  assert.deepEqual(unknownKeyVariables(environment), ["SAGUIN_BROKER__LOG_LEVL"]);
+});
+
+Deno.test("an error names its variable or flag", () => {
+  const wrong = {
+    SAGUIN_MQTT_PORT: "65536",
+    SAGUIN_HTTP_PORT: "1883",
+    SAGUIN_AMQP_PORT: "x",
+    SAGUIN_BIND: "127.0.0.1:1883",
+    SAGUIN_INGEST: "a/#/b:t",
+    SAGUIN_BROKER__LOG_LEVEL: "loud",
+    SAGUIN_BROKER__LIMITS: "{",
+    SAGUIN_INGEST__ROUTES__3__TABLE: "t",
+    SAGUIN_PASSWORD: "alone",
+  };
+  for (const [name, value] of Object.entries(wrong)) {
+    assert.ok(refusal("", { [name]: value }).includes(name), name);
+  }
+  assert.match(
+    refusal("", { SAGUIN_USER: "a", SAGUIN_PASSWORD_FILE: "/no" }),
+    /SAGUIN_PASSWORD_FILE/,
+  );
+  assert.match(refusal("", { ...LOGIN, SAGUIN_USER: "a:b" }), /SAGUIN_USER "a:b"/);
+  assert.match(refusal("", {}, { port: "x" }), /--port:\n.*is no port/);
+  const level = "broker: {log_level: '${env:SAGUIN_L}'}";
+  assert.match(refusal(level), /1:21 SAGUIN_L is not set/);
+  assert.match(refusal(level, { SAGUIN_L: "loud" }), /"loud" \(from SAGUIN_L\) is not a log level/);
+});
+
+Deno.test("__ variables reach named sections, items of lists and lists", () => {
+  const text = "channels: {Hall-1: {type: append}}\n" +
+    "broker: {mqtt: {listen: {tcp: [{name: a, address: ':1'}, {name: b, address: ':2'}]}}}";
+  const tcp = "SAGUIN_BROKER__MQTT__LISTEN__TCP__";
+  const { channels, mqtt } = accepted(given(text, {
+    SAGUIN_CHANNELS__HALL_1__RETENTION_PERIOD: "1h30m",
+    SAGUIN_CHANNELS__NEW__TYPE: "latest",
+    [`${tcp}1__TRUSTED_PROXIES`]: "[10.0.0.0/8]",
+    [`${tcp}B__ADDRESS`]: ":3",
+    [`${tcp}C__ADDRESS`]: ":4",
+  }));
+  assert.deepEqual(channels.map((it) => [it.name, it.retentionPeriodMs]), [
+    ["Hall-1", 5_400_000],
+    ["new", 604_800_000],
+  ]);
+  assert.deepEqual(mqtt.listeners.map(({ address }) => address.port), [1, 3, 4]);
+  assert.deepEqual(mqtt.listeners[0].address.trustedProxies, ["10.0.0.0/8"]);
+  assert.match(refusal(text, { [`${tcp}ADDRESS`]: ":3" }), /fits 2 items/);
+});
+
+Deno.test("SAGUIN_INGEST splits routes at commas, and each route at its last colon", () => {
+  const { ingest } = accepted(given("", { SAGUIN_INGEST: "sensors/#:readings, a:b/+/pos:pings," }));
+  assert.deepEqual(ingest.routes, [
+    { filter: "sensors/#", table: "readings" },
+    { filter: "a:b/+/pos", table: "pings" },
+  ]);
+});
+
+Deno.test("a reference gives a value and never YAML, and only SAGUIN_ variables can be read", () => {
+  const text =
+    "broker: {id: 'at-${env:SAGUIN_SITE}', limits: {max_connections: '${env:SAGUIN_N:-7}'}}";
+  const { brokerId, limits } = accepted(given(text, { SAGUIN_SITE: "a: ${env:SAGUIN_X}, $&" }));
+  assert.deepEqual([brokerId, limits.maxConnections], ["at-a: ${env:SAGUIN_X}, $&", 7]);
+  assert.match(refusal("broker: {id: '${env:HOME}'}", { HOME: "/h" }), /HOME cannot be read/);
+  assert.equal(accepted(given(LEAST.replace("id: b", "id: ${env:HOME}"))).brokerId, "${env:HOME}");
+});
+
+Deno.test("no secret is in the output or in an error, and the output loads to the same login", () => {
+  const url = (host) =>
+    `broker: {storage: {providers: {db: {url: "postgresql://u:\${env:SAGUIN_X}@${host}/d"}}}}`;
+  const environment = { ...LOGIN, SAGUIN_X: "hunter2", SAGUIN_BROKER__ID: "b" };
+  assert.doesNotMatch(writeOut(given(url("h"), environment).settings), /hunter2/);
+  assert.doesNotMatch(refusal(url("h:x"), { SAGUIN_X: "a/b@hunter2" }), /hunter2|accepted/);
+  assert.doesNotMatch(
+    writeOut(given("broker: {id: '${env:SAGUIN_PASSWORD}'}", LOGIN).settings),
+    /hunter2/,
+  );
+
+  const output = writeOut(given("", LOGIN).settings);
+  const hash = (environment) => {
+    const findings = new Findings();
+    const { listeners } = loadCredentials(
+      accepted(given(output, environment)),
+      Deno.readFileSync,
+      findings,
+    );
+    return findings.empty
+      ? listeners.get("tcp").passwords.credentials.get("anna").hash
+      : findings.report("");
+  };
+  assert.match(hash(LOGIN), /^\$7\$/);
+  assert.equal(hash(LOGIN), hash(LOGIN), "a restart would look like a changed password");
+  assert.match(hash({}), /SAGUIN_USER is not set/);
+});
