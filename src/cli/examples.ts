@@ -11,7 +11,7 @@ Examples:
   "init": `The command prints the generated passwords once. It replaces no file.
 
 Example:
-  saguin --init /etc/saguin`,
+  saguin --init my-broker`,
   "health":
     `Give the same file, flags and variables as the broker got. A standby that waits is healthy.
 

@@ -2,9 +2,10 @@
  * Finds the missing folders that the broker needs to write to. A configuration check only reports
  * them; broker startup creates them.
  */
-import { dirname } from "node:path/posix";
+import { basename, dirname } from "node:path/posix";
 import { providersInUse } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
+import { DEFAULT_DATA_FOLDER } from "../config/table/storage.ts";
 import { reason } from "../config/walk.ts";
 import { syncDirectory } from "../platform/files.ts";
 import type { Log } from "../platform/log.ts";
@@ -95,7 +96,9 @@ export function missingFolders(configuration: Configuration): string[] {
   return [...neededBy(configuration)].flatMap((needed) => {
     const { by, folder } = needed;
     try {
-      if (missingUpTo(folder).length === 0) return [];
+      const missing = missingUpTo(folder).length;
+      // The default data folder is always missing before the first start, which is no mistake.
+      if (missing === 0 || (missing === 1 && basename(folder) === DEFAULT_DATA_FOLDER)) return [];
       return `${by} needs the folder ${folder}, which is not there; a start makes it if it may`;
     } catch (error) {
       return cannotMake(needed, error);

@@ -90,5 +90,5 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   await reader.expectConnack();
   await reader.subscribe({ packetId: 1, subscriptions: [{ filter: "sensors/#", qos: 1 }] });
   await reader.expectSuback(1, [1]);
-  await reader.expectPublish({ payload: "before the backup" });
+  await reader.expectPublish("sensors/hall", "before the backup");
 });
