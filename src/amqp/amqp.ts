@@ -39,7 +39,7 @@ export class Amqp {
     private readonly broker: BrokerDependencies,
   ) {
     const { drain, timers, log, ids, clock, limits } = context;
-    const { publisher, access, channels } = broker;
+    const { publisher, access } = broker;
     const host = this.host = new VirtualHost(
       { ...configuration, name: configuration.vhost },
       {
@@ -54,10 +54,7 @@ export class Amqp {
         refusals: new Refusals(context),
       },
     );
-    for (const channel of channels) {
-      if (channel.kind !== "queue") continue;
-      host.jobQueues.set(channel.name, new JobQueue(channel, host));
-    }
+    this.offerQueueChannels();
     this.publishing = new Publishing(host, new ToMqtt(host, publisher, limits));
     if (configuration.crossing) publisher.copying.push(new FromMqtt(host, publisher));
     access.onReplaced(() => applyRights(host));
@@ -84,6 +81,15 @@ export class Amqp {
       storage: provider.name,
     });
     return amqp;
+  }
+
+  /** Makes every queue channel available as an AMQP queue. A reload can add such channels. */
+  offerQueueChannels(): void {
+    const { host } = this;
+    for (const channel of this.broker.channels) {
+      if (channel.kind !== "queue" || host.jobQueues.has(channel.name)) continue;
+      host.jobQueues.set(channel.name, new JobQueue(channel, host));
+    }
   }
 
   get maxMessageSize(): number {

@@ -21,6 +21,11 @@ export interface CertificateTrust {
   withdrawn(certificate: NonNullable<Login["certificate"]>): string | undefined;
 }
 
+export const LOGIN_REQUIRED: Lapse = {
+  why: "the listener now requires a user name and a password",
+  userRemains: true,
+};
+
 export const USER_REMOVED: Lapse = { why: "the user was removed", userRemains: false };
 
 /**

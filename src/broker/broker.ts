@@ -1,7 +1,8 @@
+import { isDeepStrictEqual } from "node:util";
 import { AccessControl } from "../auth/acl/access.ts";
 import { PublishBudgets } from "../auth/publish_rates.ts";
 import { BRIDGE_NOTES } from "../config/bridges.ts";
-import type { Configuration } from "../config/configuration.ts";
+import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import {
   BROADCAST_LOG,
   type LatestStore,
@@ -15,6 +16,7 @@ import { settleClaims } from "./publishing/claims.ts";
 import { AppendChannel } from "./channels/append.ts";
 import { LatestChannel } from "./channels/latest.ts";
 import { QueueChannel } from "./channels/queue.ts";
+import { AddedChannels } from "./lifecycle/added_channels.ts";
 import { permit } from "./lifecycle/connect_access.ts";
 import type { Context } from "./context.ts";
 import { ControlTopics } from "./control/control.ts";
@@ -64,25 +66,29 @@ export class Broker {
   readonly #subscriptions: Subscriptions;
   readonly #control: ControlTopics;
   readonly #broadcastLog: BroadcastLog;
-  readonly #sweeps: Sweeps;
+  #sweeps: Sweeps;
   readonly #wills: Wills;
   readonly #deps: LifecycleDependencies;
   readonly #providers: ReadonlyMap<string, Provider>;
   readonly #sessionProvider: Provider;
   readonly #retained: LatestStore;
-  readonly #channels: readonly Channel[];
+  readonly #channels: Channel[];
+  readonly #broadcast: Broadcast;
+  /** The settings of every channel, by name. A reload adds channels and changes their retention. */
+  readonly channelSettings = new Map<string, ChannelConfiguration>();
 
   private constructor(
     readonly context: Context,
-    configuration: Configuration,
+    private configuration: Configuration,
     providers: ReadonlyMap<string, Provider>,
     readonly access: AccessControl,
   ) {
     const provider = (name: string): Provider => providers.get(name)!;
     this.#providers = providers;
     this.#sessionProvider = provider(configuration.session.storage);
-    const broadcast = new Broadcast([...providers.values()]);
-    const placements = placeChannels(configuration, provider, context, broadcast);
+    const broadcast = this.#broadcast = new Broadcast([...providers.values()]);
+    const placements = placeChannels(configuration.channels, provider, context, broadcast);
+    for (const channel of configuration.channels) this.channelSettings.set(channel.name, channel);
     this.#channels = placements.map(({ channel }) => channel);
     this.routes = new Routes(placements, context.limits);
     const sessionStore = this.#sessionProvider.sessions();
@@ -160,7 +166,7 @@ export class Broker {
       context,
       this.routes,
       this.groups,
-      configuration.channels,
+      this.channelSettings,
       (clientId) => this.hangUp(clientId),
       ({ access }, channel) => access?.rules.verbs(channel.name) ?? VERBS[channel.kind],
       ({ access }) => access?.rules.mayDisconnect ?? true,
@@ -265,6 +271,60 @@ export class Broker {
     return channel === undefined
       ? undefined
       : { store: channel.store, provider: channel.provider, channel };
+  }
+
+  // -------------------------------------------------------------------------------------- reload
+
+  /**
+   * Opens the stores of the channels that are new in `next`. Clients notice no change until the
+   * caller passes the result to `reconfigure`.
+   * @throws StorageFailure
+   */
+  async openChannels(next: Configuration): Promise<AddedChannels | undefined> {
+    const added = next.channels.filter(({ name }) => !this.channelSettings.has(name));
+    if (added.length === 0) return undefined;
+    const provider = (name: string) => this.#providers.get(name)!;
+    for (const [name, channels] of Map.groupBy(added, ({ storage }) => storage)) {
+      await provider(name).addStores(
+        channels.map(({ name, type }) => ({ channel: name, kind: type })),
+      );
+    }
+    const { context, routes, shares, sessions, groups, publisher, retained } = this;
+    const retainedProvider = provider(next.retained.storage);
+    const addition = new AddedChannels(
+      { context, routes, shares, sessions, groups, publisher, retained, retainedProvider },
+      placeChannels(added, provider, context, this.#broadcast),
+    );
+    for (const { channel } of next.operations === undefined ? [] : addition.placements) {
+      if (channel.kind === "queue") await channel.unresolved.load();
+    }
+    await addition.savePositions();
+    return addition;
+  }
+
+  /** Puts the added channels and the retention limits of `next` into effect, in one turn. */
+  reconfigure(next: Configuration, addition: AddedChannels | undefined): void {
+    let changed = next.retained.retentionPeriodMs !== this.configuration.retained.retentionPeriodMs;
+    this.configuration = next;
+    for (const settings of next.channels) {
+      const before = this.channelSettings.get(settings.name);
+      if (isDeepStrictEqual(before, settings)) continue;
+      changed = true;
+      this.channelSettings.set(settings.name, settings);
+      const channel = this.routes.channel(settings.name);
+      if (channel?.kind === "append" && settings.type === "append") channel.setPolicy(settings);
+      if (channel?.kind === "latest" && settings.type === "latest") channel.policy = settings;
+    }
+    for (const { channel } of addition?.placements ?? []) {
+      this.#channels.push(channel);
+      if (channel.kind === "append") this.#deps.appendChannels.push(channel);
+      if (channel.kind === "queue") this.#deps.queueChannels.push(channel);
+    }
+    addition?.route();
+    if (!changed) return;
+    this.#sweeps.stop();
+    this.#sweeps = new Sweeps(this.context, next, this.#channels, this.#retained, this.#sweeps);
+    void this.#sweeps.start();
   }
 
   // ------------------------------------------------------------------------- what listeners ask for
@@ -439,7 +499,7 @@ const HUNG_UP = { code: 0x98 as ReasonCode, reason: "hung up by an administrator
  * topic filters that select their messages.
  */
 function placeChannels(
-  configuration: Configuration,
+  channels: readonly ChannelConfiguration[],
   provider: (name: string) => Provider,
   context: Context,
   broadcast: Broadcast,
@@ -447,7 +507,7 @@ function placeChannels(
   const subscribers = (topic: string) => broadcast.subscribers(topic);
   const appends = new Map<string, AppendChannel>();
   const placements: Placement<Channel>[] = [];
-  for (const channel of configuration.channels) {
+  for (const channel of channels) {
     if (channel.type !== "append") continue;
     const home = provider(channel.storage);
     const store = home.append(channel.name);
@@ -460,7 +520,7 @@ function placeChannels(
       deadLetter: channel.deadLetterOf !== undefined,
     });
   }
-  for (const channel of configuration.channels) {
+  for (const channel of channels) {
     const home = provider(channel.storage);
     if (channel.type === "latest") {
       const made = new LatestChannel(

@@ -6,8 +6,8 @@ import { Reason, type Refusal } from "./refusals/reason.ts";
 import type { Destination } from "./destination.ts";
 
 /**
- * The destination of a publish. It depends only on the topic, and does not change while the broker
- * runs.
+ * The destination of a publish. It depends only on the topic, and changes only when a reload adds a
+ * channel.
  */
 export type Route =
   | { readonly kind: "channel"; readonly channel: Destination }
@@ -52,17 +52,23 @@ export const DROPPED: Refusal = {
  * the broker's `$saguin/` request handler. A publish to an invalid topic is refused.
  */
 export class Routes<Channel extends Destination = Destination> {
-  readonly #holders: TopicHolders<Placement<Channel>>;
+  #holders!: TopicHolders<Placement<Channel>>;
   readonly #byName = new Map<string, Placement<Channel>>();
   #cache = new Map<string, Route>();
 
   constructor(placements: readonly Placement<Channel>[], private readonly limits: Limits) {
+    this.add(placements);
+  }
+
+  /** Adds channels. The next publish to one of their topics goes into the channel. */
+  add(placements: readonly Placement<Channel>[]): void {
+    for (const placement of placements) this.#byName.set(placement.channel.name, placement);
     const claims: [string, Placement<Channel>][] = [];
-    for (const placement of placements) {
-      this.#byName.set(placement.channel.name, placement);
+    for (const placement of this.#byName.values()) {
       for (const filter of placement.filters) claims.push([filter, placement]);
     }
     this.#holders = new TopicHolders(claims);
+    this.#cache.clear();
   }
 
   channel(name: string): Channel | undefined {

@@ -2,8 +2,8 @@
 import type { Block, Settings } from "./settings.ts";
 
 /**
- * The configuration keys that a reload can change without a restart. Only the last part of each
- * key's path is listed.
+ * The keys that never wait for a restart, wherever they stand. Only the last part of each key's
+ * path is listed. `settingsInForce` decides about the other keys that a reload can change.
  */
 const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
 
@@ -12,7 +12,7 @@ const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
  *
  * Default values are compared too. An added or removed list item, such as a channel, counts as one
  * change. The paths are in schema order, with removed keys last.
- * @param started the settings with which the broker started
+ * @param started the settings that are in force
  * @param now the settings that a reload has read
  */
 export function waitingForRestart(started: Settings, now: Settings): string[] {

@@ -46,8 +46,7 @@ saguin --config saguin.yaml
 The check lists all errors with their line and column. To see the configuration with its defaults filled in, add
 \`--output\`. [annotated.yaml](../../fixtures/annotated.yaml) is an example that uses every key.
 
-Most changes need a restart. A reload (SIGHUP) applies only \`log_level\`, \`same_origin\` and \`allowed_origins\`, and
-reads password files, the ACL file and certificates again.
+A [reload](operations.md#reloading) (SIGHUP) applies some changes, such as a new channel. The other changes need a restart.
 
 ## How to write values
 

@@ -1,6 +1,5 @@
 import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol } from "../broker/publishing/copies.ts";
-import type { Publisher } from "../broker/publishing/publish.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { IngestRow, IngestStore } from "../storage/ingest.ts";
@@ -32,17 +31,18 @@ const encoder = new TextEncoder();
  * routes map topic filters to tables. A message is never rejected because of its payload.
  */
 export class Ingest implements Copying {
-  readonly tables: readonly TableCounts[];
+  readonly tables: TableCounts[];
   readonly store: IngestStore;
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
-  readonly #retention: IngestRetention;
-  readonly #routes = new SubscriptionTree<TableRoute, number>();
+  readonly #decoders: Decoders;
+  #retention: IngestRetention;
+  #routes = new SubscriptionTree<TableRoute, number>();
 
   constructor(
     private readonly configuration: IngestConfiguration,
     private readonly provider: Provider,
-    context: Context,
+    private readonly context: Context,
     temporaryFolder?: string,
   ) {
     const { tables } = configuration;
@@ -55,29 +55,50 @@ export class Ingest implements Copying {
       context.clock,
       temporaryFolder,
     );
-    this.#retention = new IngestRetention(
-      tables,
-      this.store,
-      context,
-      (table) => this.maintenance.mayTrim(table),
-    );
+    this.#retention = this.#retentionOf(tables);
+    this.#decoders = new Decoders(this.store);
+  }
+
+  #retentionOf(tables: IngestConfiguration["tables"]): IngestRetention {
+    const mayTrim = (table: number) => this.maintenance.mayTrim(table);
+    return new IngestRetention(tables, this.store, this.context, mayTrim);
+  }
+
+  async #routesOf({ routes }: IngestConfiguration): Promise<SubscriptionTree<TableRoute, number>> {
+    const tree = new SubscriptionTree<TableRoute, number>();
+    for (const [order, { filter, payload, table: name }] of routes.entries()) {
+      const table = this.store.tables.findIndex((each) => each.name === name);
+      tree.add(filter, order, { order, table, decode: await this.#decoders.of(payload, table) });
+    }
+    return tree;
   }
 
   /**
-   * Loads the payload decoders and registers this object with the broker's publish path. From then
-   * on, publishes that match a configured topic filter are stored in SQL tables.
+   * Prepares the routes and retention periods of a reload. The provider must have all tables of
+   * `next` already. Returns the function that puts the changes into effect.
    */
-  async join(publisher: Publisher): Promise<void> {
-    const decoders = new Decoders(this.store);
-    for (const [order, route] of this.configuration.routes.entries()) {
-      const table = this.tables.findIndex(({ name }) => name === route.table);
-      this.#routes.add(route.filter, order, {
-        order,
-        table,
-        decode: await decoders.of(route.payload, table),
-      });
-    }
-    publisher.copying.push(this);
+  async prepare(next: IngestConfiguration): Promise<() => void> {
+    const routes = await this.#routesOf(next);
+    // Rows name their table by its index, so the tables keep the order that the provider has.
+    const tables = this.store.tables.map((table) =>
+      next.tables.find(({ name }) => name === table.name) ??
+        { ...table, retentionPeriodMs: undefined }
+    );
+    return () => {
+      for (const table of tables.slice(this.tables.length)) {
+        this.tables.push(new TableCounts(table, this.context.log));
+      }
+      this.#routes = routes;
+      this.maintenance.reconfigure({ ...next, tables });
+      this.#retention.stop();
+      this.#retention = this.#retentionOf(tables);
+      this.#retention.start();
+    };
+  }
+
+  /** Loads the payload decoders of the routes. Call it before the first publish. */
+  async loadRoutes(): Promise<void> {
+    this.#routes = await this.#routesOf(this.configuration);
   }
 
   /**

@@ -31,30 +31,51 @@ export class IngestMaintenance {
    * The rollups (tables of aggregates) of each ingest table, indexed by the table's position in the
    * configuration.
    */
-  readonly rollups: readonly (readonly KeptRollup[])[];
-  readonly #turns: readonly Serial[];
+  readonly rollups: (readonly KeptRollup[])[] = [];
+  readonly #turns: Serial[] = [];
+  /** Keeps the index builds of the start and of later reloads from running at the same time. */
+  readonly #building = new Serial();
   readonly #timers = new Set<Timer>();
   #stopped = false;
 
   constructor(
-    { tables, routes }: IngestConfiguration,
+    configuration: IngestConfiguration,
     private readonly store: IngestStore,
     private readonly context: Context,
   ) {
-    this.#turns = tables.map(() => new Serial());
-    this.rollups = tables.map((table) => {
+    this.#adopt(configuration);
+  }
+
+  /** Creates the rollups of new tables, and updates the filters and retention of the others. */
+  #adopt({ tables, routes }: IngestConfiguration): void {
+    for (const [i, table] of tables.entries()) {
       const filters = routes.filter((route) => route.table === table.name).map(({ filter }) =>
         filter
       );
-      return (table.rollups ?? []).map((rollup) => new KeptRollup(rollup, table, filters, store));
-    });
+      const rollups = table.rollups ?? [];
+      this.#turns[i] ??= new Serial();
+      this.rollups[i] ??= rollups.map((each) => new KeptRollup(each, table, filters, this.store));
+      for (const [n, kept] of this.rollups[i].entries()) {
+        kept.rollup = rollups[n];
+        kept.filters = filters;
+      }
+    }
   }
 
-  start(): void {
+  /** Applies the configuration of a reload, in which new tables follow the known tables. */
+  reconfigure(configuration: IngestConfiguration): void {
+    const known = this.rollups.length;
+    this.#adopt(configuration);
+    if (this.rollups.length > known) this.start(known);
+  }
+
+  start(firstTable = 0): void {
     if (this.store.unfilled || this.store.tables.some((table) => indexesOf(table).length > 0)) {
-      void this.#buildIndexes();
+      void this.#building.run(() => this.#buildIndexes());
     }
-    this.rollups.forEach((kept, table) => kept.length > 0 && this.#keepRollups(table, 0));
+    this.rollups.forEach((kept, table) =>
+      table >= firstTable && kept.length > 0 && this.#keepRollups(table, 0)
+    );
   }
 
   stop(): void {

@@ -37,9 +37,9 @@ export class KeptRollup {
 
   /** @param filters the MQTT topic filters whose messages are stored in the source table `table` */
   constructor(
-    readonly rollup: Rollup,
+    public rollup: Rollup,
     private readonly table: IngestTable,
-    private readonly filters: readonly string[],
+    public filters: readonly string[],
     private readonly store: IngestStore,
   ) {
     this.buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));

@@ -91,9 +91,10 @@ export class Dashboard {
     const before = this.#before ??= stats;
     const ms = stats.takenAt - before.takenAt;
     if (ms < FRESH_MS) return stats;
-    stats.channels.forEach(({ name, published }, i) => {
-      this.#rates.set(name, 1_000 * (published - before.channels[i].published) / ms);
-    });
+    const earlier = new Map(before.channels.map(({ name, published }) => [name, published]));
+    for (const { name, published } of stats.channels) {
+      this.#rates.set(name, 1_000 * (published - (earlier.get(name) ?? 0)) / ms);
+    }
     return this.#before = stats;
   }
 

@@ -29,7 +29,8 @@ import { pageAnswers, queueList } from "./lists/routes.ts";
 import { actionRoutes } from "./v1/actions.ts";
 
 export interface RouteDependencies extends DashboardDependencies {
-  readonly settings: Settings;
+  /** Returns the settings that are in force. */
+  readonly settings: () => Settings;
   /** Returns the current password and ACL files, as loaded at startup or by the latest reload. */
   readonly credentials: () => Credentials;
   readonly version: string;
@@ -44,14 +45,14 @@ export interface RouteDependencies extends DashboardDependencies {
    * The metrics of optional features (AMQP, ingest, bridges). `/metrics` lists them after the core
    * metrics.
    */
-  readonly extensions?: readonly Family<Scrape>[];
+  readonly extensions?: () => readonly Family<Scrape>[];
   /** The routes below `/api`, which exist only if AMQP is configured. */
   readonly api?: readonly ApiRoute[];
   /**
-   * Access to the ingest tables, the SQL tables that store published messages. Undefined if none is
-   * configured.
+   * Returns the ingest tables, the SQL tables that store published messages. Returns undefined
+   * while none is configured.
    */
-  readonly ingest?: Ingest;
+  readonly ingest: () => Ingest | undefined;
 }
 
 /**
@@ -81,7 +82,6 @@ export function routesOf(
     amqp: deps.amqp,
     bridges: deps.bridges,
   });
-  const config = new ConfigRoute(deps.settings);
   const page = pageResponse();
   const actions = new Actions(
     configuration.operations?.actions === true,
@@ -92,7 +92,8 @@ export function routesOf(
   const unguarded = () =>
     credentials().acl === undefined &&
     configuration.amqp!.listeners.some((listener) =>
-      listener.kind === "tcp" && listener.allowAnonymous && !listener.tls?.requireCertificate
+      listener.kind === "tcp" && credentials().amqpListeners.get(listener.name)!.allowAnonymous &&
+      !listener.tls?.requireCertificate
     );
   return new Map<string, HttpRoute>([
     ["/", { methods: ["GET", "HEAD"], answer: () => page }],
@@ -113,7 +114,7 @@ export function routesOf(
           ? parkedTopics(deps, query)
           : jsonResponse(200, { bridges: deps.bridges?.() ?? [] }),
     ),
-    listing("config", ({ query }) => config.answer(query)),
+    listing("config", ({ query }) => new ConfigRoute(deps.settings()).answer(query)),
     listing("consumers", () => consumers(broker.channels)),
     listing("groups", () => jsonResponse(200, groups(broker))),
     ["/v1/operations/data", data],

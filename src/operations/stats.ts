@@ -126,18 +126,11 @@ export interface BrokerStats {
 
 /** Collects the stats of one broker. */
 export class StatsCollector {
-  readonly #channels: readonly { readonly channel: Channel; readonly settings: Settings }[];
-
   constructor(
     private readonly broker: Broker,
     private readonly configuration: Configuration,
     private readonly amqp?: AmqpView,
-  ) {
-    const settings = new Map(configuration.channels.map((each) => [each.name, each]));
-    this.#channels = broker.channels
-      .map((channel) => ({ channel, settings: settings.get(channel.name)! }))
-      .sort((a, b) => a.channel.name < b.channel.name ? -1 : 1);
-  }
+  ) {}
 
   async stats(pace: Pace): Promise<BrokerStats> {
     const { broker } = this;
@@ -149,9 +142,9 @@ export class StatsCollector {
     const { willsWaiting } = broker;
     const retained = broker.publisher.destinations.retained.size();
     const channels: ChannelStats[] = [];
-    for (const { channel, settings } of this.#channels) {
+    for (const channel of broker.channels.toSorted((a, b) => a.name < b.name ? -1 : 1)) {
       await pace.yieldIfDue();
-      channels.push(collectChannelStats(channel, settings));
+      channels.push(collectChannelStats(channel, broker.channelSettings.get(channel.name)!));
     }
     return {
       takenAt,

@@ -75,6 +75,7 @@ export class AmqpService {
           login.listener = this.#accessAt(this.configuration.listeners[i]);
         });
         for (const renewal of renewals) renewal.apply();
+        this.#amqp!.offerQueueChannels();
       },
       enforce: (log) => {
         const connections = this.#listeners.reduce(
@@ -116,6 +117,11 @@ export class AmqpService {
     const provider = providers.get(this.configuration.storage)!;
     this.#amqp = await Amqp.open(this.configuration, broker.context, provider, broker);
     countAmqp(this.#amqp.host);
+  }
+
+  /** Returns true if a client has declared an AMQP queue with this name. */
+  hasQueue(name: string): boolean {
+    return this.#amqp!.host.queues.has(name);
   }
 
   /** The Prometheus metrics of AMQP. Available only after `join` has been called at startup. */

@@ -16,7 +16,7 @@ import type { Log } from "../platform/log.ts";
 import type { PreparedReload } from "./reload.ts";
 import { inSlices } from "../platform/steps.ts";
 import { DOCUMENT_WORKER } from "../config/worker_name.ts";
-import { type Lapse, lapseOf, passwordMark, USER_REMOVED } from "../auth/login.ts";
+import { type Lapse, lapseOf, LOGIN_REQUIRED, passwordMark, USER_REMOVED } from "../auth/login.ts";
 import type { Login } from "../storage/contract.ts";
 import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
@@ -33,17 +33,19 @@ export class Identities {
   readonly checker = new PasswordChecker();
   readonly access: AccessControl;
   #credentials: Credentials;
+  /** The credentials at the start. They show which listeners a reload has closed to anonymous clients. */
+  readonly #started: Credentials;
 
   /**
    * @param credentials the contents of the password and ACL files that `configuration` names. They
    *   must have loaded without errors.
    */
   constructor(
-    private readonly configuration: Configuration,
+    private configuration: Configuration,
     credentials: Credentials,
     private readonly listeners: readonly MqttListener[] = [],
   ) {
-    this.#credentials = credentials;
+    this.#credentials = this.#started = credentials;
     this.access = new AccessControl(configuration, credentials.acl, (login) => this.#lapse(login));
   }
 
@@ -53,6 +55,10 @@ export class Identities {
       configuration.name === login.listener
     );
     if (listener !== undefined) {
+      const isOpen = (of: Credentials) => of.listeners.get(login.listener)!.allowAnonymous;
+      if (login.user === "" && isOpen(this.#started) && !isOpen(this.#credentials)) {
+        return LOGIN_REQUIRED;
+      }
       return lapseOf(login, listeners.get(login.listener)!, listener.trust);
     }
     // A stored session may name a listener that no longer exists. Its user stays valid as long as
@@ -131,18 +137,20 @@ export class Identities {
   }
 
   /**
-   * Reads the password and ACL files again, from the paths configured at start. Clients are served
-   * in the meantime.
+   * Reads the password and ACL files again, from the paths in `next`. Clients are served in the
+   * meantime.
+   * @param next the configuration that is in force after the reload
    * @throws Error with one sentence for each problem
    */
   async reread(
+    next: Configuration,
     spawn: (name: string) => Worker,
     enforce: PreparedReload["enforce"],
   ): Promise<PreparedReload> {
     const findings = new Findings();
     const fresh = await inSlices(
       loadingCredentials(
-        this.configuration,
+        next,
         DEFAULT_LOAD_OPTIONS.readFile,
         findings,
         () => spawn(DOCUMENT_WORKER),
@@ -152,6 +160,8 @@ export class Identities {
     return {
       apply: () => {
         this.#credentials = fresh;
+        this.configuration = next;
+        this.access.setChannels(next);
         if (fresh.acl !== undefined) this.access.replace(fresh.acl);
       },
       enforce,

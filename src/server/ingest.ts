@@ -14,7 +14,7 @@ export class IngestService {
   #ingest: Ingest | undefined;
 
   constructor(
-    private readonly configuration: IngestConfiguration,
+    public configuration: IngestConfiguration,
     private readonly storage?: StorageConfiguration,
   ) {}
 
@@ -24,7 +24,13 @@ export class IngestService {
    * must reach the tables too.
    */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
-    const { storage, routes } = this.configuration;
+    await this.open(broker, providers);
+    this.enter(broker);
+  }
+
+  /** Prepares the tables and the payload decoders. No publish reaches a table before `enter`. */
+  async open(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
+    const { storage } = this.configuration;
     // The system's temporary folder is often in memory, so the database's folder is preferred.
     const provider = this.storage?.providers.get(storage);
     const temporaryFolder = provider?.type === "sqlite" ? dirname(provider.filePath) : undefined;
@@ -34,9 +40,31 @@ export class IngestService {
       broker.context,
       temporaryFolder,
     );
-    await this.#ingest.join(broker.publisher);
+    await this.#ingest.loadRoutes();
+  }
+
+  /** Makes the broker copy publishes into the tables from now on. */
+  enter(broker: Broker): void {
+    broker.publisher.copying.push(this.#ingest!);
+    this.#logRoutes(broker, []);
+  }
+
+  /** Prepares the routes of a reload, and returns the function that puts them into effect. */
+  async prepare(broker: Broker, next: IngestConfiguration): Promise<() => void> {
+    const apply = await this.#ingest!.prepare(next);
+    return () => {
+      const { routes } = this.configuration;
+      this.configuration = next;
+      apply();
+      this.#logRoutes(broker, routes);
+    };
+  }
+
+  #logRoutes({ context }: Broker, logged: IngestConfiguration["routes"]): void {
+    const { storage, routes } = this.configuration;
     for (const { filter, table } of routes) {
-      broker.context.log.info("publishes become rows of a table", { filter, table, storage });
+      if (logged.some((route) => route.filter === filter && route.table === table)) continue;
+      context.log.info("publishes become rows of a table", { filter, table, storage });
     }
   }
 

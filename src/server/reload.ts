@@ -1,7 +1,8 @@
 import { waitingForRestart } from "../config/changes.ts";
 import type { Configuration } from "../config/configuration.ts";
+import { type ConfigurationPair, type ReloadRoom, settingsInForce } from "../config/in_force.ts";
+import { resolve } from "../config/resolve.ts";
 import { loadConfiguration } from "../config/load.ts";
-import type { Settings } from "../config/settings.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
@@ -15,6 +16,11 @@ const MOST_KEYS = 5;
 
 /** New settings that one component has read but not yet applied. */
 export interface PreparedReload {
+  /**
+   * Creates the stores or tables that the new settings need. Runs after all components have read
+   * their settings. If it throws, no component applies its changes.
+   */
+  open?(): Promise<void>;
   /** Applies the new settings. Must not fail. */
   apply(): void;
   /**
@@ -29,28 +35,34 @@ export interface PreparedReload {
 }
 
 /**
- * Reads the new settings of one component for a reload, without applying them. Files are read from
- * the paths that were configured at startup. `now` is the current content of the configuration
- * file.
+ * Reads the new settings of one component for a reload, without applying them. `now` is the current
+ * content of the configuration file. `next` is the configuration that is in force after the reload,
+ * which leaves out the changes that need a restart.
  *
  * @throws Error with one sentence naming the file or the listener; the component is then unchanged
  */
-export type Prepare = (now: Configuration) => PreparedReload | Promise<PreparedReload>;
+export type Prepare = (
+  now: Configuration,
+  next: Configuration,
+) => PreparedReload | Promise<PreparedReload>;
 
 /**
  * Reloads the configuration atomically: reads everything first, and applies the changes only if all
  * of them are valid. Logs the settings that have changed since startup but need a restart. Never
  * throws.
+ *
+ * @param running holds the configuration that is in force. The reload updates it.
  */
 export async function reload(
-  file: string,
-  started: Settings,
+  running: { inForce: ConfigurationPair },
+  room: ReloadRoom,
   parts: readonly Prepare[],
   log: Log,
 ): Promise<void> {
+  const { file } = running.inForce.configuration;
   const options = {
     ...DEFAULT_LOAD_OPTIONS,
-    overrides: started.overrides,
+    overrides: running.inForce.settings.overrides,
     emptyDatabaseBytes: EMPTY_FILE_PAGES * PAGE_SIZE,
   };
   const loading = loadConfiguration(file, options);
@@ -62,19 +74,23 @@ export async function reload(
     log.error("nothing was reloaded: the configuration is invalid", { file });
     return;
   }
+  const settings = settingsInForce(running.inForce, loading, room);
+  const next = resolve(settings, file);
   const changes: PreparedReload[] = [];
   try {
-    for (const prepare of parts) changes.push(await prepare(loading.configuration));
+    for (const prepare of parts) changes.push(await prepare(loading.configuration, next));
+    for (const change of changes) await change.open?.();
   } catch (error) {
     log.error("nothing was reloaded", { error: errorText(error) });
     return;
   }
+  running.inForce = { settings, configuration: next };
   for (const change of changes) change.apply();
   await Promise.all(changes.map((change) => change.enforce?.(log)));
   log.info("reloaded; addresses, channels, routes, limits and storage change with a restart only", {
     file,
   });
-  const waiting = waitingForRestart(started, loading.settings);
+  const waiting = waitingForRestart(settings, loading.settings);
   if (waiting.length > 0) {
     log.warn("what the file says otherwise than at the start waits for a restart", {
       keys: waiting.length,

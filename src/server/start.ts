@@ -26,7 +26,8 @@ import { OwnershipLost } from "../storage/contract.ts";
 import { Identities } from "./identities.ts";
 import { loadPostgresql, makeProviders, stopProgress } from "./providers.ts";
 import { Bursts } from "../broker/bursts.ts";
-import { oneAtATime, reload, reloadListener, reloadLogLevel } from "./reload.ts";
+import { reloadChannels, reloadIngest } from "./reload_data.ts";
+import { oneAtATime, type Prepare, reload, reloadListener, reloadLogLevel } from "./reload.ts";
 import { limitMemory } from "./memory.ts";
 
 /** How long connections have to receive their last packet when the broker stops. */
@@ -86,7 +87,7 @@ export async function startBroker(
       identities,
       { clock, timers, log },
     );
-  const ingest = configuration.ingest === undefined
+  let ingest = configuration.ingest === undefined
     ? undefined
     : new (await import("./ingest.ts")).IngestService(configuration.ingest, configuration.storage);
   const bridges = configuration.bridges.length === 0
@@ -107,17 +108,25 @@ export async function startBroker(
   const certificates = new CertificateWatch(sockets, context);
   // A reload runs only after the broker is open, so this is assigned before it is used.
   let broker: Broker;
-  const deps = [
+  const running = { inForce: { settings, configuration } };
+  const room = {
+    isOpen: (provider: string) => broker.providers.has(provider),
+    hasAmqpQueue: (name: string) => amqp?.hasQueue(name) === true,
+  };
+  const deps: Prepare[] = [
     ...listeners.map(reloadListener),
     ...operations === undefined ? [] : [() => operations.reread()],
-    () => identities.reread(spawn, () => broker.withdrawals.review()),
+    // The channels are applied before the permissions, which may name them.
+    reloadChannels(() => broker),
+    reloadIngest(() => broker, () => ingest, (service) => ingest = service),
+    (_now, next) => identities.reread(next, spawn, () => broker.withdrawals.review()),
     ...amqp === undefined ? [] : [() => amqp.reread()],
     () => ({ apply() {}, report: () => certificates.warn() }),
     reloadLogLevel(lines, configuration),
   ];
   const stop = new Signals(
     log,
-    oneAtATime(() => reload(configuration.file, settings, deps, log), log),
+    oneAtATime(() => reload(running, room, deps, log), log),
   );
   stop.listen();
   if (readyFile !== undefined) writeReadyFile(readyFile, log);
@@ -180,17 +189,18 @@ export async function startBroker(
     operations?.serve({
       broker,
       configuration,
-      settings,
+      settings: () => running.inForce.settings,
       version: VERSION,
       startedAt,
       timers,
-      extensions: [amqp, ingest, bridges, backups, certificates].flatMap((service) =>
-        service?.families ?? []
-      ),
+      extensions: () =>
+        [amqp, ingest, bridges, backups, certificates].flatMap((service) =>
+          service?.families ?? []
+        ),
       problems: () => [...certificates.problems(), ...backups?.problems() ?? []],
       parked: (name: string) => bridges?.parked(name),
       bridges: bridges && (() => bridges.reports()),
-      ingest: ingest?.tables,
+      ingest: () => ingest?.tables,
       amqp: amqp?.view,
       api: amqp?.api,
     });

@@ -68,13 +68,13 @@ export class OperationsHouse implements AsyncDisposable {
     const routes = routesOf({
       broker: house.broker,
       configuration: house.configuration,
-      settings: this.settings,
+      settings: () => this.settings,
       credentials: () => this.credentials,
       version: "1.2.3",
       startedAt: time.monotonic(),
       timers: this.clockwork,
-      extensions: house.ingest?.families,
-      ingest: house.ingest?.tables,
+      extensions: () => house.ingest?.families ?? [],
+      ingest: () => house.ingest?.tables,
     }, SCRAPE_MS);
     const router = new Router(routes, new PasswordChecker(), log);
     this.#listener.serve((request, peer) =>

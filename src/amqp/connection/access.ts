@@ -1,7 +1,7 @@
 import { identify, type ListenerAccess, provedName } from "../../auth/identity.ts";
 import type { PasswordChecker } from "../../auth/password_checker.ts";
 import type { Access, LoginOutcome, SaslCredentials } from "./login.ts";
-import { lapseOf, passwordMark } from "../../auth/login.ts";
+import { lapseOf, LOGIN_REQUIRED, passwordMark } from "../../auth/login.ts";
 
 /**
  * Authenticates the clients of one AMQP listener against its password file, and checks that the ACL
@@ -35,7 +35,8 @@ export class ListenerLogins implements Access {
       ? passwordMark(listener, who.user)
       : undefined;
     const lapsed = () =>
-      lapseOf({ user: who.user, passwordMark: mark }, this.listener, undefined)?.why ??
+      (who.user === "" && !this.listener.allowAnonymous ? LOGIN_REQUIRED.why : undefined) ??
+        lapseOf({ user: who.user, passwordMark: mark }, this.listener, undefined)?.why ??
         (this.mayConnect(who.user) ? undefined : "the user may no longer connect to AMQP");
     // The configuration may have been reloaded while the password was checked.
     if (lapsed() !== undefined) return { admitted: false, why: "wrong" };

@@ -15,7 +15,7 @@ export class AccessControl {
   readonly implicitLimits = new ImplicitLimits();
   #acl: Acl | undefined;
   #version = 0;
-  readonly #open: ClientRules;
+  #open!: ClientRules;
   readonly #onReplaced: (() => void)[] = [];
 
   /**
@@ -32,7 +32,13 @@ export class AccessControl {
     readonly lapse: (login: Login) => Lapse | undefined = () => undefined,
   ) {
     this.#acl = acl;
+    this.setChannels(aclContext);
+  }
+
+  /** Sets the channels that a client may use if there is no ACL file. A reload can add channels. */
+  setChannels(aclContext: AclContext): void {
     this.#open = new EverythingAllowed(channelsByName(aclContext.channels), broadRates(aclContext));
+    this.#version++;
   }
 
   /**

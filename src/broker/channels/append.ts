@@ -56,7 +56,7 @@ export class AppendChannel {
    */
   readonly #groupStart: Offset | undefined;
   readonly #consumers = new Map<Session, AppendConsumer>();
-  readonly #rounds: PositionRounds | undefined;
+  #rounds: PositionRounds | undefined;
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
   #watched: SubscriptionTree<Watcher, Watcher> | undefined;
   /**
@@ -84,14 +84,21 @@ export class AppendChannel {
     readonly name: string,
     readonly store: AppendStore,
     readonly provider: Provider,
-    readonly policy: AppendPolicy,
+    public policy: AppendPolicy,
     private readonly context: Context,
     private readonly subscribers: (topic: string) => readonly Session[],
   ) {
     this.#end = store.next();
     this.#groupStart = Iterator.from(store.readers()).find(([name]) => name === GROUP_START)?.[1];
-    if (policy.retentionPeriodMs === undefined && policy.retentionBytes === undefined) return;
-    this.#rounds = new PositionRounds(this.#consumers, context.timers, policy.retentionPeriodMs);
+    this.setPolicy(policy);
+  }
+
+  /** Sets the channel's retention limits, at the start or after a reload has changed them. */
+  setPolicy(policy: AppendPolicy): void {
+    const { retentionPeriodMs: periodMs, retentionBytes: bytes } = this.policy = policy;
+    if (periodMs === undefined && bytes === undefined) return;
+    this.#rounds = new PositionRounds(this.#consumers, this.context.timers, periodMs);
+    if (this.#consumers.size > 0) this.#rounds.recorded();
   }
 
   /**

@@ -86,6 +86,8 @@ export class ConsumerGroups {
   }
 
   #add(name: string, channel: AppendChannel, standing: Standing): void {
+    // A reload and a SUBSCRIBE can open the same group at the same time.
+    if (this.#of(name).some((reader) => reader.channel === channel)) return;
     const group = this.shares.make(name);
     const several = this.routes.touched(group.filter).filter(({ kind }) => kind !== "queue");
     const options = { ...this.configuration, several: several.length > 1 };
@@ -205,7 +207,7 @@ export class ConsumerGroups {
       }
     }
     for (const [name, ageMs] of [...ages].sort(([, a], [, b]) => b - a)) {
-      if (this.shares.get(name)!.size > 0) continue;
+      if (this.shares.get(name)?.size !== 0 || this.#empty.has(name)) continue;
       this.#expireIn(name, Math.max(RETURN_MS, limits.maxSessionExpiryMs - ageMs));
     }
   }

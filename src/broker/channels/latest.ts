@@ -71,7 +71,7 @@ export class LatestChannel {
     readonly name: string,
     readonly store: LatestStore,
     readonly provider: Provider,
-    readonly policy: LatestPolicy,
+    public policy: LatestPolicy,
     private readonly context: Context,
   ) {
     this.arrivals = new Arrivals(store.next());

@@ -13,8 +13,8 @@ import type { Joins } from "../subscribing/joins.ts";
 
 /** The components of the broker that are needed to start and end a session. */
 export interface LifecycleDependencies {
-  readonly appendChannels: readonly AppendChannel[];
-  readonly queueChannels: readonly QueueChannel[];
+  readonly appendChannels: AppendChannel[];
+  readonly queueChannels: QueueChannel[];
   readonly broadcastLog: BroadcastLog;
   readonly access: AccessControl;
   readonly routes: Routes<Channel>;

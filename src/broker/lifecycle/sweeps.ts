@@ -68,8 +68,13 @@ export class Sweeps {
     configuration: Configuration,
     private readonly channels: readonly Channel[],
     private readonly retained: LatestStore,
+    /** The sweeps that these replace after a reload. */
+    earlier?: Sweeps,
   ) {
-    this.#startedAt = context.clock.monotonic();
+    this.#startedAt = earlier === undefined ? context.clock.monotonic() : earlier.#startedAt;
+    const firsts = new Map(
+      earlier === undefined ? [] : earlier.#appends.map((each) => [each.channel, each.firstOfRun]),
+    );
     const deadlines: number[] = [];
     const byName = new Map(channels.map((channel) => [channel.name, channel]));
     for (const settings of configuration.channels) {
@@ -77,7 +82,8 @@ export class Sweeps {
       if (settings.type === "append" && channel?.kind === "append") {
         const { retentionPeriodMs: periodMs, retentionBytes: bytes } = settings;
         // A dead letter has the timestamp of its job, which may come from any earlier run.
-        const firstOfRun = settings.deadLetterOf === undefined ? channel.store.next() : Infinity;
+        const firstOfRun = firsts.get(channel) ??
+          (settings.deadLetterOf === undefined ? channel.store.next() : Infinity);
         this.#appends.push({ channel, periodMs, bytes, firstOfRun });
         if (periodMs !== undefined) deadlines.push(periodMs);
       } else if (settings.type === "latest") {
@@ -109,7 +115,8 @@ export class Sweeps {
    */
   async start(): Promise<void> {
     await this.sizeSweep();
-    await this.ageSweep();
+    await withoutStep(this.context.clock, () => this.ageSweep());
+    if (this.#stopped) return;
     this.context.log.info("retention sweeps run", {
       size_sweep_ms: SIZE_SWEEP_MS,
       age_sweep_ms: this.#ageSweepMs,

@@ -1,5 +1,5 @@
 /**
- * Checks at startup that stored messages still fit the topic filters of the configured channels.
+ * Checks at startup, and after a reload has added channels, that stored messages still fit the topic filters of the configured channels.
  * - A retained message whose topic now belongs to a channel is moved into that channel if its type
  *   is `latest` (last value per topic). For other types, the message is deleted.
  * - If a `latest` channel stores topics that its filter no longer matches, a warning is logged.
@@ -40,6 +40,8 @@ interface ClaimCounts {
  * the channel if its type is `latest` (last value per topic). Otherwise they are deleted.
  *
  * This runs at startup before sessions are restored, so that sessions receive the moved messages.
+ * @param published the topics that clients publish to meanwhile. Their retained messages are out of
+ *   date, and are not moved.
  * @throws StorageFailure if a channel has no space. The next start continues with the remaining
  *   messages.
  */
@@ -47,9 +49,10 @@ export async function settleClaims(
   context: Context,
   routes: Routes,
   retained: LatestStore,
+  published: ReadonlySet<string> = new Set(),
 ): Promise<void> {
   const taken = new Map<Destination, ClaimCounts>();
-  if (retained.size() > 0) await takeOver(context, routes, retained, taken);
+  if (retained.size() > 0) await takeOver(context, routes, retained, published, taken);
   for (const [channel, { moved, dropped }] of taken) {
     const fields = { channel: channel.name, moved, dropped };
     if (channel.kind === "latest") {
@@ -73,6 +76,7 @@ async function takeOver(
   context: Context,
   routes: Routes,
   retained: LatestStore,
+  published: ReadonlySet<string>,
   taken: Map<Destination, ClaimCounts>,
 ): Promise<void> {
   const scan = retained.topics([]);
@@ -88,7 +92,7 @@ async function takeOver(
       taken.set(channel, so);
       for (let at = 0; at < of.length; at += MOVED_AT_ONCE) {
         const some = of.slice(at, at + MOVED_AT_ONCE);
-        await take(context, retained, channel, some, so).catch(async (error) => {
+        await take(context, retained, channel, some, published, so).catch(async (error) => {
           throw await explained(error, routes, retained, channel);
         });
       }
@@ -106,10 +110,11 @@ async function take(
   retained: LatestStore,
   channel: Destination,
   topics: readonly string[],
+  published: ReadonlySet<string>,
   taken: ClaimCounts,
 ): Promise<void> {
   const gone: { topic: string; offset: number }[] = [];
-  const moving: Message[] = [];
+  let moving: Message[] = [];
   for (const topic of topics) {
     const found = await retained.get(topic);
     if (found === undefined) continue;
@@ -118,6 +123,8 @@ async function take(
       moving.push(asRecord(context, found.message));
     }
   }
+  // No await may stand between this check and the write, or a newer publish could be overwritten.
+  moving = moving.filter(({ topic }) => !published.has(topic));
   if (channel.kind === "latest" && moving.length > 0) await store(channel, moving);
   await retained.removeMany(gone);
   taken.moved += moving.length;
@@ -156,11 +163,17 @@ async function store(channel: LatestDestination, messages: readonly Message[]): 
     offset: 0,
   }));
   const bytes = messages.reduce((sum, message) => sum + recordSize(message), 0);
-  const failure = await new Promise<StorageFailure | undefined>((settled) =>
-    channel.provider.submit({ rows, bytes, settled })
-  );
+  const failure = await new Promise<StorageFailure | undefined>((resolve) => {
+    // The channel must hear of these values before it hears of the publishes that follow them.
+    const settled = (failure: StorageFailure | undefined) => {
+      if (failure === undefined) {
+        for (const row of rows) channel.recorded(row.offset, row.message);
+      }
+      resolve(failure);
+    };
+    channel.provider.submit({ rows, bytes, settled });
+  });
   if (failure !== undefined) throw failure;
-  for (const { offset, message } of rows) channel.recorded(offset, message);
 }
 
 /**

@@ -26,6 +26,8 @@ export class Decoders {
    * kinds of message go to different tables.
    */
   #sparkplug: Sparkplug | undefined;
+  /** The tables whose birth messages have been read. A second reading could undo newer births. */
+  readonly #recalled = new Set<number>();
 
   constructor(private readonly store: IngestStore) {}
 
@@ -43,7 +45,8 @@ export class Decoders {
         return bounded((await import("./cbor.ts")).cborAsJson);
       case "sparkplug": {
         const sparkplug = this.#sparkplug ??= new (await import("./sparkplug.ts")).Sparkplug();
-        await sparkplug.recall(this.store, table);
+        if (!this.#recalled.has(table)) await sparkplug.recall(this.store, table);
+        this.#recalled.add(table);
         return bounded((payload, topic) => sparkplug.asJson(payload, topic));
       }
     }

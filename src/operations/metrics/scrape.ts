@@ -30,7 +30,7 @@ export interface ScrapeOptions {
   /** Waits for one turn of the event loop. */
   readonly turn: () => Promise<void>;
   /** The metrics of optional features, which follow the core metrics. */
-  readonly extensions?: readonly Family<Scrape>[];
+  readonly extensions?: () => readonly Family<Scrape>[];
 }
 
 /**
@@ -77,7 +77,7 @@ export class Scrapes {
     const scrape = { version, configuration, uptimeSeconds, stats, runtime };
     const pieces: Uint8Array[] = [];
     const encoder = new TextEncoder();
-    for (const family of [...CATALOGUE, ...this.on.extensions ?? []]) {
+    for (const family of [...CATALOGUE, ...this.on.extensions?.() ?? []]) {
       await pace.yieldIfDue();
       pieces.push(encoder.encode(familyText(family, scrape)));
     }

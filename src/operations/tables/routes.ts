@@ -34,18 +34,21 @@ import type { TopicsRoute } from "../topics/route.ts";
 const ANSWER_WITHIN_MS = 20_000;
 
 export class TableRoutes {
-  readonly #spool: Spool;
+  #madeSpool: Spool | undefined;
 
   /**
-   * @param ingest the SQL tables that store published messages, or undefined if none is configured
+   * @param tablesNow returns the SQL tables that store published messages, if any is configured
    */
   constructor(
     private readonly broker: Broker,
-    private readonly ingest: Ingest | undefined,
+    private readonly tablesNow: () => Ingest | undefined,
     private readonly actions: Actions,
     private readonly topics: TopicsRoute | undefined,
-  ) {
-    this.#spool = new Spool(ingest?.queries.folder);
+  ) {}
+
+  /** The spool is made at its first use, because a reload can add the first ingest table. */
+  get #spool(): Spool {
+    return this.#madeSpool ??= new Spool(this.tablesNow()?.queries.folder);
   }
 
   /**
@@ -69,7 +72,7 @@ export class TableRoutes {
   };
 
   async #table(request: HttpRequest, rest: string, operator?: string): Promise<HttpResponse> {
-    const { ingest } = this;
+    const ingest = this.tablesNow();
     const { query, method } = request;
     const [name, kind] = rest.split("/").map((level) => unescape(level));
     const place = ingest?.store.tables.findIndex((each) => each.name === name) ?? -1;
@@ -118,7 +121,8 @@ export class TableRoutes {
   }
 
   #eraseTopics(request: HttpRequest, operator: string | undefined): Promise<HttpResponse> {
-    const { broker, ingest } = this;
+    const { broker } = this;
+    const ingest = this.tablesNow();
     const filter = readFilter(request.query);
     if (filter === undefined || request.query.size > 1) {
       throw new BadParameter("write one parameter, topic, with a topic filter; # is written %23");

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import type { ChannelConfiguration } from "../../../src/config/configuration.ts";
 import { AppendChannel } from "../../../src/broker/channels/append.ts";
 import { LatestChannel } from "../../../src/broker/channels/latest.ts";
 import { QueueChannel } from "../../../src/broker/channels/queue.ts";
@@ -76,12 +75,12 @@ class ControlRig extends Rig {
       context,
       this.#routes,
       { readers: () => [], forget: () => Promise.resolve(false) },
-      [
+      new Map([
         { name: "events", type: "append", filter: "ev/{a,b}/#" },
         { name: "state", type: "latest", filter: "state/#" },
         { name: "work", type: "queue", filter: "work/#" },
         { name: "work__dlq", type: "append", filter: "work/__dlq/#" },
-      ] as unknown as ChannelConfiguration[],
+      ].map((channel) => [channel.name, channel])),
       (clientId) => {
         this.hungUp.push(clientId);
         return this.connected.has(clientId);

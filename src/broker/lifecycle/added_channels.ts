@@ -1,0 +1,202 @@
+/** Connects the existing sessions and retained messages to the channels that a reload adds. */
+import { errorText } from "../../platform/log.ts";
+import { type LatestStore, type Provider, sessionReader } from "../../storage/contract.ts";
+import { groupReader } from "../../storage/readers.ts";
+import type { Offset } from "../../storage/record.ts";
+import { intersects } from "../../topics/filter.ts";
+import type { AppendChannel } from "../channels/append.ts";
+import type { Channel } from "../channels/channel.ts";
+import type { ConsumerGroups } from "../channels/consumer_groups.ts";
+import type { LatestChannel } from "../channels/latest.ts";
+import type { Context } from "../context.ts";
+import { settleClaims } from "../publishing/claims.ts";
+import type { Copying } from "../publishing/copies.ts";
+import type { Publisher } from "../publishing/publish.ts";
+import { type Placement, Routes } from "../routes.ts";
+import type { Session } from "../session/session.ts";
+import { isPlain, QUEUE_FORM } from "../subscribing/filter_admission.ts";
+import type { LifecycleDependencies } from "./dependencies.ts";
+import type { Sessions } from "./sessions.ts";
+
+/** The parts of the broker that an added channel concerns. */
+export interface AdditionDependencies extends Pick<LifecycleDependencies, "routes" | "shares"> {
+  readonly context: Context;
+  readonly sessions: Sessions;
+  readonly groups: ConsumerGroups;
+  readonly publisher: Publisher;
+  readonly retained: LatestStore;
+  readonly retainedProvider: Provider;
+}
+
+/** A topic on which no client can publish, and which therefore never has a retained message. */
+const UNUSED_TOPIC = "$saguin/reload";
+
+/**
+ * Adds channels to a running broker in three steps:
+ *
+ * 1. `savePositions` stores where the existing subscribers begin, so that a crash skips no record.
+ * 2. `route` sends publishes to the channels and joins the subscribers, in one event-loop turn.
+ * 3. `settle` does the work that a start does: it moves retained messages and opens groups.
+ */
+export class AddedChannels {
+  readonly #appends: readonly AppendChannel[];
+  /** The offset at which the existing subscribers begin to read each new `append` channel. */
+  readonly #starts = new Map<AppendChannel, Offset>();
+  /** The topics of the new `latest` channels that were published to since `route`. */
+  readonly #published = new Set<string>();
+  readonly #watcher: Copying;
+
+  constructor(
+    private readonly deps: AdditionDependencies,
+    readonly placements: readonly Placement<Channel>[],
+  ) {
+    const channels = placements.map(({ channel }) => channel);
+    this.#appends = channels.filter((channel) => channel.kind === "append");
+    for (const channel of this.#appends) this.#starts.set(channel, channel.start);
+    const latest = new Set<Channel | undefined>(channels.filter(({ kind }) => kind === "latest"));
+    this.#watcher = {
+      copies: ({ topic }) =>
+        void (latest.has(deps.routes.holder(topic)) && this.#published.add(topic)),
+    };
+  }
+
+  /**
+   * Stores a position in each new `append` channel for every stored session and shared subscription
+   * that will read the channel and has no position there.
+   * @throws StorageFailure
+   */
+  async savePositions(): Promise<void> {
+    const { context, sessions, shares, routes } = this.deps;
+    const all = new Set([...routes.placements(), ...this.placements]);
+    const future = new Routes([...all], context.limits);
+    const lastSeen = context.clock.wall();
+    const writes: Promise<unknown>[] = [];
+    for (const [channel, offset] of this.#starts) {
+      const known = new Map(channel.store.readers());
+      const reaches = (filter: string) =>
+        future.placement(channel.name)!.filters.some((claim) => intersects(claim, filter)) &&
+        future.touched(filter).includes(channel);
+      const save = (reader: string, offset: Offset, expiry: number) =>
+        known.has(reader) ||
+        writes.push(channel.store.savePosition({ reader, offset, expiry, lastSeen }, "answering"));
+      for (const session of sessions.values()) {
+        if (!session.lifetime.stored || !plainFilters(session).some(reaches)) continue;
+        save(sessionReader(session.clientId), offset, session.lifetime.expiry);
+      }
+      for (const { name, filter, size } of shares.values()) {
+        if (size > 0 && reaches(filter)) save(groupReader(name), channel.store.next(), 0);
+      }
+    }
+    await Promise.all(writes);
+  }
+
+  /** Routes publishes to the new channels from now on, and joins their subscribers. */
+  route(): void {
+    const { routes, sessions, publisher, context } = this.deps;
+    const concerned = [...sessions.values()].flatMap((session) => {
+      const filters = this.#filtersOf(session);
+      const before = filters.flatMap((filter) => routes.touched(filter));
+      return filters.length === 0 ? [] : [{ session, filters, before }];
+    });
+    routes.add(this.placements);
+    publisher.copying.push(this.#watcher);
+    const positions = new Map(this.#appends.map((each) => [each, new Map(each.store.readers())]));
+    for (const { session, filters, before } of concerned) {
+      for (const filter of filters) {
+        const touched = routes.touched(filter);
+        const several = touched.filter(({ kind }) => kind !== "queue").length > 1;
+        session.subscribe(session.subscriptions.get(filter)!, several);
+        const queue = routes.insideQueue(filter);
+        if (queue !== undefined) {
+          context.log.warn("a subscription lies inside a new queue and gets no jobs", {
+            client: session.clientId,
+            filter,
+            subscribe_to: QUEUE_FORM + queue.name,
+          });
+        }
+        // A session that has not connected since the start joins its channels when it connects.
+        if (!session.lifetime.joined) continue;
+        for (const channel of touched) {
+          if (channel.kind !== "append" || !positions.has(channel)) continue;
+          const stored = session.lifetime.stored
+            ? positions.get(channel)!.get(sessionReader(session.clientId))
+            : undefined;
+          channel.join(session, stored, false).unpause();
+        }
+      }
+      // A new channel can take all the topics that a session read from an older `latest` channel.
+      const after = new Set(plainFilters(session).flatMap((filter) => routes.touched(filter)));
+      for (const channel of before) {
+        if (channel.kind === "latest" && !after.has(channel)) channel.leave(session);
+      }
+    }
+  }
+
+  /** Finishes the addition. Logs a failure instead of throwing, because the channels are in use. */
+  async settle(): Promise<void> {
+    const { context, routes, retained, groups, publisher } = this.deps;
+    const attempt = (work: Promise<void>) =>
+      work.catch((error) =>
+        context.log.error("a channel was added, and its stored state is incomplete", {
+          error: errorText(error),
+        })
+      );
+    // A client may have subscribed while the first positions were being stored.
+    await attempt(this.savePositions());
+    await attempt(groups.restore(this.#appends, []));
+    await this.#earlierPublishes();
+    await attempt(settleClaims(context, routes, retained, this.#published));
+    publisher.copying.splice(publisher.copying.indexOf(this.#watcher), 1);
+    this.#joinLatest();
+  }
+
+  /**
+   * Resolves when the retained messages from before `route` are stored. A provider stores publishes
+   * in order, so this sends one more that changes nothing, and waits for it.
+   */
+  #earlierPublishes(): Promise<unknown> {
+    const { publisher, retained: store, retainedProvider } = this.deps;
+    const message = publisher.broadcastMessage(
+      { topic: UNUSED_TOPIC, payload: new Uint8Array(), qos: 0, retain: true, properties: {} },
+      "",
+    );
+    const rows = [{ kind: "retain" as const, store, message, offset: 0 }];
+    return new Promise((settled) => retainedProvider.submit({ rows, bytes: 0, settled }));
+  }
+
+  /**
+   * Joins the subscribers to the new `latest` channels, which then send their current values. This
+   * follows the move of retained messages, so that no moved message arrives as a new publish.
+   */
+  #joinLatest(): void {
+    const { sessions, routes } = this.deps;
+    const added = new Set(this.placements.map(({ channel }) => channel));
+    for (const session of sessions.values()) {
+      if (!session.lifetime.joined) continue;
+      const joins = new Map<LatestChannel, string[]>();
+      for (const filter of this.#filtersOf(session)) {
+        for (const channel of routes.touched(filter)) {
+          if (channel.kind !== "latest" || !added.has(channel)) continue;
+          joins.set(channel, [...joins.get(channel) ?? [], filter]);
+        }
+      }
+      for (const [channel, filters] of joins) {
+        channel.join(
+          session,
+          filters.map((filter) => ({ filter, stateScan: true, deletions: false })),
+        );
+      }
+    }
+  }
+
+  /** Returns the session's ordinary filters that match a topic of a new channel. */
+  #filtersOf(session: Session): string[] {
+    return plainFilters(session).filter((filter) =>
+      this.placements.some(({ filters }) => filters.some((claim) => intersects(claim, filter)))
+    );
+  }
+}
+
+function plainFilters(session: Session): string[] {
+  return [...session.subscriptions.keys()].filter(isPlain);
+}

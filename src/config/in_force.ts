@@ -1,0 +1,171 @@
+/**
+ * Computes the settings that a running broker has after a reload. They are the running settings,
+ * plus those changes of the file that need no restart.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { intersects } from "../topics/filter.ts";
+import type { ChannelConfiguration, Configuration } from "./configuration.ts";
+import type { IngestTable } from "./ingest_table.ts";
+import { Block, Settings } from "./settings.ts";
+
+/** A configuration in both of its forms. */
+export interface ConfigurationPair {
+  readonly settings: Settings;
+  readonly configuration: Configuration;
+}
+
+/** The facts about the running broker that decide whether a reload can add something. */
+export interface ReloadRoom {
+  /** Returns true if the storage provider with this name is open. */
+  isOpen(provider: string): boolean;
+  /** Returns true if an AMQP queue has this name. A queue channel would hide its messages. */
+  hasAmqpQueue(name: string): boolean;
+}
+
+/** The keys of a channel that a reload changes. */
+const CHANNEL_RETENTION = [
+  "retention_period",
+  "retention_bytes",
+  "deletion_retention_period",
+  "dlq_retention_period",
+  "dlq_retention_bytes",
+];
+
+/** Returns the settings that are in force once the broker has reloaded the file `now`. */
+export function settingsInForce(
+  running: ConfigurationPair,
+  now: ConfigurationPair,
+  room: ReloadRoom,
+): Settings {
+  const next = copyInto(
+    new Settings(running.settings.path, running.settings.place),
+    running.settings,
+  );
+  next.overrides = running.settings.overrides;
+  next.complete = running.settings.complete;
+  const [broker, written] = [next.block("broker"), now.settings.block("broker")];
+  take(broker, written, ["log_level"]);
+  take(broker.block("storage"), written.block("storage"), [
+    "default_retention_period",
+    "default_retention_bytes",
+  ]);
+  take(broker.block("retained"), written.block("retained"), ["retention_period"]);
+  takeFirstPasswordFiles(broker, written);
+  takeChannels(next, running.configuration, now, room);
+  takeIngest(next, running.configuration, now, room);
+  return next;
+}
+
+/** Returns true if two definitions of an ingest table differ in nothing but retention. */
+export function isSameTable(one: IngestTable, other: IngestTable): boolean {
+  const shape = (table: IngestTable) => ({
+    ...table,
+    retentionPeriodMs: undefined,
+    rollups: table.rollups?.map((rollup) => ({ ...rollup, retentionPeriodMs: undefined })),
+  });
+  return isDeepStrictEqual(shape(one), shape(other));
+}
+
+function copyOf(block: Block): Block {
+  return copyInto(new Block(block.path, block.place, block.name, block.written), block);
+}
+
+function copyInto<Copy extends Block>(copy: Copy, block: Block): Copy {
+  for (const [key, setting] of block.settings) copy.settings.set(key, setting);
+  for (const [key, under] of block.blocks) copy.blocks.set(key, copyOf(under));
+  for (const [key, items] of block.lists) copy.lists.set(key, items.map(copyOf));
+  return copy;
+}
+
+/** Gives `block` the values that `written` has for `keys`. */
+function take(block: Block, written: Block, keys: readonly string[]): void {
+  for (const key of keys) {
+    const setting = written.settings.get(key);
+    if (setting === undefined) block.settings.delete(key);
+    else block.settings.set(key, setting);
+  }
+}
+
+/**
+ * Takes each `password_file` that is new in its block, together with `allow_anonymous` in and below
+ * that block. A changed or removed `password_file` needs a restart.
+ */
+function takeFirstPasswordFiles(broker: Block, written: Block): void {
+  const visit = (block: Block, other: Block | undefined, guarded: boolean) => {
+    if (other === undefined) return;
+    if (block.text("password_file") === undefined && other.text("password_file") !== undefined) {
+      take(block, other, ["password_file"]);
+      guarded = true;
+    }
+    if (guarded) take(block, other, ["allow_anonymous"]);
+    for (const [key, under] of block.blocks) visit(under, other.blocks.get(key), guarded);
+    for (const [key, items] of block.lists) {
+      for (const item of items) {
+        visit(item, other.list(key).find(({ name }) => name === item.name), guarded);
+      }
+    }
+  };
+  for (const part of ["mqtt", "amqp", "operations"]) {
+    const block = broker.blocks.get(part);
+    if (block !== undefined) visit(block, written.blocks.get(part), false);
+  }
+}
+
+/** Takes the retention of the running channels, and the new channels that can start at once. */
+function takeChannels(
+  next: Settings,
+  running: Configuration,
+  now: ConfigurationPair,
+  room: ReloadRoom,
+): void {
+  const wanted = new Map(now.configuration.channels.map((channel) => [channel.name, channel]));
+  const written = new Map(now.settings.list("channels").map((block) => [block.name, block]));
+  const known = new Set(running.channels.map(({ name }) => name));
+  // A channel that the file removes or redefines keeps its topics until the restart.
+  const leaving = running.channels.filter(({ name, type, filter }) =>
+    wanted.get(name)?.type !== type || wanted.get(name)?.filter !== filter
+  ).flatMap(({ filters }) => filters);
+  const canStart = (channel: ChannelConfiguration): boolean =>
+    !known.has(channel.name) && room.isOpen(channel.storage) &&
+    !channel.filters.some((filter) => leaving.some((other) => intersects(filter, other))) &&
+    (channel.type !== "queue" ||
+      !room.hasAmqpQueue(channel.name) && canStart(wanted.get(channel.deadLetter)!));
+  for (const block of next.list("channels")) {
+    const other = written.get(block.name);
+    if (other !== undefined && other.text("type") === block.text("type")) {
+      take(block, other, CHANNEL_RETENTION);
+    }
+  }
+  const added = [...written.values()].filter(({ name }) => canStart(wanted.get(name)!));
+  next.lists.set("channels", [...next.list("channels"), ...added]);
+}
+
+/**
+ * Takes the ingest routes of new tables, and of tables whose definition is unchanged. A table that
+ * the file removes or redefines keeps its running routes.
+ */
+function takeIngest(
+  next: Settings,
+  { ingest: running }: Configuration,
+  now: ConfigurationPair,
+  room: ReloadRoom,
+): void {
+  const wanted = now.configuration.ingest;
+  if (wanted === undefined) return;
+  const written = now.settings.block("ingest");
+  if (running === undefined) {
+    if (room.isOpen(wanted.storage)) next.blocks.set("ingest", written);
+    return;
+  }
+  if (wanted.storage !== running.storage) return;
+  const held = new Set(
+    running.tables.filter((table) => !wanted.tables.some((other) => isSameTable(table, other)))
+      .map(({ name }) => name),
+  );
+  const isHeld = (route: Block) => held.has(route.text("table")!);
+  const ingest = next.block("ingest");
+  ingest.lists.set("routes", [
+    ...written.list("routes").filter((route) => !isHeld(route)),
+    ...ingest.list("routes").filter(isHeld),
+  ]);
+}

@@ -1,0 +1,73 @@
+/** The parts of a reload that add channels and ingest routes, and change retention. */
+import { isDeepStrictEqual } from "node:util";
+import type { Broker } from "../broker/broker.ts";
+import type { AddedChannels } from "../broker/lifecycle/added_channels.ts";
+import { isSameTable } from "../config/in_force.ts";
+import type { IngestTable } from "../config/ingest_table.ts";
+import type { IngestService } from "./ingest.ts";
+import type { Prepare } from "./reload.ts";
+
+/** Returns the part of a reload that adds channels and changes their retention. */
+export function reloadChannels(broker: () => Broker): Prepare {
+  return (_now, next) => {
+    let added: AddedChannels | undefined;
+    return {
+      open: async () => void (added = await broker().openChannels(next)),
+      apply: () => broker().reconfigure(next, added),
+      enforce: () => added?.settle(),
+      report: (log) => {
+        for (const { channel: { name, kind, provider } } of added?.placements ?? []) {
+          log.info("a reload added a channel", {
+            channel: name,
+            type: kind,
+            storage: provider.name,
+          });
+        }
+      },
+    };
+  };
+}
+
+/**
+ * Returns the part of a reload that adds ingest routes and changes the retention of tables.
+ * @param started receives the service that the reload creates for a broker's first ingest route
+ */
+export function reloadIngest(
+  broker: () => Broker,
+  service: () => IngestService | undefined,
+  started: (service: IngestService) => void,
+): Prepare {
+  /** The tables that the provider has opened. A failed reload can leave tables that are not in use. */
+  let opened: readonly IngestTable[] | undefined;
+  return (_now, { ingest: next, storage }) => {
+    let apply = () => {};
+    const open = async () => {
+      const { providers } = broker();
+      const running = service();
+      if (next === undefined || isDeepStrictEqual(next, running?.configuration)) return;
+      const known = opened ??= running?.configuration.tables ?? [];
+      const added = next.tables.filter((table) => !known.some((old) => isSameTable(old, table)));
+      const clash = added.find(({ name }) => known.some((old) => old.name === name));
+      if (clash !== undefined) {
+        throw new Error(
+          `an earlier reload created table ${clash.name} with other columns; restart`,
+        );
+      }
+      await providers.get(next.storage)!.addTables!(added);
+      opened = [...known, ...added];
+      if (running !== undefined) return void (apply = await running.prepare(broker(), next));
+      const tables = opened.map((table) =>
+        next.tables.find(({ name }) => name === table.name) ??
+          { ...table, retentionPeriodMs: undefined }
+      );
+      const first = new (await import("./ingest.ts")).IngestService({ ...next, tables }, storage);
+      await first.open(broker(), providers);
+      apply = () => {
+        first.enter(broker());
+        first.start();
+        started(first);
+      };
+    };
+    return { open, apply: () => apply(), report() {} };
+  };
+}
