@@ -18,6 +18,8 @@ export const ACTION_NAMES = [
   "purge-amqp",
   "retry-parked",
   "skip-parked",
+  "trace",
+  "stop-trace",
 ] as const;
 
 export type ActionName = typeof ACTION_NAMES[number];

@@ -6,6 +6,7 @@ import { Reason, type ReasonCode, type Refusal } from "../broker/refusals/reason
 import { refusedConnection } from "../broker/refusals/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { DisconnectCause } from "../broker/lifecycle/sessions.ts";
+import { packetTrace } from "../broker/trace.ts";
 import { errorText } from "../platform/log.ts";
 import { OrderedAnswers } from "./answers.ts";
 import { acceptance, shortened } from "./connack.ts";
@@ -30,6 +31,7 @@ import { Pacing } from "./pacing.ts";
 import { PacketInput, type PacketTaker } from "./reading.ts";
 import { type Requester, Requests } from "./requests.ts";
 import { returnCode } from "./return_codes.ts";
+import { traceReceived } from "./tracing.ts";
 
 const TAKEN_OVER: CloseReason = {
   code: Reason.SessionTakenOver,
@@ -115,6 +117,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     this.address = arrival.address;
     this.keepAlive = new KeepAlive(clock, timers, link, () => this.end(SILENT));
     this.output = new OutputQueue(link, broker.context, this);
+    this.output.packets.traced = this;
     this.#answers = new OrderedAnswers((kind, packetId, refusal) => {
       this.pacing.answered();
       this.#requests?.answer(kind, packetId, refusal);
@@ -171,6 +174,8 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
 
   take(packet: InboundPacket): boolean {
     if (!this.reading) return false;
+    // A PUBLISH is traced after its Topic Alias is resolved.
+    if (packetTrace.on && packet.type !== PacketType.Publish) traceReceived(this, packet);
     if (this.#state === "opening") {
       this.pacing.busy = this.#connect(packet as ConnectPacket);
       return false;

@@ -21,6 +21,8 @@ import type {
 } from "./packet.ts";
 import type { Pacing } from "./pacing.ts";
 import { TopicAliases } from "./topic_aliases.ts";
+import { traceReceived } from "./tracing.ts";
+import { packetTrace } from "../broker/trace.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 
@@ -87,6 +89,9 @@ export class Requests {
   publish(packet: PublishPacket): boolean {
     this.broker.context.counters.publishesReceived++;
     const request = this.#aliases.resolve(packet);
+    if (packetTrace.on) {
+      traceReceived(this.output.packets.traced!, "topic" in request ? request : packet);
+    }
     if ("code" in request) {
       this.link.end(request);
       return false;

@@ -1,5 +1,6 @@
 /** Builds the table of HTTP routes for monitoring and administering a running broker. */
 import type { Credentials } from "../auth/credentials.ts";
+import { packetTrace } from "../broker/trace.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { Actions } from "./actions.ts";
@@ -131,6 +132,7 @@ export function routesOf(
     }),
     listing("refused", () => refused(counters)),
     listing("sessions", () => sessions(broker.sessions.values())),
+    listing("sessions/traces", () => jsonResponse(200, packetTrace.report())),
     listing("users", () => users(configuration, credentials().listeners)),
     ...Object.entries(pageAnswers(dashboard, actions, version, startedAt)).map(([name, answer]) =>
       listing(name, answer)

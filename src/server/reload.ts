@@ -1,3 +1,4 @@
+import { packetTrace } from "../broker/trace.ts";
 import { waitingForRestart } from "../config/changes.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { type ConfigurationPair, type ReloadRoom, settingsInForce } from "../config/in_force.ts";
@@ -136,6 +137,7 @@ export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
       log.info("log level", { from: level, to: logLevel });
       level = logLevel;
       log.setLevel(level);
+      packetTrace.update();
     },
   });
 }

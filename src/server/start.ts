@@ -3,6 +3,7 @@ import type { Credentials } from "../auth/credentials.ts";
 import { Broker, providersInUse } from "../broker/broker.ts";
 import type { Context } from "../broker/context.ts";
 import { Counters } from "../broker/counters.ts";
+import { packetTrace } from "../broker/trace.ts";
 import { AckDrain } from "../broker/drain.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
@@ -63,6 +64,8 @@ export async function startBroker(
       }),
   );
   const log = new CoalescingLog(lines, timers);
+  const always = new LogfmtLog(configuration.brokerId, "info", clock, lineWriter(Deno.stdout));
+  packetTrace.attach({ log, always, clock, timers });
   const context: Context = {
     clock,
     timers,

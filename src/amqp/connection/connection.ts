@@ -1,3 +1,5 @@
+import { packetTrace } from "../../broker/trace.ts";
+import { traceMethod } from "./tracing.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Timer } from "../../platform/timers.ts";
 import { BlockedPublisher } from "./blocked_publisher.ts";
@@ -131,6 +133,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
         failed: () => this.cut(),
       },
     );
+    this.outbound.frames.traced = (channel, name, args) => this.#trace("out", channel, name, args);
     this.#closing = new Closing(this, link);
     this.#inbound = new Inbound(link, this);
     this.channels = new AmqpChannels(this);
@@ -269,6 +272,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
       const bytes = reader.end - reader.at;
       const method = readMethod(reader);
       this.#offender = method.method;
+      if (packetTrace.on) this.#trace("in", channel, method.method, method);
       if (channel === 0) this.#onConnectionMethod(method);
       else this.#onChannelMethod(channel, method, bytes);
     } else if (type === FrameType.Heartbeat) {
@@ -471,6 +475,11 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.host.counters.connections--;
     if (this.#opened) this.#log("an AMQP client disconnected", "info");
     this.#closed();
+  }
+
+  #trace(direction: "in" | "out", channel: number, type: MethodName, args: object): void {
+    const { address, user } = this;
+    traceMethod({ address, user, name: this.#handshake.name }, direction, channel, type, args);
   }
 
   #log(message: string, level: "info" | "warn"): void {

@@ -1,3 +1,4 @@
+import { packetTrace } from "../../broker/trace.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
 import { sharedPages, SMALLEST_PAGE_BYTES } from "../../platform/page_pool.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
@@ -45,6 +46,8 @@ export class FrameWriter {
   readonly output = new OutputBuffer(sharedPages, SMALLEST_PAGE_BYTES);
   /** The maximum frame size that the client accepts. It is updated after connection.tune-ok. */
   frameMax = FRAME_MIN_BYTES;
+  /** Hears of each method that is written while packets are traced. */
+  traced: ((channel: number, name: MethodName, args: object) => void) | undefined = undefined;
 
   /** The number of encoded bytes that have not yet been passed to the socket. */
   get length(): number {
@@ -70,6 +73,7 @@ export class FrameWriter {
    * @throws RangeError if a short-string argument is longer than 255 bytes
    */
   method<N extends MethodName>(channel: number, name: N, args: Arguments<N>): void {
+    if (packetTrace.on) this.traced?.(channel, name, args);
     const form = formOf(name);
     const values = args as unknown as Record<string, unknown>;
     const tables = encodedTables(form, values);
@@ -146,6 +150,10 @@ export class FrameWriter {
   ): void {
     const { output } = this;
     const { exchange, routingKey } = message;
+    if (packetTrace.on) {
+      const args = { exchange, routingKey, consumerTag, deliveryTag, redelivered };
+      this.traced?.(channel, "basic.deliver", args);
+    }
     output.reserve(
       METHOD_OVERHEAD_BYTES + shortRoom(consumerTag) + 9 + shortRoom(exchange) +
         shortRoom(routingKey) + contentRoom(message),

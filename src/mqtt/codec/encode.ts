@@ -1,4 +1,7 @@
 import type { ConnackPacket } from "../packet.ts";
+import { packetTrace } from "../../broker/trace.ts";
+import type { LogFields } from "../../platform/log.ts";
+import { type TracedConnection, traceDelivery, traceSent } from "../tracing.ts";
 import { PacketType } from "../packet.ts";
 import type { Delivery } from "../../broker/session/link.ts";
 import type { Headers } from "../../storage/record.ts";
@@ -58,6 +61,8 @@ export class PacketWriter {
 
   /** The number of packets written but not yet added to the metrics. The caller resets it to 0. */
   uncounted = 0;
+  /** The connection that the packets are for, if they can be traced. */
+  traced: TracedConnection | undefined = undefined;
 
   readonly output: OutputBuffer;
 
@@ -92,6 +97,10 @@ export class PacketWriter {
    * properties are omitted.
    */
   connack(packet: ConnackPacket): boolean {
+    if (packetTrace.on) {
+      const { reasonCode: code, reasonString: reason, sessionPresent } = packet;
+      this.#trace(PacketType.Connack, { code, reason, session_present: sessionPresent });
+    }
     const out = this.output;
     const sessionPresent = packet.sessionPresent && packet.reasonCode === 0 ? 1 : 0;
     if (this.level === 4) {
@@ -130,6 +139,7 @@ export class PacketWriter {
     const first = (PacketType.Publish << 4) | (dup ? 0x08 : 0) | (delivery.qos << 1) |
       (delivery.retain ? 0x01 : 0);
     if (!this.#begin(first, remaining, shared ? payload.length : 0)) return false;
+    if (packetTrace.on && this.traced) traceDelivery(this.traced, delivery, packetId, dup);
     writeString(out, topic);
     if (delivery.qos !== 0) out.uint16(packetId);
     if (this.level === 5) {
@@ -177,6 +187,7 @@ export class PacketWriter {
   }
 
   pingresp(): boolean {
+    if (packetTrace.on) this.#trace(PacketType.Pingresp, {});
     return this.#begin(PacketType.Pingresp << 4, 0);
   }
 
@@ -186,6 +197,9 @@ export class PacketWriter {
    */
   disconnect(reasonCode: number, explanation: ReasonProperties = NOTHING): boolean {
     if (this.level === 4) return false;
+    if (packetTrace.on) {
+      this.#trace(PacketType.Disconnect, { code: reasonCode, reason: explanation.reasonString });
+    }
     const size = this.#explained(1, 0, explanation);
     if (size === 0 && reasonCode === 0) return this.#begin(PacketType.Disconnect << 4, 0);
     const section = size === 0 ? 0 : sectionSize(size);
@@ -204,6 +218,10 @@ export class PacketWriter {
     reasonCode: number,
     explanation: ReasonProperties,
   ): boolean {
+    if (packetTrace.on) {
+      const reason = explanation.reasonString;
+      this.#trace(first >> 4, { packet_id: packetId, code: reasonCode, reason });
+    }
     const out = this.output;
     const size = this.level === 4 || explanation === NOTHING
       ? 0
@@ -230,6 +248,10 @@ export class PacketWriter {
     explanation: ReasonProperties,
   ): boolean {
     const out = this.output;
+    if (packetTrace.on) {
+      const reason = explanation.reasonString;
+      this.#trace(first >> 4, { packet_id: packetId, codes: codes.join(), reason });
+    }
     const five = this.level === 5;
     const size = five ? this.#explained(2 + codes.length, 0, explanation) : 0;
     const section = five ? sectionSize(size) : 0;
@@ -241,6 +263,10 @@ export class PacketWriter {
     }
     for (const code of codes) out.uint8(five || code < 0x80 ? code : 0x80);
     return true;
+  }
+
+  #trace(type: number, fields: LogFields): void {
+    if (this.traced !== undefined) traceSent(this.traced, type, fields);
   }
 
   /**

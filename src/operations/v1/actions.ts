@@ -16,6 +16,7 @@ import { deadLettersOf, jobsOf } from "../lists/messages.ts";
 import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
 import { retryParked, skipParked } from "./parked.ts";
+import { startTrace, stopTrace } from "./traces.ts";
 
 /**
  * An administrative action that takes longer than this is answered with 202 and continues in the
@@ -107,6 +108,17 @@ function onOne(
   };
 }
 
+/** Builds an administrative action that is done when `act` returns. */
+function once(keys: string[], act: (body: Body) => void): Action {
+  return {
+    keys,
+    run(body, done) {
+      act(body);
+      return Promise.resolve(done(1));
+    },
+  };
+}
+
 /**
  * Builds an administrative action, such as purge or retry, on the messages of a queue. The request
  * must give either one message's `id` or `"all": true`. A forgotten id therefore cannot empty the
@@ -148,6 +160,8 @@ export function amqpQueueNamed({ amqp }: DashboardDependencies, name: string) {
 function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
   const { broker, amqp } = deps;
   return {
+    "trace": once(["client", "topic", "seconds"], startTrace),
+    "stop-trace": once(["client", "topic"], stopTrace),
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
     "forget-session": onOne("session", ["client_id"], (id) => forgetSession(broker.sessions, id)),
     "forget-reader": onOne(

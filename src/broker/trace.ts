@@ -1,0 +1,140 @@
+/**
+ * Logs MQTT packets and AMQP methods: all of them at the log level `debug`, or those of one client
+ * or topic while an operator's trace runs. The protocols choose the fields, and never pass a
+ * password or a payload.
+ */
+import { type Clock, toMilliseconds } from "../platform/clock.ts";
+import type { Log, LogFields } from "../platform/log.ts";
+import type { Timer, Timers } from "../platform/timers.ts";
+import { intersects } from "../topics/filter.ts";
+
+export const LONGEST_TRACE_SECONDS = 3_600;
+export const MOST_TRACES = 16;
+
+/** Traces write at most this many lines in a second, so that they cannot fill a small disk fast. */
+const LINES_PER_SECOND = 200;
+const RECENT_LINES = 200;
+const LONGEST_KEPT_TEXT = 256;
+
+/** What a trace follows: a client's name, or a topic filter. */
+export type TraceSubject = { readonly client: string } | { readonly topic: string };
+
+/** One packet, as a protocol describes it. */
+export interface TracedPacket {
+  /** The names under which a trace can follow the connection, such as the MQTT client id. */
+  readonly names: readonly string[];
+  /** The topics or topic filters that the packet concerns. */
+  readonly topics: readonly string[];
+  readonly fields: LogFields;
+}
+
+interface TraceOutput {
+  /** The broker's log, which gets every packet at the level `debug`. */
+  readonly log: Log;
+  /** A log that writes lines of the level `info`, whatever `log_level` is. */
+  readonly always: Log;
+  readonly clock: Clock;
+  readonly timers: Timers;
+}
+
+interface RunningTrace {
+  readonly subject: TraceSubject;
+  readonly endsAt: number;
+  readonly timer: Timer;
+}
+
+export class PacketTrace {
+  /** True if any packet may be logged. A protocol checks this before it describes a packet. */
+  on = false;
+  #output: TraceOutput | undefined;
+  readonly #traces = new Map<string, RunningTrace>();
+  readonly #recent: LogFields[] = [];
+  #secondFrom = -Infinity;
+  #lines = 0;
+  #skipped = 0;
+
+  /** Connects the trace to the log. Call it once, at the start. */
+  attach(output: TraceOutput): void {
+    this.#output = output;
+    this.update();
+  }
+
+  /** Recomputes `on`. Call it after the log level has changed. */
+  update(): void {
+    this.on = this.#traces.size > 0 || this.#output?.log.enabled("debug") === true;
+  }
+
+  /** Starts a trace, or sets a new end for a running one. Returns false if too many traces run. */
+  start(subject: TraceSubject, seconds: number): boolean {
+    const { always, clock, timers } = this.#output!;
+    const key = JSON.stringify(subject);
+    if (!this.#traces.has(key) && this.#traces.size >= MOST_TRACES) return false;
+    this.#traces.get(key)?.timer.cancel();
+    const timer = timers.after(seconds * 1_000, () => this.stop(subject));
+    this.#traces.set(key, { subject, endsAt: clock.monotonic() + seconds * 1_000, timer });
+    always.info("a trace began", { ...subject, seconds });
+    this.update();
+    return true;
+  }
+
+  /** Ends a trace. Returns false if no such trace runs. */
+  stop(subject: TraceSubject): boolean {
+    const key = JSON.stringify(subject);
+    this.#traces.get(key)?.timer.cancel();
+    if (!this.#traces.delete(key)) return false;
+    this.#saySkipped();
+    this.#output!.always.info("a trace ended", { ...subject });
+    this.update();
+    return true;
+  }
+
+  /** Returns the running traces, and the last packets that traces have logged, oldest first. */
+  report(): { traces: object[]; packets: readonly LogFields[] } {
+    const traces = [...this.#traces.values()].map(({ subject, endsAt }) => ({
+      ...subject,
+      seconds_left: Math.max(0, Math.ceil((endsAt - this.#output!.clock.monotonic()) / 1_000)),
+    }));
+    return { traces, packets: this.#recent };
+  }
+
+  /** Logs a packet if a trace follows it or the log level is `debug`. */
+  packet({ names, topics, fields }: TracedPacket): void {
+    const { log, always, clock } = this.#output!;
+    const followed = this.#traces.values().some(({ subject }) =>
+      "client" in subject
+        ? names.includes(subject.client)
+        : topics.some((topic) => intersects(subject.topic, topic))
+    );
+    if (!followed || !this.#admitsLine()) return log.debug("packet", fields);
+    always.info("traced packet", fields);
+    const kept = Object.entries(fields).map(([key, value]) => [
+      key,
+      typeof value === "string" ? value.slice(0, LONGEST_KEPT_TEXT) : value,
+    ]);
+    const time = new Date(toMilliseconds(clock.wall())).toISOString();
+    if (this.#recent.push({ time, ...Object.fromEntries(kept) }) > RECENT_LINES) {
+      this.#recent.shift();
+    }
+  }
+
+  #admitsLine(): boolean {
+    const now = this.#output!.clock.monotonic();
+    if (now - this.#secondFrom >= 1_000) {
+      this.#saySkipped();
+      this.#secondFrom = now;
+      this.#lines = 0;
+    }
+    if (++this.#lines <= LINES_PER_SECOND) return true;
+    this.#skipped++;
+    return false;
+  }
+
+  #saySkipped(): void {
+    if (this.#skipped === 0) return;
+    this.#output!.always.info("a trace left out packets", { packets: this.#skipped });
+    this.#skipped = 0;
+  }
+}
+
+/** The trace of this process. It is shared, so that a connection needs no field for it. */
+export const packetTrace = new PacketTrace();

@@ -1,0 +1,124 @@
+/** Describes MQTT packets for the trace. It leaves out user names, passwords and payloads. */
+import type { Delivery } from "../broker/session/link.ts";
+import { sharedInner } from "../broker/share/shares.ts";
+import { packetTrace } from "../broker/trace.ts";
+import type { LogFields } from "../platform/log.ts";
+import { type InboundPacket, PacketType } from "./packet.ts";
+
+/** A connection whose packets can be traced. */
+export interface TracedConnection {
+  /** The client id, or the client's address before the session exists. */
+  readonly name: string;
+  readonly address: string;
+}
+
+interface TraceState {
+  clientId?: string;
+  /**
+   * The topics of recent packets, by direction and packet identifier. An acknowledgement has no
+   * topic, and a trace of a topic must show it all the same.
+   */
+  readonly topics: Map<string, readonly string[]>;
+}
+
+/** The most packets of one connection whose topics are remembered for their acknowledgements. */
+const MOST_REMEMBERED = 256;
+/** The most filters of one SUBSCRIBE or UNSUBSCRIBE that are logged. */
+const MOST_FILTERS = 100;
+
+const NAMES = new Map(
+  Object.entries(PacketType).map(([name, type]) => [+type, name.toUpperCase()]),
+);
+/** The packets that travel in the same direction as the packet that began their exchange. */
+const OF_SENDER: readonly number[] = [
+  PacketType.Publish,
+  PacketType.Pubrel,
+  PacketType.Subscribe,
+  PacketType.Unsubscribe,
+];
+
+const states = new WeakMap<TracedConnection, TraceState>();
+
+function stateOf(connection: TracedConnection): TraceState {
+  const state = states.get(connection) ?? { topics: new Map() };
+  states.set(connection, state);
+  return state;
+}
+
+function note(
+  connection: TracedConnection,
+  direction: "in" | "out",
+  type: number,
+  fields: LogFields,
+  own?: readonly string[],
+): void {
+  const { clientId, topics: remembered } = stateOf(connection);
+  const { name, address } = connection;
+  const client = name === address ? clientId ?? "" : name;
+  const key = `${(direction === "in") === OF_SENDER.includes(type)} ${fields.packet_id}`;
+  if (own !== undefined && fields.packet_id !== undefined) {
+    remembered.delete(key);
+    remembered.set(key, own);
+    if (remembered.size > MOST_REMEMBERED) remembered.delete(remembered.keys().next().value!);
+  }
+  packetTrace.packet({
+    names: [client],
+    topics: own ?? remembered.get(key) ?? [],
+    fields: { client, direction, type: NAMES.get(type), ...fields },
+  });
+}
+
+/** Traces a packet from the client. The Topic Alias of a PUBLISH must be resolved already. */
+export function traceReceived(connection: TracedConnection, packet: InboundPacket): void {
+  const received = (fields: LogFields, topics?: readonly string[]) =>
+    note(connection, "in", packet.type, fields, topics);
+  const plain = (filter: string) => [sharedInner(filter) ?? filter];
+  switch (packet.type) {
+    case PacketType.Connect:
+      stateOf(connection).clientId = packet.clientId;
+      return received({
+        address: connection.address,
+        protocol_level: packet.level,
+        clean_start: packet.cleanStart,
+        keep_alive: packet.keepAlive,
+        session_expiry: packet.sessionExpiry,
+        will_topic: packet.will?.topic,
+      }, packet.will && [packet.will.topic]);
+    case PacketType.Publish: {
+      const { topic, qos, retain, dup, packetId, payload } = packet;
+      const fields = { topic, qos, retain, dup, packet_id: packetId || undefined };
+      return received({ ...fields, bytes: payload.length }, [topic]);
+    }
+    case PacketType.Subscribe:
+      for (const { filter, qos } of packet.subscriptions.slice(0, MOST_FILTERS)) {
+        received({ filter, qos, packet_id: packet.packetId }, plain(filter));
+      }
+      return;
+    case PacketType.Unsubscribe:
+      for (const filter of packet.filters.slice(0, MOST_FILTERS)) {
+        received({ filter, packet_id: packet.packetId }, plain(filter));
+      }
+      return;
+    default:
+      return received({
+        packet_id: "packetId" in packet ? packet.packetId : undefined,
+        code: "reasonCode" in packet ? packet.reasonCode : undefined,
+      });
+  }
+}
+
+/** Traces a PUBLISH to the client. */
+export function traceDelivery(
+  connection: TracedConnection,
+  { message: { topic, payload }, qos, retain }: Delivery,
+  packetId: number,
+  dup: boolean,
+): void {
+  const fields = { topic, qos, retain, dup, packet_id: qos === 0 ? undefined : packetId };
+  note(connection, "out", PacketType.Publish, { ...fields, bytes: payload.length }, [topic]);
+}
+
+/** Traces any other packet to the client. */
+export function traceSent(connection: TracedConnection, type: number, fields: LogFields): void {
+  note(connection, "out", type, fields);
+}
