@@ -101,7 +101,7 @@ function takeFirstPasswordFiles(broker: Block, written: Block): void {
     for (const [key, under] of block.blocks) visit(under, other.blocks.get(key), guarded);
     for (const [key, items] of block.lists) {
       for (const item of items) {
-        visit(item, other.list(key).find(({ name }) => name === item.name), guarded);
+        visit(item, other.list(key).find(({ path }) => path === item.path), guarded);
       }
     }
   };

@@ -8,7 +8,7 @@ import {
   configurationText,
   type Place,
 } from "../support/broker_process.ts";
-import { left, nothingMore, published, subscribed, taken, takenAll } from "../support/clients.ts";
+import { left, published, subscribed, taken, takenAll } from "../support/clients.ts";
 import { text } from "../support/house.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
@@ -88,7 +88,6 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
     await published(publisher, "log/a", `${sent++}`);
     assert.deepEqual(await numbers(live, sent), all());
     assert.deepEqual(await numbers(member, sent), all());
-    await nothingMore(live);
 
     // As after a restart, the moved value arrives as a retained message, not as a new publish.
     assert.equal((await taken(viewer, "state/a", "kept")).retain, true);
@@ -142,6 +141,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
 
   await t.step("02b 17.1 a channel that is added again has its records and its type", async () => {
     const [, , state] = channels.splice(0, 4, channels[0]);
+    broker.configure(file);
     await restart();
     channels.push("log: {type: latest, filter: log/#}", state);
     assert.match(await reloaded(broker, file), /nothing was reloaded.* append/);

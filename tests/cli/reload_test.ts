@@ -31,7 +31,7 @@ Deno.test("02b 17.3 a first password file closes its listeners, and no others", 
   Deno.writeTextFileSync(`${broker.directory}/users`, `ann:${cheapHash("secret")}\n`);
   assert.doesNotMatch(await reloaded(broker, file(true)), /waits for a restart/);
   await anonymous.expectClose(0x87);
-  await guest.expect("connection.close");
+  await guest.expectClose(320);
   await pinged(elsewhere);
   using ann = await WireClient.connected(broker.port, { userName: "ann", password: "secret" });
 

@@ -6,7 +6,7 @@ import {
   type TraceSubject,
 } from "../../broker/trace.ts";
 import { filterFault } from "../../topics/filter.ts";
-import { HttpError } from "../api.ts";
+import { HttpError } from "../http/message.ts";
 
 const DEFAULT_SECONDS = 300;
 
