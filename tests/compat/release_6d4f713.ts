@@ -14,9 +14,26 @@ const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
       ],`,
     "",
   ]],
+}, {
+  file: "bridge/inbound_test.ts",
+  reason: "a corrected wrong result",
+  detail: "An oversized inbound message is discarded and counted, and no longer stops the bridge.",
+  replace: [[
+    `(await site.bridge(({ state }) => state === "stopped")).reason!`,
+    "(await site.bridge(({ last_drop }) => /max_message_size/.test(last_drop!))).last_drop!",
+  ]],
 }];
 
 const CHANGES_OF_THE_TESTS: readonly Exception[] = [
+  {
+    file: "bridge/pairs_test.ts",
+    reason: "a test that forbids additions",
+    detail: "Only the release's own metrics are compared.",
+    replace: [[
+      `name.startsWith("saguin_bridge_")`,
+      "BRIDGE_CATALOGUE.some(([known]) => known === name)",
+    ]],
+  },
   fewer("crash/dead_letters_test.ts", "KILLS", "10", "3"),
   fewer("crash/groups_test.ts", "RECORDS", "100_000", "20_000"),
   fewer("bridge/bad_link_test.ts", "ROUNDS", "3", "1"),
