@@ -1,9 +1,12 @@
 import type { Broker } from "../broker/broker.ts";
-import type { BridgeConfiguration } from "../config/bridges.ts";
+import type { Copying } from "../broker/publishing/copies.ts";
+import { COMPARISON_TOPIC } from "../broker/values/comparison.ts";
+import { BRIDGE_NOTES, type BridgeConfiguration } from "../config/bridges.ts";
 import { PacketType } from "../mqtt/packet.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { Headers, Message } from "../storage/record.ts";
-import { isSystem } from "../topics/filter.ts";
+import { intersects, isSystem } from "../topics/filter.ts";
+import { TopicMapping } from "../topics/template.ts";
 import { DISCONNECT } from "./client/client_packets.ts";
 import {
   type ConnectionEvents,
@@ -12,12 +15,15 @@ import {
   type Terms,
 } from "./client/connection.ts";
 import type { Incoming, PeerAcknowledgement } from "./client/server_packets.ts";
+import { Healer } from "./heal/healer.ts";
 import { Inbox } from "./inbound/inbox.ts";
+import { Screening } from "./inbound/screening.ts";
 import { PeerSubscriptions } from "./inbound/subscriptions.ts";
 import { retainedText } from "./notes.ts";
 import { Notification } from "./notification.ts";
 import type { BridgeLane } from "./outbound/lane.ts";
 import { BridgeOutbox } from "./outbound/outbox.ts";
+import { RuleHistory } from "./outbound/history.ts";
 import { OutboundRule } from "./outbound/rule.ts";
 import { openSources } from "./outbound/sources.ts";
 import { BridgeContext } from "./context.ts";
@@ -50,6 +56,7 @@ export class Bridge implements ConnectionEvents {
   readonly outbox: BridgeOutbox;
   readonly subscriptions: PeerSubscriptions;
   readonly rules: OutboundRule[] = [];
+  readonly healer: Healer;
   readonly retry: Retry;
   /** The number of connections that the peer has accepted. */
   connections = 0;
@@ -60,6 +67,7 @@ export class Bridge implements ConnectionEvents {
   changedAt: number;
   #connection: PeerConnection | undefined;
   readonly #status: BridgeLane;
+  readonly #screening: Screening;
   readonly #notification: Notification;
   #announcing = false;
   readonly #said = new Set<string>();
@@ -76,13 +84,22 @@ export class Bridge implements ConnectionEvents {
   ) {
     const { context, publisher } = broker;
     this.deps = new BridgeContext(settings, context);
-    this.inbox = new Inbox(this.deps, broker);
+    this.subscriptions = new PeerSubscriptions(
+      this.deps,
+      home,
+      (filter) => this.#feedsLog(filter),
+    );
+    this.healer = new Healer(this.deps, broker, home, this.rules, this.subscriptions, this);
+    this.#screening = new Screening(this.deps, broker, home, this.healer, this.subscriptions);
+    this.inbox = new Inbox(this.deps, broker, this.#screening);
     this.outbox = new BridgeOutbox(
       this.deps,
       publisher.relays,
-      (message) => this.inbox.sent(message),
+      (message) => {
+        this.inbox.sent(message);
+        this.healer.conflicts.sent(message);
+      },
     );
-    this.subscriptions = new PeerSubscriptions(this.deps, home);
     this.retry = new Retry(settings, context.timers, () => this.#connect());
     this.changedAt = context.clock.monotonic();
     this.#notification = new Notification(this.deps, broker);
@@ -96,14 +113,49 @@ export class Bridge implements ConnectionEvents {
   async open(): Promise<void> {
     // Restored sessions may subscribe to the topic under `$SYS`, so it must exist before them.
     if (isSystem(this.deps.settings.notificationTopic ?? "")) this.#notification.show("0");
+    await this.home.addStores([{ channel: BRIDGE_NOTES, kind: "latest" }]);
+    await this.broker.values.deletions.start();
     await this.subscriptions.load();
     await this.inbox.load();
+    const history = await RuleHistory.load(this.deps, this.broker, this.home);
     for (const settings of this.deps.settings.rules) {
       if (settings.direction === "in") continue;
       const rule = new OutboundRule(settings, this.rules, this.deps, this.broker.publisher.relays);
-      await openSources(rule, this.broker, this.home, this.outbox);
       this.rules.push(rule);
+      await openSources(rule, this.broker, history, this.outbox);
     }
+    await history.save();
+    await this.healer.load();
+  }
+
+  /** Returns true if an inbound message that matches `filter` can become a local record or job. */
+  #feedsLog(filter: string): boolean {
+    return this.deps.settings.rules.some((rule) =>
+      rule.direction !== "out" && intersects(rule.filter, filter) &&
+      this.broker.routes.touched(new TopicMapping(rule.filter, rule.topic).image)
+        .some(({ kind }) => kind !== "latest")
+    );
+  }
+
+  /** The objects through which the rules get their copies of the messages on ordinary topics. */
+  get copying(): Copying[] {
+    return this.rules.flatMap(({ copying }) => copying ?? []);
+  }
+
+  /**
+   * Detaches a stopped bridge from the channels and stores its positions. Another bridge can then
+   * continue from these positions.
+   */
+  async close(): Promise<void> {
+    this.deps.stopped = true;
+    this.deps.whyDown ??= "the bridge is being reloaded";
+    for (const rule of this.rules) rule.close();
+    await this.deps.context.drain.flush("answering");
+  }
+
+  /** Deletes the retained state of the link, because the configuration no longer has its topic. */
+  withdrawNotification(): void {
+    this.#notification.show("");
   }
 
   start(): void {
@@ -137,6 +189,7 @@ export class Bridge implements ConnectionEvents {
     }
     await moment();
     this.#connection?.end({ reason: "the broker stops" });
+    await this.healer.memory.save();
   }
 
   /** The MQTT version of the current connection, or undefined while the link is down. */
@@ -147,6 +200,7 @@ export class Bridge implements ConnectionEvents {
 
   #tick(): void {
     this.#notification.tick();
+    this.healer.tick();
     for (const { sources } of this.rules) for (const source of sources) source.tick();
   }
 
@@ -174,6 +228,8 @@ export class Bridge implements ConnectionEvents {
     this.#carriedBefore = deps.sent + deps.received;
     this.inbox.opened(connection, terms.sessionPresent);
     this.subscriptions.opened(connection, terms);
+    this.#screening.placed = terms.features.has("values");
+    this.healer.opened(connection, terms);
     this.outbox.opened(connection, terms);
     this.#announce();
     this.#tick();
@@ -188,7 +244,8 @@ export class Bridge implements ConnectionEvents {
   }
 
   published(packet: Incoming): void {
-    this.inbox.take(packet);
+    if (packet.topic === COMPARISON_TOPIC && packet.qos === 0) this.healer.heard(packet.payload);
+    else this.inbox.take(packet);
   }
 
   answered(answer: PeerAcknowledgement): void {
@@ -231,6 +288,7 @@ export class Bridge implements ConnectionEvents {
     const upMs = this.#change(false);
     this.inbox.lost();
     this.subscriptions.lost();
+    this.healer.lost();
     // A message that was set aside has its own retry delay. Reconnect soon for the other rules.
     const setAside = this.outbox.lost(loss);
     if (upMs >= STEADY_MS || carried || setAside) this.retry.reset();

@@ -1,6 +1,7 @@
 import type { Context } from "../broker/context.ts";
 import type { BridgeConfiguration } from "../config/bridges.ts";
 import type { LogFields } from "../platform/log.ts";
+import type { Message } from "../storage/record.ts";
 
 /** The state that all parts of one bridge share: its settings, counters and logging. */
 export class BridgeContext {
@@ -24,6 +25,10 @@ export class BridgeContext {
    * during the first connection attempt.
    */
   whyDown: string | undefined;
+  /** True while the bridge sends nothing, because it looks for conflicts with the peer's values. */
+  holding = false;
+  /** Returns true if an unsent value must be dropped, because the peer has a newer value. */
+  hasLost: (message: Message) => boolean = () => false;
   sent = 0;
   received = 0;
   loopsSkipped = 0;

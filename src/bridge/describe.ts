@@ -91,7 +91,7 @@ export class BridgeRoutes {
       )
       .map(({ name, type }) => `${name} (${type})`).sort();
     if (this.#holders.inside(filter) === undefined) {
-      const fate = keep === undefined ? "lost" : "kept";
+      const fate = keep === undefined ? "lost" : keep.written ? "kept" : "QoS 1 and 2 kept";
       places.push(way === "in" ? "broadcast" : `broadcast (${fate} while the link is down)`);
     }
     return places.join(", ") || "nothing";

@@ -30,6 +30,8 @@ export function report(bridge: Bridge) {
     lag_seconds: Math.max(...rules.map((rule) => rule.lag_seconds)),
     in_flight: bridge.outbox.inFlight,
     inbound_waiting: inbox.lag,
+    healing: bridge.healer.healing,
+    healed: { ...bridge.healer.copier.copied },
     sent: deps.sent,
     received: deps.received,
     loops_skipped: deps.loopsSkipped,

@@ -19,6 +19,7 @@ import { QueueChannel } from "./channels/queue.ts";
 import { AddedChannels } from "./lifecycle/added_channels.ts";
 import { permit } from "./lifecycle/connect_access.ts";
 import type { Context } from "./context.ts";
+import { compare } from "./control/compare.ts";
 import { ControlTopics } from "./control/control.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
@@ -45,6 +46,9 @@ import type { ConnectRequest, PassedOver, SessionClaim } from "./lifecycle/claim
 import { Withdrawals } from "./lifecycle/withdrawals.ts";
 import { Joins } from "./subscribing/joins.ts";
 import { ConsumerGroups } from "./channels/consumer_groups.ts";
+import { SpareRoom } from "./publishing/spare_room.ts";
+import { RecordedDeletions } from "./values/deletions.ts";
+import { TopicValues } from "./values/values.ts";
 import { SystemTopics } from "./broadcast/system_topics.ts";
 import { OPERATIONS_NOTES } from "../storage/notes.ts";
 
@@ -63,6 +67,9 @@ export class Broker {
   readonly groups: ConsumerGroups;
   readonly budgets: PublishBudgets;
   readonly system: SystemTopics;
+  readonly values: TopicValues;
+  /** The room for optional data in the provider that holds the sessions. */
+  readonly spareRoom: SpareRoom;
   readonly #subscriptions: Subscriptions;
   readonly #control: ControlTopics;
   readonly #broadcastLog: BroadcastLog;
@@ -115,6 +122,12 @@ export class Broker {
       retained,
       providerOf: (store) => homes.get(store.channel)!,
     }, new Relays(configuration));
+    const roomIn = (home: Provider) =>
+      new SpareRoom(home, configuration.storage.providers.get(home.name)?.maxBytes, context.clock);
+    this.spareRoom = roomIn(this.#sessionProvider);
+    const deletions = new RecordedDeletions(roomIn(retainedProvider), context);
+    this.values = new TopicValues(this.routes, retained, deletions, context);
+    this.publisher.deletions = deletions;
     this.budgets = new PublishBudgets(context.clock, context.timers);
     this.#wills = new Wills(
       context,
@@ -214,6 +227,7 @@ export class Broker {
       if (configuration.operations !== undefined) {
         for (const { unresolved } of broker.#deps.queueChannels) await unresolved.load();
       }
+      await broker.values.deletions.resume();
       await join(broker);
       await broker.#restore(configuration.session.willGraceMs);
       return broker;
@@ -383,7 +397,9 @@ export class Broker {
   ): Promise<Refusal | undefined> {
     const route = this.routes.route(publish.topic);
     if (route.kind !== "control") throw new Error("not a control topic");
-    const handle = () => this.#control.handle(session, link, route.request, publish);
+    const asked = route.request;
+    if (asked.verb === "compare") return compare(this, this.values, { session, link, publish });
+    const handle = () => this.#control.handle(session, link, asked, publish);
     // A worker's response to a job does not wait for any write of its session.
     return route.request.verb === "response" ? handle() : this.#answering(session, handle);
   }
@@ -562,10 +578,6 @@ function storesOf(configuration: Configuration, name: string): StoreSpec[] {
     .map((channel) => ({ channel: channel.name, kind: channel.type }));
   if (configuration.session.storage === name) {
     stores.push({ channel: BROADCAST_LOG, kind: "append" });
-    const kept = configuration.bridges.flatMap(({ rules }) => rules).flatMap(({ keep }) =>
-      keep?.store ?? []
-    );
-    for (const channel of new Set(kept)) stores.push({ channel, kind: "append" });
   }
   if (configuration.bridges.length > 0) stores.push({ channel: BRIDGE_NOTES, kind: "latest" });
   if (configuration.retained.storage === name) stores.push({ channel: RETAINED, kind: "latest" });

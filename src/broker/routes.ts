@@ -21,6 +21,7 @@ export type ControlTopic =
   | { readonly verb: "get" }
   | { readonly verb: "seek"; readonly channel: string }
   | { readonly verb: "response"; readonly queue: string }
+  | { readonly verb: "compare" }
   | { readonly verb: "disconnect" };
 
 /** A channel together with the topic filters that decide which topics it stores. */
@@ -35,6 +36,8 @@ export interface Placement<Channel extends Destination> {
 const CACHED_TOPICS = 8_192;
 
 const RESERVED = "$saguin/";
+/** The control topic on which the bridge of another saguin compares its values with ours. */
+export const COMPARISON_TOPIC = "$saguin/bridge/values";
 const NOT_DEFINED = "this is not a topic saguin defines";
 
 /**
@@ -162,6 +165,7 @@ export class Routes<Channel extends Destination = Destination> {
     const levels = topic.slice(RESERVED.length).split("/", 4);
     const [first, name, verb] = levels;
     if (topic === "$saguin/kv/get") return { kind: "control", request: { verb: "get" } };
+    if (topic === COMPARISON_TOPIC) return { kind: "control", request: { verb: "compare" } };
     if (topic === "$saguin/sessions/disconnect") {
       return { kind: "control", request: { verb: "disconnect" } };
     }

@@ -14,6 +14,10 @@ import type { Block } from "./settings.ts";
  */
 export const BRIDGE_NOTES = "$saguin/bridges";
 
+/** The size limit and the age limit of the outage buffer of a rule without a written `keep`. */
+const DEFAULT_KEEP_BYTES = 16 * 1024 * 1024;
+export const DEFAULT_KEEP_MS = 7 * 24 * 3_600_000;
+
 export interface BridgeConfiguration extends Fields<"bridges.*"> {
   readonly name: string;
   readonly peer: PeerAddress;
@@ -51,7 +55,12 @@ export interface BridgeRule {
    * The buffer is kept in the same storage as the sessions. Messages that a channel (a configured
    * message store) already holds do not use it.
    */
-  readonly keep: { readonly store: string; readonly bytes: number } | undefined;
+  readonly keep: {
+    readonly store: string;
+    readonly bytes: number;
+    /** False for the default buffer, which also has an age limit and never refuses a publish. */
+    readonly written: boolean;
+  } | undefined;
 }
 
 /** Converts the validated settings of one bridge into the configuration that the broker uses. */
@@ -78,7 +87,8 @@ function notificationTopicOf(bridge: Block): string | undefined {
 
 function resolveRules(bridge: Block, row: Block): BridgeRule[] {
   const direction = row.text("direction") as BridgeRule["direction"];
-  const bytes = (row.settings.has("keep") ? row : bridge).number("keep");
+  const block = [row, bridge].find(({ settings }) => settings.has("keep"));
+  const bytes = block === undefined ? DEFAULT_KEEP_BYTES : block.number("keep");
   return (expandBraces(row.text("filter")!) as string[]).map((filter) => ({
     direction,
     filter,
@@ -86,7 +96,7 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
     relay: row.flag("relay") === true,
     keep: direction === "in" || bytes === undefined
       ? undefined
-      : { store: keptStore(bridge.name, filter), bytes },
+      : { store: keptStore(bridge.name, filter), bytes, written: block !== undefined },
   }));
 }
 
@@ -94,6 +104,6 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
  * Returns the name under which a bridge rule stores its unsent messages. The name depends only on
  * the bridge and the topic filter. The messages therefore survive other changes to the rule.
  */
-function keptStore(bridge: string, filter: string): string {
+export function keptStore(bridge: string, filter: string): string {
   return `$bridge/${bridge}/${createHash("sha256").update(filter).digest("hex").slice(0, 12)}`;
 }

@@ -1,6 +1,7 @@
 import type { Broker } from "../broker/broker.ts";
 import type { CloseReason, Delivery } from "../broker/session/link.ts";
 import { featuresHeader, featuresIn, NO_FEATURES } from "../broker/publishing/features.ts";
+import { placeLabel } from "../broker/values/places.ts";
 import { greets } from "../broker/publishing/relays.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/refusals/reason.ts";
 import { refusedConnection } from "../broker/refusals/refusing.ts";
@@ -285,6 +286,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     const { relays } = this.#broker.publisher;
     relays.active ||= this.#relays;
     if (this.#relays) this.features = featuresIn(packet.userProperties);
+    if (this.features.has("values")) void this.#broker.values.deletions.start();
     const agreed = this.features.size === 0 ? [] : [featuresHeader(this.features)];
     const connack = {
       ...acceptance(packet, claim, assignedClientId, limits, receiveMaximum, rules),
@@ -463,7 +465,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
 
   deliver(delivery: Delivery, packetId: number, dup: boolean): boolean {
     if (this.#state !== "connected") return true;
+    const place = this.#relays && this.features.has("values") &&
+      placeLabel(this.#broker.routes, delivery);
     if (this.#relays) delivery = this.#broker.publisher.relays.labelled(delivery);
+    if (place) delivery = { ...delivery, labels: [...delivery.labels, place] };
     if (!this.output.packets.publish(delivery, packetId, dup)) return false;
     this.output.schedule();
     return true;

@@ -20,7 +20,7 @@ const METRICS: readonly BridgeMetric[] = [
   ["connected", "1 while the link is up.", (b) => b.connected],
   ["stopped", "Constant 0, because no message can stop a bridge.", () => 0],
   ["held", "1 while the peer or local storage refuses the messages of a rule.", (b) => b.held],
-  ["lag_records", "Upper estimate of the records that wait to be sent.", (b) => b.lag_records],
+  ["lag_records", "Records that wait to be sent.", (b) => b.lag_records],
   ["lag_seconds", "Age of the oldest record that waits to be sent.", (b) => b.lag_seconds],
   ["sent_total", "Records forwarded to the peer.", (b) => b.sent],
   [
@@ -56,6 +56,7 @@ export class BridgeService {
     for (const settings of this.configuration.bridges) {
       const bridge = new Bridge(settings, broker, home);
       await bridge.open();
+      broker.publisher.copying.push(...bridge.copying);
       this.#bridges.push(bridge);
     }
   }

@@ -638,6 +638,11 @@ export interface Provider {
    */
   readonly unconfirmed?: boolean;
   /**
+   * The names of the stores that held data when a database was opened, but were not asked for. The
+   * names that begin with `$saguin/` are left out.
+   */
+  readonly unopened?: readonly string[];
+  /**
    * Tells the storage provider that the broker is shutting down, so it must not wait forever for an
    * unresponsive database.
    */
@@ -651,7 +656,7 @@ export interface Provider {
   open(stores: readonly StoreSpec[]): Promise<void>;
   /**
    * Opens further stores while the provider is in use, with the data that they held before. Skips
-   * a store that is open. Do not call it again before the earlier call has finished.
+   * a store that is open.
    * @throws StorageFailure, for example if a store was stored with another type. No store is added.
    */
   addStores(stores: readonly StoreSpec[]): Promise<void>;

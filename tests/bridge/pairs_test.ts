@@ -35,7 +35,7 @@ Deno.test("D18.1 D18.2 D18.9 D18.14 what waits outlives an outage and two crashe
   const rules = [
     rule("out", "log/+/#", { topic: "log/north/$1/$#" }),
     rule("out", "kept/#", { keep: "1MiB" }),
-    rule("out", "#"),
+    rule("out", "#", { keep: "none" }),
   ];
   await gateway.crash({ bridges: { up: to(link, rules, { status_topic: "status" }) } });
   await ear.upTo(["status=online"]);

@@ -50,9 +50,24 @@ export function connectPacket(
   ]);
 }
 
-export function subscribePacket(level: 4 | 5, id: number, filter: string, qos: number): Uint8Array {
-  const options = qos | (level === 5 ? NO_LOCAL | RETAIN_AS_PUBLISHED | RETAINED_IF_NEW : 0);
-  const body = [...twoBytes(id), ...properties(level), ...field(filter), options];
+/**
+ * Builds a SUBSCRIBE packet for one filter.
+ * @param again asks for the retained messages even if the subscription exists. Only a saguin peer
+ *   can also send deletions.
+ */
+export function subscribePacket(
+  level: 4 | 5,
+  id: number,
+  filter: string,
+  qos: number,
+  again?: "values" | "with deletions",
+): Uint8Array {
+  const handling = again === undefined ? RETAINED_IF_NEW : 0;
+  const options = qos | (level === 5 ? NO_LOCAL | RETAIN_AS_PUBLISHED | handling : 0);
+  const asks = again === "with deletions"
+    ? [PropertyId.UserProperty, ...["saguin-deletions", "true"].flatMap(field)]
+    : [];
+  const body = [...twoBytes(id), ...properties(level, asks), ...field(filter), options];
   return packet(PacketType.Subscribe << 4 | 2, body);
 }
 

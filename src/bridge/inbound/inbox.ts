@@ -11,6 +11,7 @@ import type { PeerConnection } from "../client/connection.ts";
 import type { Incoming } from "../client/server_packets.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import { Retry } from "../retry.ts";
+import type { Screening } from "./screening.ts";
 import { Echoes, Redeliveries } from "./repeats.ts";
 
 /**
@@ -42,6 +43,8 @@ interface InboxEntry {
   readonly connection: PeerConnection;
   /** The publish to store. It is undefined once the message is stored or dropped. */
   request: PublishRequest | undefined;
+  /** True once the message has been checked against the local value of its topic. */
+  screened?: true;
 }
 
 /**
@@ -85,11 +88,16 @@ export class Inbox {
    */
   #overtaking = 0;
   #pumping = false;
+  #screening = false;
   #unflushed = 0;
   #ackTimer: Timer | undefined;
   #resume: (() => void) | undefined;
 
-  constructor(private readonly deps: BridgeContext, private readonly broker: Broker) {
+  constructor(
+    private readonly deps: BridgeContext,
+    private readonly broker: Broker,
+    private readonly screening: Screening,
+  ) {
     const { name, rules, localUser } = deps.settings;
     this.#rules = rules.filter(({ direction }) => direction !== "out")
       .map(({ filter, topic }) => new TopicMapping(filter, topic));
@@ -236,6 +244,7 @@ export class Inbox {
     const arrival = arrivalOf(packet, name)!;
     const remembered = receiveMaximum + this.lag;
     if (this.#redeliveries.repeats(packet, arrival.id, remembered)) return undefined;
+    if (this.screening.isReplayed(packet)) return undefined;
     if (publisher.relays.returned(arrival.mark) || this.#echoes.swallows(packet)) {
       return void deps.loopsSkipped++;
     }
@@ -259,7 +268,12 @@ export class Inbox {
       const { topic } = next.request!;
       const busy = this.#busy.get(topic) ?? 0;
       const waits = next.packet.qos > 0 && busy >= this.deps.settings.inflightPerTopic;
-      if (waits || this.deps.stopped) break;
+      if (waits || this.deps.stopped || this.#screening) break;
+      if (!next.screened && this.screening.concerns(next.packet, next.request!)) {
+        // The check reads the local value, so the earlier writes of the topic must have ended.
+        if (busy === 0) void this.#screen(next);
+        break;
+      }
       this.#busy.set(topic, busy + 1);
       this.#store(this.#fresh.shift()!);
     }
@@ -267,7 +281,18 @@ export class Inbox {
     this.#acknowledge();
   }
 
+  /** Checks the oldest message that waits to be stored, and drops it if it is outdated. */
+  async #screen(entry: InboxEntry): Promise<void> {
+    this.#screening = true;
+    const refused = await this.screening.refuses(entry.packet, entry.request!);
+    this.#screening = false;
+    entry.screened = true;
+    if (refused) this.#fresh.shift()!.request = undefined;
+    this.#pump();
+  }
+
   #store(entry: InboxEntry): void {
+    this.screening.storing(entry.request!);
     const answered = (_token: number, refusal: Refusal | undefined) =>
       refusal === undefined || refusal.passedOn ? this.#stored(entry) : this.#hold(entry, refusal);
     const { publisher } = this.broker;
@@ -282,6 +307,7 @@ export class Inbox {
     const busy = this.#busy.get(topic)! - 1;
     if (busy === 0) this.#busy.delete(topic);
     else this.#busy.set(topic, busy);
+    this.screening.stored(entry.packet, entry.request!);
     entry.request = undefined;
     if (this.#refused.delete(entry) && this.#refused.size === 0) {
       this.reason = undefined;
@@ -309,6 +335,7 @@ export class Inbox {
     while (this.lag > 0 && this.#entries.peek()!.request === undefined) {
       const { packet, connection } = this.#entries.shift()!;
       this.#bytes -= packet.payload.length;
+      this.screening.handled(packet);
       if (packet.qos === 0 || connection !== this.#connection) continue;
       if (packet.qos === 1) connection.packets.puback(packet.packetId);
       else connection.packets.pubrec(packet.packetId);

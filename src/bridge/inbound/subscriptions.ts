@@ -1,7 +1,7 @@
 import { PacketType } from "../../mqtt/packet.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { covers } from "../../topics/filter.ts";
+import { covers, matches } from "../../topics/filter.ts";
 import { subscribePacket, unsubscribePacket } from "../client/client_packets.ts";
 import type { PeerConnection, Terms } from "../client/connection.ts";
 import { type PeerAcknowledgement, refusalText } from "../client/server_packets.ts";
@@ -9,6 +9,10 @@ import { Note } from "../notes.ts";
 import { LAST_PUBLISH_ID } from "../outbound/outbox.ts";
 import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
+
+/** How long in ms after a SUBSCRIBE, or after the last retained message, another one may come. */
+const RETAINED_MS = 10_000;
+const MOST_SEEN = 65_536;
 
 /**
  * Manages the bridge's subscriptions at the peer (the remote broker). The bridge subscribes to the
@@ -34,9 +38,27 @@ export class PeerSubscriptions {
   #settled = new Set<string>();
   /** The filters of unanswered SUBSCRIBE and UNSUBSCRIBE packets, by packet identifier. */
   readonly #asked = new Map<number, string>();
-  #link: { readonly connection: PeerConnection; readonly qos: number } | undefined;
+  #link:
+    | { readonly connection: PeerConnection; readonly qos: number; readonly relays: boolean }
+    | undefined;
 
-  constructor(private readonly deps: BridgeContext, home: Provider) {
+  /** True if the peer holds a session that this broker has no record of. */
+  #foundSession = false;
+  #refreshing = false;
+  /**
+   * The filters for which the peer may still send retained messages in answer to a SUBSCRIBE, each
+   * with the monotonic time until which it may do so.
+   */
+  readonly #awaited = new Map<string, number>();
+  /** The topics whose retained message has arrived since the last SUBSCRIBE. */
+  readonly #seen = new Set<string>();
+
+  /** @param feedsLog returns true if messages of a filter can become local records or jobs */
+  constructor(
+    private readonly deps: BridgeContext,
+    home: Provider,
+    private readonly feedsLog: (filter: string) => boolean,
+  ) {
     const { name, peer, clientId, rules } = deps.settings;
     const inbound = rules.filter(({ direction }) => direction !== "out");
     this.#filters = [...new Set(inbound.map(({ filter }) => filter))];
@@ -67,7 +89,8 @@ export class PeerSubscriptions {
       this.#held.clear();
       this.#save();
     }
-    this.#link = { connection, qos: relays ? 1 : maxQos };
+    this.#foundSession = sessionPresent && (this.#foundSession || this.#held.size === 0);
+    this.#link = { connection, qos: relays ? 1 : maxQos, relays };
     this.#settled = new Set(connection.level === 4 ? this.#held : []);
     this.#ask();
   }
@@ -75,6 +98,64 @@ export class PeerSubscriptions {
   lost(): void {
     this.#link = undefined;
     this.#asked.clear();
+    this.#refreshing = false;
+  }
+
+  /**
+   * Asks the peer to send its retained messages again. Returns false if there is nothing to ask
+   * for. A filter that feeds records or jobs is left out, unless this broker's data is new.
+   */
+  refresh(): boolean {
+    const filters = [...this.#held].filter((filter) =>
+      this.#filters.includes(filter) && (this.#foundSession || !this.feedsLog(filter))
+    );
+    if (this.#link === undefined || this.asking || filters.length === 0) return false;
+    const { connection, qos, relays } = this.#link;
+    this.#refreshing = true;
+    let packetId = LAST_PUBLISH_ID;
+    for (const filter of filters.slice(0, 0xffff - packetId)) {
+      this.#asked.set(++packetId, filter);
+      this.#await(filter);
+      const again = relays ? "with deletions" : "values";
+      connection.send(subscribePacket(connection.level, packetId, filter, qos, again));
+    }
+    return true;
+  }
+
+  /** Called when the peer has sent the retained messages that `refresh` asked for. */
+  refreshed(): void {
+    if (this.#refreshing) this.#awaited.clear();
+    this.#refreshing = this.#foundSession = false;
+  }
+
+  /** True while the peer repeats retained messages that an earlier life of this broker has had. */
+  get inherited(): boolean {
+    return this.#refreshing && this.#foundSession;
+  }
+
+  /** Returns true if the peer may still send the retained message of `topic` for a SUBSCRIBE. */
+  awaitsRetained(topic: string): boolean {
+    if (this.#awaited.size === 0) return false;
+    const now = this.deps.context.clock.monotonic();
+    for (const [filter, until] of this.#awaited) {
+      if (until < now) this.#awaited.delete(filter);
+      else if (matches(filter, topic)) return !this.#seen.has(topic);
+    }
+    if (this.#awaited.size === 0) this.#seen.clear();
+    return false;
+  }
+
+  /** Notes that the retained message of `topic` has arrived. More of them may follow. */
+  sawRetained(topic: string): void {
+    if (this.#seen.size >= MOST_SEEN) this.#seen.clear();
+    this.#seen.add(topic);
+    const until = this.deps.context.clock.monotonic() + RETAINED_MS;
+    for (const filter of this.#awaited.keys()) this.#awaited.set(filter, until);
+  }
+
+  #await(filter: string): void {
+    this.#seen.clear();
+    this.#awaited.set(filter, this.deps.context.clock.monotonic() + RETAINED_MS);
   }
 
   answered(answer: PeerAcknowledgement): void {
@@ -126,6 +207,7 @@ export class PeerSubscriptions {
       if (missing.length === 0) connection.send(unsubscribePacket(level, packetId, filter));
       else {
         this.#settled.add(filter);
+        if (!this.#held.has(filter)) this.#await(filter);
         connection.send(subscribePacket(level, packetId, filter, qos));
       }
     }

@@ -1,8 +1,10 @@
 import { Tail } from "../../broker/tail.ts";
 import type { Copies } from "../../broker/publishing/copies.ts";
-import type { Nanoseconds } from "../../platform/clock.ts";
+import type { SpareRoom } from "../../broker/publishing/spare_room.ts";
+import { DEFAULT_KEEP_MS } from "../../config/bridges.ts";
+import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
-import { type Message, recordSize } from "../../storage/record.ts";
+import { type Message, type Offset, recordSize } from "../../storage/record.ts";
 import type { BridgeLane } from "./lane.ts";
 import { LogSource } from "./log_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
@@ -10,23 +12,38 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
 /** The maximum number of records that one storage call deletes. */
 const REMOVED_AT_ONCE = 10_000;
 
+/** An outage buffer, as one rule reads it. */
+export interface OutageBuffer {
+  readonly store: AppendStore;
+  readonly room: SpareRoom;
+  /** The offset at which the rule continues, or undefined if the rule is new. */
+  readonly start: Offset | undefined;
+  /** All rules that read the buffer. There are several after a rule was split. */
+  readonly readers: LogSource[];
+  /** Returns true while an older buffer of the rule has messages, which must leave first. */
+  waits(): boolean;
+}
+
 /**
- * Buffers a bridge rule's outgoing messages in storage, so that they survive a network outage. Only
- * rules with the `keep` setting have this buffer. Messages that a channel (a configured message
+ * Buffers a bridge rule's outgoing messages in storage, so that they survive a network outage.
+ * Messages that a channel (a configured message
  * store) already holds are not buffered again.
  *
  * A message is stored before its publisher gets an acknowledgement. It is deleted after the remote
  * broker has acknowledged it.
  */
 export class KeptSource implements BridgeSource {
+  /** The number of optional copies whose publishes have not been answered yet. */
+  writing = 0;
   #removing = false;
 
   private constructor(
     private readonly rule: OutboundRule,
+    private readonly buffer: OutageBuffer,
     private readonly provider: Provider,
     private readonly store: AppendStore,
     private readonly tail: Tail,
-    private readonly reader: LogSource,
+    readonly reader: LogSource,
     readonly lane: BridgeLane,
   ) {}
 
@@ -35,30 +52,41 @@ export class KeptSource implements BridgeSource {
    * position.
    * @throws StorageFailure
    */
-  static async open(rule: OutboundRule, provider: Provider, lane: BridgeLane): Promise<KeptSource> {
-    const store = provider.append(rule.settings.keep!.store);
+  static async open(
+    rule: OutboundRule,
+    buffer: OutageBuffer,
+    lane: BridgeLane,
+  ): Promise<KeptSource> {
+    const { store, room: { provider } } = buffer;
     const tail = new Tail();
     const reader = await LogSource.open(rule, {
       channel: {
         store,
         tail,
         get end() {
-          return store.next();
+          return buffer.waits() ? 0 : store.next();
         },
       },
       provider,
-      start: store.floor(),
+      start: buffer.start ?? store.floor(),
       perishable: true,
       passed: (position, floor) =>
         rule.deps.notSent("keep_full", rule.filter, "more waited than keep", floor - position),
       lost: (topic, count) =>
         rule.deps.notSent("keep_full", topic, "a parked topic waited too long", count),
     }, lane);
-    return new KeptSource(rule, provider, store, tail, reader, lane);
+    buffer.readers.push(reader);
+    rule.closers.push(() => reader.tick());
+    return new KeptSource(rule, buffer, provider, store, tail, reader, lane);
   }
 
   get lag(): number {
-    return this.reader.lag;
+    return this.reader.lag + (this.buffer.waits() ? this.store.next() - this.reader.unread : 0);
+  }
+
+  /** True if the peer has got, or refused, every message of the buffer. */
+  get drained(): boolean {
+    return this.reader.position >= this.store.next();
   }
 
   get since(): Nanoseconds | undefined {
@@ -77,7 +105,7 @@ export class KeptSource implements BridgeSource {
       rows: [row],
       bytes: recordSize(message),
       accepted: () => {
-        this.tail.push(row.offset, message);
+        if (!this.buffer.waits()) this.tail.push(row.offset, message);
         this.reader.fill();
       },
       // If the row was stored despite the refusal, it is sent. A retry by the publisher then causes
@@ -86,21 +114,60 @@ export class KeptSource implements BridgeSource {
     };
   }
 
+  /**
+   * Returns the copy of `message` for the buffer, as a write whose failure does not refuse the
+   * publish.
+   * @param instead is called if the write fails, and returns a copy that stays in memory
+   */
+  optionalCopies(message: Message, instead: () => Copies | undefined): Copies {
+    const stored = this.copies(message);
+    let copies: Copies | undefined = stored;
+    this.writing++;
+    return {
+      ...stored,
+      unstored: () => copies = instead(),
+      accepted: () => {
+        this.writing--;
+        copies?.accepted();
+      },
+      refused: () => {
+        this.writing--;
+        const [{ offset }] = stored.rows;
+        if (copies !== stored) return copies?.refused(false);
+        // The publisher will send the message again, so this copy would be a duplicate.
+        void this.rule.guarded(this.store.channel, () => this.store.erase([offset]));
+      },
+    };
+  }
+
   tick(): void {
     this.reader.tick();
-    if (this.#removing) return;
+    if (this.#removing || this.store.floor() === this.store.next()) return;
     this.#removing = true;
     void this.rule.guarded(this.store.channel, () => this.#remove())
       .then(() => this.#removing = false);
   }
 
+  /** Returns the offset below which no rule needs the buffer's messages. */
+  async #deliveredBelow(): Promise<Offset> {
+    const { readers } = this.buffer;
+    if (readers.length === 1) return await this.reader.held.removeDelivered(this.reader.stored);
+    return Math.min(...readers.map(({ stored, held }) => held.since === undefined ? stored : 0));
+  }
+
   async #remove(): Promise<void> {
     const { store, rule } = this;
-    const end = await this.reader.held.removeDelivered(this.reader.stored);
+    const end = await this.#deliveredBelow();
     for (let from = store.floor(); from < end && !rule.deps.stopped; from += REMOVED_AT_ONCE) {
       const length = Math.min(REMOVED_AT_ONCE, end - from);
       await store.removeMany(Array.from({ length }, (_, at) => from + at));
     }
-    if (!rule.deps.stopped) await store.trim(0n, rule.settings.keep!.bytes);
+    const { keep } = rule.settings;
+    if (rule.deps.stopped || keep === undefined || store.floor() === store.next()) return;
+    const own = keep.store === store.channel;
+    if (keep.written) return void await store.trim(0n, own ? keep.bytes : undefined);
+    const before = rule.deps.context.clock.wall() - fromMilliseconds(DEFAULT_KEEP_MS);
+    const spare = Math.max(1, store.bytes() - this.buffer.room.excess);
+    await store.trim(before > 0n ? before : 0n, own ? Math.min(keep.bytes, spare) : spare);
   }
 }

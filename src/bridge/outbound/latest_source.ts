@@ -58,19 +58,31 @@ export class LatestSource implements BridgeSource {
 
   /**
    * Creates the object that forwards `channel` for a bridge rule. It loads the rule's stored read
-   * position and finds the changes that were not sent yet. Call this method before anything is
-   * published.
+   * position and finds the changes that were not sent yet.
+   * @param inherited the position of an earlier rule that this rule continues
    * @throws StorageFailure
    */
   static async open(
     rule: OutboundRule,
     channel: LatestChannel,
     lane: BridgeLane,
+    inherited: Offset | undefined,
   ): Promise<LatestSource> {
     const note = new Note<Offset>(channel.provider, rule.reader, channel.name);
     const stored = await note.read();
     const source = new LatestSource(rule, channel, lane, note, stored ?? 0);
-    if (stored !== undefined && stored < channel.store.next()) await source.#recover(stored);
+    // After a reload, values may change during the scan. These changes are queued after the scan.
+    let early: [Offset, Message][] | undefined = [];
+    const watcher = (offset: Offset, message: Message) => {
+      if (early === undefined) source.changed(offset, message);
+      else early.push([offset, ownedMessage(message)]);
+    };
+    channel.watchers.push(watcher);
+    rule.closers.push(() => channel.watchers.splice(channel.watchers.indexOf(watcher), 1));
+    const from = inherited ?? stored;
+    if (from !== undefined && from < channel.store.next()) await source.#recover(from);
+    for (const [offset, message] of early) source.changed(offset, message);
+    early = undefined;
     await rule.guarded(channel.name, () => source.#position.flush("answering"));
     return source;
   }
@@ -91,6 +103,14 @@ export class LatestSource implements BridgeSource {
 
   get lag(): number {
     return this.#waiting.size + this.#sending.size;
+  }
+
+  pendingTopics(): ReadonlySet<string> {
+    return new Set([...this.#waiting.keys(), ...this.#sending.keys()]);
+  }
+
+  holds(topic: string): boolean {
+    return this.#waiting.has(topic) || this.#sending.has(topic);
   }
 
   get since(): Nanoseconds | undefined {

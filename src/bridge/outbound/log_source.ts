@@ -136,13 +136,23 @@ export class LogSource implements BridgeSource {
     return this.#position.stored.offset;
   }
 
+  /** The lowest offset that has not been read from the log yet. */
+  get unread(): Offset {
+    return this.#cursor.at;
+  }
+
   get lag(): number {
     return this.#open.length + this.#read.length + this.held.records +
       Math.max(0, this.log.channel.end - this.#cursor.at);
   }
 
   get since(): Nanoseconds | undefined {
-    return this.held.since ?? (this.#open.peek() ?? this.#read.peek()?.message)?.timestamp;
+    return this.held.since ?? this.unheldSince;
+  }
+
+  /** When the oldest waiting record was published, apart from the records of held topics. */
+  get unheldSince(): Nanoseconds | undefined {
+    return (this.#open.peek() ?? this.#read.peek()?.message)?.timestamp;
   }
 
   /**

@@ -371,7 +371,7 @@ export class BridgeOutbox {
   };
 
   get #hasRoom(): boolean {
-    if (this.#burst >= BURST) return false;
+    if (this.#burst >= BURST || this.deps.holding) return false;
     if (this.#link === undefined || this.#link.connection.congested) return false;
     const window = Math.min(this.#link.terms.window, LAST_PUBLISH_ID - QOS_2_IDS, this.#careful);
     return this.#flights.size - this.#again.length < window && (this.#rate?.allows() ?? true);
@@ -463,6 +463,11 @@ export class BridgeOutbox {
   #write(flight: Flight, dup: boolean): void {
     const { connection, terms } = this.#link!;
     const { packetId, qos, lane, parcel, parcel: { message } } = flight;
+    if (this.deps.hasLost(message)) {
+      this.#flights.delete(packetId);
+      this.deps.unsent.superseded++;
+      return lane.finish(parcel);
+    }
     if (message.retain && !terms.retains && !this.#saidNoRetain) {
       this.#saidNoRetain = true;
       this.deps.warn("the peer of a bridge retains nothing; values cross without the flag");

@@ -1,3 +1,4 @@
+import type { Copying } from "../../broker/publishing/copies.ts";
 import type { Relays } from "../../broker/publishing/relays.ts";
 import type { BridgeRule } from "../../config/bridges.ts";
 import { LONGEST_FIELD_BYTES } from "../../mqtt/codec/primitives.ts";
@@ -28,6 +29,17 @@ export interface BridgeSource {
   readonly since: Nanoseconds | undefined;
   /** Called every second, so that the bridge retries any storage read or write that has failed. */
   tick(): void;
+  /** The backlog without the topics that the peer refuses, if the source can tell them apart. */
+  readonly unheld?: Pick<BridgeSource, "lag" | "since">;
+  /** Returns the topics with an unsent change. Only the source of a `latest` channel knows them. */
+  pendingTopics?(): ReadonlySet<string>;
+  /** Returns true if `topic` has an unsent change. Only the source of a `latest` channel knows. */
+  holds?(topic: string): boolean;
+}
+
+/** Returns the name under which channels store the read position of a rule. */
+export function readerOf(bridge: string, { filter, topic }: Pick<BridgeRule, "filter" | "topic">) {
+  return `bridge:${bridge} ${filter}${topic ? " " + topic : ""}`;
 }
 
 /** Returns true if the bridge named `bridge` has received `message` from its peer. */
@@ -52,6 +64,18 @@ export class OutboundRule {
    * position under this name.
    */
   readonly reader: string;
+  /** The sources of the rule's `latest` channels, by channel name. */
+  readonly latest = new Map<string, BridgeSource>();
+  /** The source of the rule's ordinary topics. */
+  ordinary: BridgeSource | undefined;
+  /** Takes the copies of messages on ordinary topics, unless channels hold all the rule's topics. */
+  copying: Copying | undefined;
+  /** The functions that detach the rule's sources from their channels. */
+  readonly closers: (() => void)[] = [];
+  /** True if the rule continues from a stored position. */
+  resumed = false;
+  /** Called with the topic of each message that the rule takes. */
+  onTake: ((topic: string) => void) | undefined;
   readonly #mapping: TopicMapping;
   readonly #ahead: readonly TopicMapping[];
 
@@ -63,7 +87,7 @@ export class OutboundRule {
   ) {
     const { filter, topic } = settings;
     this.filter = filter;
-    this.reader = `bridge:${deps.settings.name} ${filter}${topic ? " " + topic : ""}`;
+    this.reader = readerOf(deps.settings.name, settings);
     this.#mapping = new TopicMapping(filter, topic);
     this.#ahead = earlier.map((rule) => rule.#mapping)
       .filter((other) => intersects(other.filter, filter));
@@ -75,6 +99,7 @@ export class OutboundRule {
    */
   takes(message: Message): boolean {
     if (!this.carries(message.topic)) return false;
+    this.onTake?.(message.topic);
     if (this.mayLeave(message)) return true;
     this.deps.loopsSkipped++;
     return false;
@@ -88,6 +113,26 @@ export class OutboundRule {
     if (this.relays.mayLeave(message)) return true;
     return this.settings.relay && !cameOver(this.deps.settings.name, message) &&
       !this.relays.returned(message.bridge);
+  }
+
+  /** True if an earlier rule of the bridge takes some of the topics that this rule matches. */
+  get shadowed(): boolean {
+    return this.#ahead.length > 0;
+  }
+
+  /** The sources that send retained messages and the values of `latest` channels. */
+  get valueSources(): BridgeSource[] {
+    return [...this.latest.values(), ...this.ordinary === undefined ? [] : [this.ordinary]];
+  }
+
+  /** Returns the source that sends the values of `channel`, or those of ordinary topics. */
+  valueSource(channel: { readonly name: string } | undefined): BridgeSource | undefined {
+    return channel === undefined ? this.ordinary : this.latest.get(channel.name);
+  }
+
+  /** Detaches the rule from its channels, and marks its positions for the next write. */
+  close(): void {
+    for (const close of this.closers.splice(0)) close();
   }
 
   /** Returns true if this is the first outbound rule of its bridge that matches `topic`. */

@@ -4,12 +4,16 @@
  */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
-import type { Provider } from "../../storage/contract.ts";
+import type { AppendStore } from "../../storage/contract.ts";
+import type { Offset } from "../../storage/record.ts";
 import { covers } from "../../topics/filter.ts";
+import { ChannelSource } from "./channel_source.ts";
+import type { RuleHistory } from "./history.ts";
 import { KeptSource } from "./kept_source.ts";
 import { LatestSource } from "./latest_source.ts";
 import { LiveSource } from "./live_source.ts";
 import { LogSource, type Readable } from "./log_source.ts";
+import { OrdinarySource } from "./ordinary_source.ts";
 import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
@@ -17,48 +21,84 @@ import type { OutboundRule } from "./rule.ts";
  * Creates the message sources of an outbound bridge rule. There is one for each message log
  * (`append` channel) and last-value store (`latest` channel) that matches the rule's filter. One
  * more source covers ordinary MQTT topics. Job queues (`queue` channels) are never forwarded.
- * @param home the storage provider that holds the broker's sessions
  * @throws StorageFailure
  */
 export async function openSources(
   rule: OutboundRule,
-  { routes, publisher }: Broker,
-  home: Provider,
+  broker: Broker,
+  history: RuleHistory,
   outbox: BridgeOutbox,
 ): Promise<void> {
-  const { filter, keep } = rule.settings;
+  const { routes } = broker;
+  const { filter } = rule;
   for (const channel of routes.touched(filter)) {
     if (channel.kind === "append") {
-      const source = await LogSource.open(rule, readable(rule, channel), outbox.lane(filter, true));
-      channel.bridgeReaders.add(rule.reader);
-      channel.watch([filter], () => source.fill());
-      rule.sources.push(source);
+      const start = await history.startIn(channel.store, rule) ?? channel.start;
+      const log = readable(rule, channel, start);
+      const reader = await LogSource.open(rule, log, outbox.lane(filter, true));
+      rule.sources.push(new ChannelSource(rule, channel, reader, takesAll(rule, broker, channel)));
     } else if (channel.kind === "latest") {
-      const source = await LatestSource.open(rule, channel, outbox.lane(filter, true));
-      channel.watchers.push((offset, message) => source.changed(offset, message));
+      const start = await history.startInLatest(channel, rule);
+      const source = await LatestSource.open(rule, channel, outbox.lane(filter, true), start);
+      rule.latest.set(channel.name, source);
       rule.sources.push(source);
     }
   }
-  const source = keep === undefined
-    ? new LiveSource(rule, home, outbox.lane(filter, false))
-    : await KeptSource.open(rule, home, outbox.lane(filter, true));
+  const source = rule.ordinary = await openOrdinary(rule, broker, history, outbox);
   rule.sources.push(source);
   const claims = [...routes.placements()].flatMap(({ filters }) => filters);
   if (claims.some((claim) => covers(claim, filter))) return;
-  publisher.copying.push({
+  rule.copying = {
     takes: (topic) => rule.carries(topic),
     copies: (message) =>
       routes.route(message.topic).kind === "broadcast" && rule.takes(message)
         ? source.copies(message)
         : undefined,
-  });
+  };
 }
 
-function readable({ deps, reader, filter }: OutboundRule, channel: AppendChannel): Readable {
+/** Opens the rule's own outage buffer, and the buffers of the earlier rules that it continues. */
+async function openOrdinary(
+  rule: OutboundRule,
+  { spareRoom: room }: Broker,
+  history: RuleHistory,
+  outbox: BridgeOutbox,
+): Promise<OrdinarySource> {
+  const { filter, keep } = rule.settings;
+  const lane = outbox.lane(filter, true);
+  // Without a written `keep`, ordinary topics must be as fast as they are without a buffer.
+  lane.wholeWindow = keep?.written !== true;
+  const buffers: KeptSource[] = [];
+  const isOwn = (store: AppendStore) => store.channel === keep?.store;
+  for (const store of history.buffers.toSorted((a, b) => Number(isOwn(a)) - Number(isOwn(b)))) {
+    const start = await history.startIn(store, rule);
+    if (!isOwn(store) && (start === undefined || !history.mayHold(store))) continue;
+    const readers = history.bufferReaders.get(store) ?? [];
+    history.bufferReaders.set(store, readers);
+    const older = [...buffers];
+    const waits = () => older.some(({ drained }) => !drained);
+    buffers.push(await KeptSource.open(rule, { store, room, start, readers, waits }, lane));
+  }
+  const live = new LiveSource(rule, history.home, outbox.lane(filter, false));
+  return new OrdinarySource(rule, room, live, buffers, keep && buffers.at(-1));
+}
+
+/** Returns true if `rule` sends every record of `channel`. */
+function takesAll(rule: OutboundRule, { routes }: Broker, { name }: AppendChannel): boolean {
+  const { rules } = rule.deps.settings;
+  return !rule.shadowed && rules.every(({ direction }) => direction === "out") &&
+    routes.placement(name)!.filters.every((claim) => covers(rule.filter, claim));
+}
+
+function readable(
+  { deps, reader, filter }: OutboundRule,
+  channel: AppendChannel,
+  start: Offset,
+): Readable {
   return {
     channel,
     provider: channel.provider,
-    start: channel.start,
+    start,
     perishable: false,
     passed: (position, floor) => {
       channel.passed(reader, "bridge", position, floor);

@@ -56,7 +56,7 @@ export class ControlTopics {
   async handle(
     session: Session,
     link: ClientLink,
-    topic: ControlTopic,
+    topic: Exclude<ControlTopic, { verb: "compare" }>,
     publish: PublishRequest,
   ): Promise<Refusal | undefined> {
     const request: ControlRequest = { session, link, publish };

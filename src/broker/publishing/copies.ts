@@ -21,6 +21,11 @@ export interface Copies {
    */
   readonly permanent?: true;
   /**
+   * Makes these copies optional. The publish waits for their write, but is not refused if that
+   * write fails. This function is called after such a failure.
+   */
+  readonly unstored?: () => void;
+  /**
    * Called when the publish is accepted, so that these copies of its message can now be delivered.
    * The call comes before the publisher's acknowledgement.
    */

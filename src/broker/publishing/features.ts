@@ -10,8 +10,10 @@ const FEATURES_HEADER = "bridge-features";
 /**
  * The extensions that this broker knows.
  * - `received`: each message carries the time at which the first broker received it.
+ * - `values`: the bridge may compare its values with the broker's, and each delivery from a channel
+ *   carries its place in the channel.
  */
-const KNOWN_FEATURES = ["received"] as const;
+const KNOWN_FEATURES = ["values", "received"] as const;
 
 export type BridgeFeature = (typeof KNOWN_FEATURES)[number];
 export type BridgeFeatures = ReadonlySet<BridgeFeature>;

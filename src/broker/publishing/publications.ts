@@ -236,6 +236,13 @@ abstract class LoggedPublication {
       }
     }
     if (!logged) this.#logAlone(logHome!, logRow!);
+    for (const { provider, rows, bytes, unstored } of this.copies) {
+      if (unstored === undefined) continue;
+      this.#enter(provider, rows, bytes, (failure) => {
+        if (failure !== undefined) unstored();
+        this.#done(undefined);
+      });
+    }
     this.#done(undefined);
   }
 
@@ -263,8 +270,8 @@ abstract class LoggedPublication {
       const home = publisher.homeOf(required.store);
       addPart(parts, { home, rows: [required], bytes: recordSize(this.message) });
     }
-    for (const { provider: home, rows, bytes } of copies) {
-      if (rows.length > 0) addPart(parts, { home, rows, bytes });
+    for (const { provider: home, rows, bytes, unstored } of copies) {
+      if (rows.length > 0 && unstored === undefined) addPart(parts, { home, rows, bytes });
     }
     return parts;
   }
@@ -355,10 +362,11 @@ abstract class LoggedPublication {
       const passedOn = this.passesOn(this.#failure);
       for (const copies of this.copies) {
         const written = this.#written.includes(copies.provider);
+        const needsRows = copies.rows.length > 0 && copies.unstored === undefined;
         if (written && copies.permanent && this.#release !== undefined) {
           this.#release.copiedTo.push(copies.provider);
           copies.accepted();
-        } else if (passedOn && (written || copies.rows.length === 0)) copies.accepted();
+        } else if (passedOn && (written || !needsRows)) copies.accepted();
         else copies.refused(written);
       }
       publisher.failed(topic, clientId, this.callback, this.token, this.#failure, passedOn);
@@ -466,7 +474,8 @@ export class BroadcastPublication extends LoggedPublication {
   protected passesOn(failure: StorageFailure): boolean {
     if (this.message.qos > 0 || this.callback.retrying || !isOutage(failure)) return false;
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
-    return failure instanceof DiskFull || this.copies.every(({ rows }) => rows.length === 0);
+    return failure instanceof DiskFull ||
+      this.copies.every(({ rows, unstored }) => rows.length === 0 || unstored !== undefined);
   }
 
   protected refused(passedOn: boolean): void {

@@ -74,6 +74,8 @@ export class Publisher implements Pipeline {
    * call.
    */
   onPublish: { published(topic: string, payload: Uint8Array): void } | undefined;
+  /** Remembers the deleted values for bridges. */
+  deletions: { copies(message: Message, channel?: Destination): Copies | undefined } | undefined;
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
   #sessionHome: Provider | undefined;
 
@@ -367,8 +369,12 @@ export class Publisher implements Pipeline {
     rights: Rights | undefined,
     given?: Copies,
   ): readonly Copies[] {
-    if (this.copying.length === 0 && given === undefined) return NO_COPIES;
+    const deletion = message.payload.length === 0
+      ? this.deletions?.copies(message, channel)
+      : undefined;
+    if (this.copying.length === 0 && given === undefined && !deletion) return NO_COPIES;
     const all = given === undefined ? [] : [given];
+    if (deletion !== undefined) all.push(deletion);
     // A job goes to exactly one worker, so it is never copied.
     if (channel?.kind === "queue") return all;
     const origin = given === undefined ? "mqtt" : "amqp";

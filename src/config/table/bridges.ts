@@ -125,7 +125,7 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.keep",
     field: false,
     kind: keep,
-    default: "none",
+    default: { says: "16MiB and 7 days, for QoS 1, QoS 2 and retained messages" },
     doc: "The default size of the disk buffer in which outgoing messages wait while the remote " +
       "broker is unreachable. Each rule in `topics` has its own buffer, and can set its own " +
       "`keep`. Messages that a channel already stores need no buffer.",

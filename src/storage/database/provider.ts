@@ -1,3 +1,4 @@
+import { Serial } from "../../platform/serial.ts";
 import type { Clock, Nanoseconds } from "../../platform/clock.ts";
 import { errorText, type Log } from "../../platform/log.ts";
 import type { ClockStep } from "../../platform/stepping_clock.ts";
@@ -92,9 +93,11 @@ export function makeStores(
 export abstract class DatabaseProvider<Open extends OpenDatabase> implements Provider {
   abstract readonly kind: Provider["kind"];
   protected deps: Open | undefined;
+  unopened: readonly string[] = [];
   protected failures = 0;
   /** True from a failed transaction until the next successful commit. */
   protected failing = false;
+  readonly #additions = new Serial();
 
   constructor(readonly name: string, private readonly log: Log) {}
 
@@ -107,7 +110,11 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   /** Creates or opens further ingest tables, and returns the store that holds all tables. */
   protected abstract loadTables(tables: readonly IngestTable[]): Promise<IngestStore>;
 
-  async addStores(specs: readonly StoreSpec[]): Promise<void> {
+  addStores(specs: readonly StoreSpec[]): Promise<void> {
+    return this.#additions.run(() => this.#addStores(specs));
+  }
+
+  async #addStores(specs: readonly StoreSpec[]): Promise<void> {
     const open = this.opened();
     const added = specs.filter(({ channel, kind }) => {
       const stored = open.stores.get(channel)?.kind;

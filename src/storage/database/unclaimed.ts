@@ -26,7 +26,9 @@ export const ENTRIES = `CASE kind
  * Logs the channels that have data in the database but are not in the configuration. If an operator
  * renames a channel, the new name starts empty, and this log line explains where the old data is.
  */
-export function sayUnclaimed(unclaimed: readonly Unclaimed[], provider: string, log: Log): void {
+export function sayUnclaimed(all: readonly Unclaimed[], provider: string, log: Log): void {
+  // Bridges open their stores later, when they need them.
+  const unclaimed = all.filter(({ name }) => !name.startsWith("$bridge/"));
   if (unclaimed.length === 0) return;
   log.info("channels are stored here and not configured; what they keep is out of reach", {
     provider,

@@ -1,3 +1,4 @@
+import { Serial } from "../../platform/serial.ts";
 import type { Clock, Nanoseconds } from "../../platform/clock.ts";
 import { errorText, type Log } from "../../platform/log.ts";
 import {
@@ -72,6 +73,7 @@ export class MemoryProvider implements Provider {
    * loaded. It is reported once at startup and then reset.
    */
   #abandonedHolds = 0;
+  readonly #additions = new Serial();
 
   constructor(private readonly options: MemoryProviderOptions) {
     this.name = options.name;
@@ -125,7 +127,11 @@ export class MemoryProvider implements Provider {
     this.#sayBound();
   }
 
-  async addStores(stores: readonly StoreSpec[]): Promise<void> {
+  addStores(stores: readonly StoreSpec[]): Promise<void> {
+    return this.#additions.run(() => this.#addStores(stores));
+  }
+
+  async #addStores(stores: readonly StoreSpec[]): Promise<void> {
     const byKind = { append: this.#appends, latest: this.#latests, queue: this.#queues };
     const added = stores.filter(({ channel, kind }) => !byKind[kind].has(channel));
     for (const { channel } of added) {

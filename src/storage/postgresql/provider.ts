@@ -178,6 +178,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       () => ownership.lose(this.#silence(transactions)),
     );
     const found = await openStores(transactions, specs).finally(() => patience.cancel());
+    this.unopened = found.unclaimed.map((each) => each.name);
     sayUnclaimed(found.unclaimed, provider, log);
     const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
     applyCounters(states, found.counters);

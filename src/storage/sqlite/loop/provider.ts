@@ -181,6 +181,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       });
       this.#sayBound(opened);
       warnOfPlace(filePath, name, this.options.log);
+      this.unopened = opened.unclaimed.map((each) => each.name);
       sayUnclaimed(opened.unclaimed, name, this.options.log);
     } catch (error) {
       this.#threads.terminate();

@@ -1,0 +1,187 @@
+import type { Broker } from "../../broker/broker.ts";
+import type { PublishRequest } from "../../broker/publishing/pipeline.ts";
+import { payloadHash } from "../../broker/values/comparison.ts";
+import { leavesValue } from "../../broker/values/values.ts";
+import { type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
+import type { Message } from "../../storage/record.ts";
+import type { BridgeContext } from "../context.ts";
+import type { BridgeSource, OutboundRule } from "../outbound/rule.ts";
+import { type IsPending, isPendingIn } from "./pending.ts";
+import type { PeerQuestions } from "./questions.ts";
+import { localVersion, peerVersion, replaces } from "./versions.ts";
+
+/** Two changes of a topic that are closer in time than this may have crossed on the link. */
+const CROSSING_MS = 1_000;
+/** The maximum number of topics in each of the two lists of this file. */
+const MOST_TOPICS = 65_536;
+const UUID_V7 = /^([0-9a-f]{8})-([0-9a-f]{4})-7/;
+
+/**
+ * Settles the conflicts that arise when both brokers change one topic, or when the peer sends an
+ * old value again. The newer value wins. If the peer gives no time, an unsent local change wins.
+ */
+export class Conflicts {
+  #peer: PeerQuestions | undefined;
+  /** Resolves when the difference between the two clocks is known. */
+  #clocks: Promise<unknown> = Promise.resolve();
+  #wasPending: IsPending = () => false;
+  #connectedMs = 0;
+  /** True while the peer sends the messages that waited for the bridge. */
+  #settling = false;
+  /** For each topic, the time up to which the unsent local changes have lost against the peer. */
+  readonly #lostUpTo = new Map<string, Nanoseconds>();
+  /** The hash of each value that the peer has sent since the connect, until the backlog ended. */
+  readonly #heard = new Map<string, string>();
+  /** The monotonic time at which a rule with `direction: both` last sent a value. */
+  #sentAt = -Infinity;
+  readonly #both: boolean;
+
+  /** @param doubt asks for a comparison, because the two brokers may have swapped their values */
+  constructor(
+    private readonly deps: BridgeContext,
+    private readonly broker: Broker,
+    private readonly rules: readonly OutboundRule[],
+    private readonly doubt: () => void,
+  ) {
+    this.#both = deps.settings.rules.some(({ direction }) => direction === "both");
+    deps.hasLost = (message) => this.#hasLost(message);
+  }
+
+  opened(peer: PeerQuestions | undefined, wasPending: IsPending): void {
+    this.#peer = peer;
+    this.#wasPending = wasPending;
+    this.#connectedMs = toMilliseconds(this.deps.context.clock.wall());
+    this.#settling = true;
+    this.#heard.clear();
+  }
+
+  /** Called when the peer has sent the messages that waited for the bridge. */
+  settled(): void {
+    this.#settling = false;
+  }
+
+  /** Called when no local change waits to be sent. */
+  delivered(): void {
+    this.#lostUpTo.clear();
+  }
+
+  /** Called for each message that the bridge sends. */
+  sent(message: Message): void {
+    if (this.#both && this.#isValue(message) && this.#sourceOf(message.topic) !== undefined) {
+      this.#sentAt = this.deps.context.clock.monotonic();
+    }
+  }
+
+  /** True if a rule with `direction: both` has unsent changes. */
+  get possible(): boolean {
+    return this.#bothRules.some(({ valueSources }) => valueSources.some(({ lag }) => lag > 0));
+  }
+
+  /** Returns true if the peer has sent this very value since the connect. */
+  peerHas({ topic, payload }: Message): boolean {
+    return this.#heard.get(topic) === payloadHash(payload);
+  }
+
+  /** Measures the peer's clock, and marks the unsent changes for which the peer has newer values. */
+  async find(peer: PeerQuestions): Promise<void> {
+    const { name, rules } = this.deps.settings;
+    if (rules.every(({ direction }) => direction === "out")) return;
+    const clocks = peer.ask({ ask: "look", topics: [] });
+    // The caller reports a failure. Until the next connect, the clocks then count as equal.
+    this.#clocks = Promise.allSettled([clocks]);
+    await clocks;
+    const unsent: string[] = [];
+    for (const rule of this.possible ? this.#bothRules : []) {
+      for await (const value of this.broker.values.scan(rule.filter, true)) {
+        if (unsent.length < MOST_TOPICS && this.#wasPending(value)) unsent.push(value.topic);
+      }
+    }
+    for (const { topic, version } of await peer.look(unsent)) {
+      const mine = version && await this.broker.values.get(topic);
+      if (version === undefined || mine === undefined || version.bridged) continue;
+      const held = localVersion(name, mine, peer.aheadMs);
+      if (!held.bridged && replaces(peerVersion(version, peer.aheadMs), held, true)) {
+        this.#lose(mine);
+      }
+    }
+  }
+
+  /** Returns true if `keepsLocal` must be asked before an inbound message is stored. */
+  concerns(request: PublishRequest): boolean {
+    if (!this.#settling && !this.#both) return false;
+    if (!this.#isValue(request)) return false;
+    if (this.#settling) return true;
+    const source = this.#sourceOf(request.topic);
+    return source !== undefined &&
+      (source.lag > 0 || this.deps.context.clock.monotonic() - this.#sentAt < CROSSING_MS);
+  }
+
+  /** Returns true if the local value `mine` wins against the inbound message `request`. */
+  async keepsLocal(request: PublishRequest, mine: Message | undefined): Promise<boolean> {
+    const { topic, payload } = request;
+    const hash = payloadHash(payload);
+    const source = this.#sourceOf(topic);
+    if (source !== undefined && this.#peer === undefined && this.#heard.size < MOST_TOPICS) {
+      if (this.#settling) this.#heard.set(topic, hash);
+    }
+    if (mine === undefined || (source === undefined && mine.payload.length > 0)) return false;
+    await this.#clocks;
+    const aheadMs = this.#peer?.aheadMs ?? 0;
+    const held = localVersion(this.deps.settings.name, mine, aheadMs);
+    const sentMs = timeOf(request);
+    const ms = sentMs === undefined ? undefined : sentMs - aheadMs;
+    const waited = this.#settling && ms !== undefined && ms < this.#connectedMs;
+    const older = ms !== undefined && ms < held.ms;
+    if (hash === held.hash) return false;
+    // A restored peer must not bring back a value that was deleted or replaced later.
+    if (held.bridged || source === undefined) return this.#doubted(held.bridged && waited && older);
+    const pending = isPendingIn(source, mine);
+    if (pending && (older || ms === undefined)) return true;
+    if (waited && older) return this.#doubted(true);
+    if (pending) this.#lose(mine);
+    const nowMs = toMilliseconds(this.deps.context.clock.wall());
+    const crossed = this.#settling ? this.#wasPending(mine) : nowMs - held.ms < CROSSING_MS;
+    this.#doubted(pending || crossed);
+    return false;
+  }
+
+  #doubted(doubts: boolean): boolean {
+    if (doubts) this.doubt();
+    return doubts;
+  }
+
+  get #bothRules(): OutboundRule[] {
+    return this.rules.filter(({ settings }) => settings.direction === "both");
+  }
+
+  /** Returns the source that sends the values of `topic`, if its rule has `direction: both`. */
+  #sourceOf(topic: string): BridgeSource | undefined {
+    const rule = this.#both ? this.rules.find((each) => each.carries(topic)) : undefined;
+    if (rule?.settings.direction !== "both") return undefined;
+    return rule.valueSource(this.broker.routes.holder(topic));
+  }
+
+  #isValue(message: Pick<Message, "topic" | "retain">): boolean {
+    return leavesValue(this.broker.values.kindOf(message.topic), message);
+  }
+
+  #lose({ topic, timestamp }: Message): void {
+    if (this.#lostUpTo.size < MOST_TOPICS) this.#lostUpTo.set(topic, timestamp);
+  }
+
+  #hasLost(message: Message): boolean {
+    if (this.#lostUpTo.size === 0) return false;
+    const upTo = this.#lostUpTo.get(message.topic);
+    return upTo !== undefined && message.timestamp <= upTo && this.#isValue(message);
+  }
+}
+
+/**
+ * Returns the Unix time in ms at which the first broker received an inbound message, if it is
+ * known. A saguin writes that time into the id of a message, and every MQTT 5 broker forwards ids.
+ */
+function timeOf({ arrival }: PublishRequest): number | undefined {
+  if (arrival?.receivedMs !== undefined) return arrival.receivedMs;
+  const found = arrival?.qos === undefined ? null : UUID_V7.exec(arrival.id ?? "");
+  return found ? parseInt(found[1] + found[2], 16) : undefined;
+}

@@ -1,0 +1,289 @@
+import type { Broker } from "../../broker/broker.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Provider } from "../../storage/contract.ts";
+import type { Message } from "../../storage/record.ts";
+import type { PeerConnection, Terms } from "../client/connection.ts";
+import type { BridgeContext } from "../context.ts";
+import type { PeerSubscriptions } from "../inbound/subscriptions.ts";
+import type { OutboundRule } from "../outbound/rule.ts";
+import { Conflicts } from "./conflicts.ts";
+import { ValueCopier } from "./copier.ts";
+import { HealingMemory } from "./memory.ts";
+import { type IsPending, pendingIn } from "./pending.ts";
+import { PeerQuestions } from "./questions.ts";
+import { type HealingRound, RuleComparison } from "./rule_comparison.ts";
+
+/** How often in ms the healer checks a condition for which it waits. */
+const POLL_MS = 50;
+/** The inbound backlog counts as delivered after a pause of this many ms plus two round trips. */
+const QUIET_MS = 300;
+/** The longest time in ms for which a round waits for a backlog to be delivered. */
+const BACKLOG_MS = 30_000;
+/** The delay in ms before a second round on one connection. It doubles for each further round. */
+const AGAIN_MS = 500;
+const LONGEST_AGAIN_MS = 3_600_000;
+/** The longest time in ms for which the search for conflicts holds back outbound messages. */
+const HOLD_MS = 15_000;
+
+/** The healer's state for one connection. */
+interface HealedLink {
+  readonly terms: Terms;
+  /** It is undefined if the peer cannot compare values. */
+  readonly peer: PeerQuestions | undefined;
+  /** Tests for the values that waited to be sent when the connection began. */
+  readonly wasPending: IsPending;
+  /** True if another round is needed. */
+  again: boolean;
+  againMs: number;
+  running: boolean;
+}
+
+class LinkLost extends Error {}
+
+/**
+ * Makes the retained messages and `latest` values of a bridge's rules equal on both brokers. It
+ * runs after each connect, when the backlog has been delivered. It never copies the records of an
+ * `append` channel or the jobs of a queue.
+ *
+ * With a saguin peer it compares the values, and copies those that differ. Another peer gets all
+ * values when it has lost the session, and is asked for its retained messages after each start.
+ */
+export class Healer {
+  readonly memory: HealingMemory;
+  readonly copier: ValueCopier;
+  readonly conflicts: Conflicts;
+  /** Why the last round failed, or undefined if it succeeded. */
+  reason: string | undefined;
+  #comparisons: RuleComparison[] = [];
+  #link: HealedLink | undefined;
+  /** True if a peer that cannot compare values must be asked for its retained messages. */
+  #refreshes = true;
+  #drops = 0;
+  #endedAt = 0;
+  /** The end of the last round. Two rounds must not read values at the same time. */
+  #ended: Promise<void> = Promise.resolve();
+
+  constructor(
+    private readonly deps: BridgeContext,
+    private readonly broker: Broker,
+    home: Provider,
+    private readonly rules: readonly OutboundRule[],
+    private readonly subscriptions: PeerSubscriptions,
+    private readonly bridge: {
+      readonly outbox: { pump(): void };
+      readonly inbox: { readonly lag: number };
+    },
+  ) {
+    this.memory = new HealingMemory(deps, home);
+    this.copier = new ValueCopier(deps, broker);
+    this.conflicts = new Conflicts(deps, broker, rules, () => {
+      this.#refreshes = true;
+      this.#again();
+    });
+  }
+
+  /**
+   * Loads the stored facts about the peer. Call it after the outbound rules are open.
+   * @throws StorageFailure
+   */
+  async load(): Promise<void> {
+    const { deps, broker, memory, copier, rules } = this;
+    await memory.load(rules.some(({ resumed }) => resumed));
+    for (const rule of rules) rule.onTake = (topic) => copier.changed(topic);
+    this.#comparisons = deps.settings.rules.map((settings) => {
+      const outbound = rules.find((rule) => rule.settings === settings);
+      return new RuleComparison({ deps, broker, memory, copier }, settings, outbound);
+    }).filter(({ comparable }) => comparable);
+  }
+
+  /** True while the values of the two brokers may still differ. */
+  get healing(): boolean {
+    return this.#link !== undefined && (this.#link.running || this.copier.sending);
+  }
+
+  opened(connection: PeerConnection, terms: Terms): void {
+    const { deps } = this;
+    const peer = terms.features.has("values") ? new PeerQuestions(deps, connection) : undefined;
+    if (this.memory.connected(terms.sessionPresent)) this.#forget();
+    // A new session gets the peer's retained messages with its subscriptions. So does a new filter
+    // over MQTT 3.1.1, which cannot tell a repeated job from a new job.
+    if (!terms.sessionPresent || connection.level === 4) this.#refreshes = false;
+    const wasPending = this.#pendingNow();
+    const link = { terms, peer, wasPending, again: true, againMs: 0, running: false };
+    this.#link = link;
+    this.conflicts.opened(peer, wasPending);
+    if (peer !== undefined) void this.#findConflicts(link, peer);
+    this.#run(link);
+  }
+
+  lost(): void {
+    this.#link?.peer?.close();
+    this.#link = undefined;
+    this.deps.holding = false;
+  }
+
+  /** Takes one part of the peer's answer to a question. */
+  heard(payload: Uint8Array): void {
+    this.#link?.peer?.heard(payload);
+  }
+
+  /** Sends all values to the peer again, as far as the peer may lack them. */
+  refill(): void {
+    this.memory.oweAll();
+    this.#forget();
+    if (this.#link !== undefined) this.#link.againMs = AGAIN_MS;
+    this.#again();
+  }
+
+  tick(): void {
+    void this.memory.save();
+    const { unsent, unstored } = this.deps;
+    // A dropped message may have been the last change of a value.
+    const drops = unsent.keep_full + unsent.live_queue_full + unsent.broadcast_refused +
+      unstored.queue_full;
+    if (drops !== this.#drops) this.#again();
+    this.#drops = drops;
+  }
+
+  #forget(): void {
+    for (const comparison of this.#comparisons) comparison.forget();
+  }
+
+  #again(): void {
+    const link = this.#link;
+    if (link === undefined) return;
+    const idleMs = this.deps.context.clock.monotonic() - this.#endedAt;
+    if (!link.running && idleMs > link.againMs) link.againMs = Math.min(link.againMs, AGAIN_MS);
+    link.again = true;
+    this.#run(link);
+  }
+
+  /** Holds back outbound messages until it is known which of them the peer has newer values for. */
+  async #findConflicts(link: HealedLink, peer: PeerQuestions): Promise<void> {
+    const { deps } = this;
+    const release = () => {
+      if (this.#link !== link || !deps.holding) return;
+      deps.holding = false;
+      this.bridge.outbox.pump();
+    };
+    deps.holding = this.conflicts.possible;
+    const timer = deps.context.timers.after(HOLD_MS, release);
+    await this.conflicts.find(peer).catch((error) => this.#failed(link, error));
+    timer.cancel();
+    release();
+  }
+
+  #run(link: HealedLink): void {
+    if (link.running) return;
+    link.running = true;
+    this.#ended = this.#ended.then(async () => {
+      while (link.again && this.#link === link && !this.deps.stopped) {
+        await this.#round(link).catch((error) => this.#failed(link, error));
+        link.againMs = Math.min(LONGEST_AGAIN_MS, Math.max(AGAIN_MS, 2 * link.againMs));
+      }
+      link.running = false;
+      this.#endedAt = this.deps.context.clock.monotonic();
+    });
+  }
+
+  async #round(link: HealedLink): Promise<void> {
+    const { memory, copier, deps: { context: { clock } } } = this;
+    const askedAt = clock.monotonic();
+    await this.#until(link, () => clock.monotonic() >= askedAt + link.againMs);
+    await this.#untilQuiet(link);
+    this.conflicts.settled();
+    const deadline = clock.monotonic() + BACKLOG_MS;
+    const sent = () =>
+      this.#valueSources.every((source) => (source.unheld ?? source).lag === 0) && !copier.sending;
+    if (link.againMs > 0) await this.#until(link, () => sent() || clock.monotonic() >= deadline);
+    if (sent()) this.conflicts.delivered();
+    link.again = false;
+    const round: HealingRound = {
+      isPending: link.peer === undefined && link.againMs === 0
+        ? link.wasPending
+        : this.#pendingNow(),
+      room: () => this.#until(link, () => copier.hasRoom),
+      // Some topics change all the time. Their own messages keep them equal.
+      undecided: () => link.again ||= link.againMs <= AGAIN_MS,
+      again: () => link.again = true,
+    };
+    const owed = memory.owesValues;
+    if (link.peer === undefined) await this.#resend(link, round);
+    else for (const comparison of this.#comparisons) await comparison.compare(link.peer, round);
+    if (owed) {
+      // A value that the peer keeps refusing must not keep the round open.
+      const latest = clock.monotonic() + BACKLOG_MS;
+      const held = () => this.#valueSources.some(({ lane }) => lane.reason !== undefined);
+      await this.#until(link, () => !copier.sending || (clock.monotonic() >= latest && held()));
+      memory.owesValues = false;
+    }
+    this.reason = undefined;
+  }
+
+  /** Exchanges the values with a peer that cannot compare them. */
+  async #resend(link: HealedLink, round: HealingRound): Promise<void> {
+    const { terms: { retains, relays } } = link;
+    if (this.#refreshes) {
+      if (this.subscriptions.refresh()) await this.#untilQuiet(link);
+      this.subscriptions.refreshed();
+      this.#refreshes = false;
+    }
+    if (!this.memory.owesValues || !retains) return;
+    // A peer that is no saguin stores only retained messages.
+    const wanted = (value: Message) => (value.retain || relays) && !this.conflicts.peerHas(value);
+    for (const comparison of this.#comparisons) await comparison.sendAll(round, wanted);
+  }
+
+  get #valueSources() {
+    return this.rules.flatMap((rule) => rule.valueSources);
+  }
+
+  /** Returns a test for the values that the rules have not delivered until now. */
+  #pendingNow(): IsPending {
+    const now = this.deps.context.clock.wall();
+    const tests = new Map(this.#valueSources.map((source) => [source, pendingIn(source, now)]));
+    return (value) => {
+      const rule = this.rules.find((each) => each.carries(value.topic));
+      const source = rule?.valueSource(this.broker.routes.holder(value.topic));
+      return source !== undefined && rule!.mayLeave(value) && tests.get(source)!(value);
+    };
+  }
+
+  /** Waits until the peer has answered the subscriptions and has sent its backlog. */
+  async #untilQuiet(link: HealedLink): Promise<void> {
+    const { deps, deps: { context: { clock } } } = this;
+    if (deps.settings.rules.every(({ direction }) => direction === "out")) return;
+    const began = clock.monotonic();
+    await this.#until(link, () => !this.subscriptions.asking);
+    const pauseMs = QUIET_MS + 2 * (clock.monotonic() - began);
+    let [received, heardAt] = [deps.received, clock.monotonic()];
+    await this.#until(link, () => {
+      const now = clock.monotonic();
+      if (deps.received !== received || this.bridge.inbox.lag > 0) {
+        [received, heardAt] = [deps.received, now];
+      }
+      return now - heardAt >= pauseMs || now - began >= BACKLOG_MS;
+    });
+  }
+
+  async #until(link: HealedLink, condition: () => boolean): Promise<void> {
+    const { deps } = this;
+    for (let waitMs = POLL_MS;; waitMs = Math.min(10 * POLL_MS, waitMs + 5)) {
+      if (this.#link !== link || deps.stopped) throw new LinkLost();
+      if (condition()) return;
+      await new Promise<void>((resolve) => deps.context.timers.after(waitMs, resolve));
+    }
+  }
+
+  #failed(link: HealedLink, error: unknown): void {
+    if (this.#link !== link || this.deps.stopped) return;
+    link.again = true;
+    const reason = errorText(error);
+    if (this.reason === undefined) {
+      this.deps.warn("a bridge cannot compare its values with the peer's and tries again", {
+        reason,
+      });
+    }
+    this.reason = reason;
+  }
+}

@@ -1,0 +1,148 @@
+import { Buffer } from "node:buffer";
+import {
+  COMPARISON_TOPIC,
+  type ComparisonAnswer,
+  type ComparisonQuestion,
+  deflatedJson,
+  inflatedJson,
+  MOST_ASKED_TOPICS,
+  type TopicVersion,
+} from "../../broker/values/comparison.ts";
+import { toMilliseconds } from "../../platform/clock.ts";
+import { Serial } from "../../platform/serial.ts";
+import type { Timer } from "../../platform/timers.ts";
+import { NO_HEADERS, utf8Length } from "../../storage/record.ts";
+import type { PeerConnection } from "../client/connection.ts";
+import type { BridgeContext } from "../context.ts";
+import { retainedText } from "../notes.ts";
+
+/** How long in ms the bridge waits for the next part of an answer. */
+const PATIENCE_MS = 60_000;
+const LARGEST_PART_BYTES = 8 * 1024;
+const SMALLEST_PART_BYTES = 64;
+/** The maximum size in bytes of an answer, apart from one value of the largest allowed size. */
+const ANSWER_BYTES = 4 * 1024 * 1024;
+
+interface OpenQuestion {
+  readonly parts: Uint8Array[];
+  bytes: number;
+  timer: Timer;
+  readonly resolve: (bytes: Uint8Array) => void;
+  readonly reject: (error: Error) => void;
+}
+
+/** Asks a saguin peer about its values, one question at a time, over one connection. */
+export class PeerQuestions {
+  /** How far the peer's clock is ahead of this broker's clock, in ms. */
+  aheadMs = 0;
+  /** The maximum size in bytes of a question that the peer accepts. */
+  readonly questionBytes: number;
+  readonly #turns = new Serial();
+  #open: OpenQuestion | undefined;
+  #id = 0;
+  #closed = false;
+  #fastestMs = Infinity;
+
+  constructor(private readonly deps: BridgeContext, private readonly connection: PeerConnection) {
+    this.questionBytes = Math.min(LARGEST_PART_BYTES, connection.packets.maximumPacketSize / 4);
+  }
+
+  /**
+   * Sends a question and returns its answer.
+   * @throws Error if the connection ends, or if the peer gives no valid answer
+   */
+  ask(question: ComparisonQuestion): Promise<ComparisonAnswer> {
+    return this.#turns.run(async () => {
+      if (this.#closed) throw new Error("the link is down");
+      const { clock } = this.deps.context;
+      const askedAt = clock.monotonic();
+      const bytes = await new Promise<Uint8Array>((resolve, reject) => {
+        this.#open = { parts: [], bytes: 0, timer: this.#patience(), resolve, reject };
+        this.#send(question);
+      });
+      const tookMs = clock.monotonic() - askedAt;
+      const answer = inflatedJson(bytes, this.#answerBytes) as ComparisonAnswer;
+      if (answer.error !== undefined) throw new Error(`the peer says that ${answer.error}`);
+      if (tookMs < this.#fastestMs) {
+        this.#fastestMs = tookMs;
+        const aheadMs = answer.now + tookMs / 2 - toMilliseconds(clock.wall());
+        // A difference below the round trip time cannot be measured.
+        this.aheadMs = Math.abs(aheadMs) <= tookMs + 1 ? 0 : Math.round(aheadMs);
+      }
+      return answer;
+    });
+  }
+
+  /** Returns the peer's versions of `topics`. */
+  async look(topics: Iterable<string>): Promise<TopicVersion[]> {
+    const versions: TopicVersion[] = [];
+    for (const batch of this.batches(topics)) {
+      versions.push(...(await this.ask({ ask: "look", topics: batch })).versions ?? []);
+    }
+    return versions;
+  }
+
+  /** Splits topics into lists that fit into one question. A topic that fits none is left out. */
+  *batches(topics: Iterable<string>): Generator<string[]> {
+    let batch: string[] = [];
+    let bytes = 0;
+    for (const topic of topics) {
+      const size = utf8Length(JSON.stringify(topic)) + 1;
+      if (size > this.questionBytes) continue;
+      if (bytes + size > this.questionBytes || batch.length === MOST_ASKED_TOPICS) {
+        yield batch;
+        [batch, bytes] = [[], 0];
+      }
+      batch.push(topic);
+      bytes += size;
+    }
+    if (batch.length > 0) yield batch;
+  }
+
+  /** Takes one part of an answer. */
+  heard(payload: Uint8Array): void {
+    const open = this.#open;
+    if (open === undefined || payload[0] !== this.#id) return;
+    open.parts.push(payload.slice(2));
+    open.bytes += payload.length;
+    if (open.bytes > this.#answerBytes) return this.#fail("the peer's answer is too large");
+    open.timer.cancel();
+    if (payload[1] === 1) return void (open.timer = this.#patience());
+    this.#open = undefined;
+    open.resolve(Buffer.concat(open.parts));
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#fail("the link is down");
+  }
+
+  get #answerBytes(): number {
+    return ANSWER_BYTES + 2 * this.deps.context.limits.maxMessageSize;
+  }
+
+  #send(question: ComparisonQuestion): void {
+    const id = this.#id = (this.#id + 1) % 256;
+    const fitting = Math.min(LARGEST_PART_BYTES, this.deps.context.limits.maxMessageSize - 2);
+    const partBytes = Math.max(SMALLEST_PART_BYTES, fitting);
+    const payload = deflatedJson({ ...question, id, partBytes });
+    const message = { ...retainedText(COMPARISON_TOPIC, ""), payload };
+    const sent = this.connection.packets.publish(
+      { message, qos: 0, retain: false, identifiers: [], labels: NO_HEADERS, expiry: undefined },
+      0,
+      false,
+    );
+    if (sent) this.connection.flush();
+    else this.#fail("the question is larger than the peer's Maximum Packet Size");
+  }
+
+  #patience(): Timer {
+    return this.deps.context.timers.after(PATIENCE_MS, () => this.#fail("the peer did not answer"));
+  }
+
+  #fail(reason: string): void {
+    this.#open?.timer.cancel();
+    this.#open?.reject(new Error(reason));
+    this.#open = undefined;
+  }
+}

@@ -1,0 +1,205 @@
+import type { Broker } from "../../broker/broker.ts";
+import { firstReceivedMs } from "../../broker/publishing/origin_times.ts";
+import type { CopiedValue, TopicVersion } from "../../broker/values/comparison.ts";
+import { leavesValue } from "../../broker/values/values.ts";
+import type { BridgeRule } from "../../config/bridges.ts";
+import type { Message } from "../../storage/record.ts";
+import { TopicMapping } from "../../topics/template.ts";
+import type { BridgeContext } from "../context.ts";
+import { cameOver, type OutboundRule } from "../outbound/rule.ts";
+import type { ValueCopier } from "./copier.ts";
+import { type Difference, Differences } from "./differences.ts";
+import type { HealingMemory } from "./memory.ts";
+import type { IsPending } from "./pending.ts";
+import type { PeerQuestions } from "./questions.ts";
+import { localVersion, peerVersion, replaces } from "./versions.ts";
+
+/** The maximum number of topics that are remembered as having no value at the peer. */
+const MOST_VALUELESS = 16_384;
+
+/** The parts of a bridge that the comparison of each rule uses. */
+export interface HealingParts {
+  readonly deps: BridgeContext;
+  readonly broker: Broker;
+  readonly memory: HealingMemory;
+  readonly copier: ValueCopier;
+}
+
+/** One pass over the values of all rules. */
+export interface HealingRound {
+  readonly isPending: IsPending;
+  /** Resolves when another value may be queued for the peer. It rejects if the link is lost. */
+  room(): Promise<void>;
+  /** Reports a value that is changing or on its way, so that it cannot be compared now. */
+  undecided(): void;
+  /** Asks for another round, because a value could not be stored. */
+  again(): void;
+}
+
+/** Makes the values of one rule equal on this broker and on the peer. */
+export class RuleComparison {
+  readonly #mapping: TopicMapping;
+  readonly #earlierInbound: readonly TopicMapping[];
+  readonly #differences: Differences;
+  /** The local topics whose values the peer does not keep, or does not show to this bridge. */
+  readonly #valueless = new Set<string>();
+
+  /** @param outbound the sending side of the rule, or undefined if the rule is only inbound */
+  constructor(
+    private readonly parts: HealingParts,
+    readonly settings: BridgeRule,
+    readonly outbound: OutboundRule | undefined,
+  ) {
+    const { direction, filter, topic } = settings;
+    const { rules } = parts.deps.settings;
+    this.#mapping = new TopicMapping(filter, topic);
+    this.#earlierInbound = rules.slice(0, rules.indexOf(settings))
+      .filter((rule) => rule.direction !== "out")
+      .map((rule) => new TopicMapping(rule.filter, rule.topic));
+    const set = direction === "out"
+      ? { filter: this.#mapping.image, own: true }
+      : { filter, template: topic, own: false };
+    this.#differences = new Differences(set, direction !== "out", (all) => this.#local(all));
+  }
+
+  /** False if the rule gives several topics one name. Their values cannot be compared. */
+  get comparable(): boolean {
+    const { filter, topic } = this.settings;
+    const keepsTail = topic === undefined || !filter.endsWith("#") || topic.endsWith("$#");
+    return keepsTail && this.#mapping.unused.length === 0;
+  }
+
+  /** Forgets the results of earlier comparisons. */
+  forget(): void {
+    this.#valueless.clear();
+    this.#differences.forget();
+  }
+
+  /** Compares the values with a saguin peer, and copies those that differ. */
+  compare(peer: PeerQuestions, round: HealingRound): Promise<void> {
+    return this.#differences.find(peer, (found) => this.#repair(found, peer, round));
+  }
+
+  /**
+   * Sends all values and deletions to a peer that cannot compare values.
+   * @param wanted returns false for a value that the peer does not need
+   */
+  async sendAll(round: HealingRound, wanted: (value: Message) => boolean): Promise<void> {
+    const { broker, copier, memory } = this.parts;
+    if (this.outbound === undefined) return;
+    for await (const { topic } of broker.values.scan(this.settings.filter, true)) {
+      await round.room();
+      const value = await copier.read(topic);
+      if (value === undefined || value === "changed" || !this.#mayLeave(value)) continue;
+      if (round.isPending(value) || memory.precedesRule(topic, firstReceivedMs(value))) continue;
+      if (wanted(value)) copier.send(this.outbound, value, false);
+    }
+  }
+
+  async *#local(deletions: boolean) {
+    const { direction, filter } = this.settings;
+    const scanned = direction === "in" ? this.#mapping.image : filter;
+    for await (const value of this.parts.broker.values.scan(scanned, deletions)) {
+      if (direction !== "out") yield [value.topic, value] as const;
+      else if (this.#mayLeave(value) && !this.#valueless.has(value.topic)) {
+        const topic = this.#mapping.map(value.topic);
+        if (topic !== undefined) yield [topic, value] as const;
+      }
+    }
+  }
+
+  #mayLeave(value: Message): boolean {
+    const { outbound, settings, parts: { deps, broker, memory } } = this;
+    if (outbound === undefined || !outbound.carries(value.topic)) return false;
+    // With `keep: none`, a retained change from an outage is not sent later.
+    const ordinary = broker.values.kindOf(value.topic) === "retained";
+    if (ordinary && settings.keep === undefined && !memory.owesValues) return false;
+    return outbound.mayLeave(value) ||
+      (settings.direction === "both" && cameOver(deps.settings.name, value));
+  }
+
+  /** Copies the values that differ. Returns false if there was nothing to copy. */
+  async #repair(found: Difference, peer: PeerQuestions, round: HealingRound): Promise<boolean> {
+    const listed = new Set(found.listed.map(({ topic }) => topic));
+    const unlisted = this.outbound === undefined
+      ? []
+      : [...found.local].filter(([far, near]) => !listed.has(far) && !this.#valueless.has(near));
+    const looked = await peer.look(unlisted.map(([topic]) => topic));
+    const fetched: string[] = [];
+    let differs = false;
+    for (const theirs of [...found.listed, ...looked]) {
+      const topic = this.settings.direction === "out"
+        ? found.local.get(theirs.topic)
+        : this.#mapping.map(theirs.topic);
+      if (topic === undefined) continue;
+      await round.room();
+      const mine = await this.parts.copier.read(topic);
+      if (mine === "changed") round.undecided();
+      else if (this.#takes(theirs, topic, mine, peer)) fetched.push(theirs.topic);
+      else if (mine === undefined || !this.#gives(mine, theirs, peer)) continue;
+      else if (round.isPending(mine)) round.undecided();
+      else this.parts.copier.send(this.outbound!, mine, true);
+      differs = true;
+    }
+    for (const batch of peer.batches(fetched)) await this.#fetch(batch, peer, round);
+    return differs;
+  }
+
+  /** Returns true if the peer's value must replace the local value `mine` of the local `topic`. */
+  #takes(theirs: TopicVersion, topic: string, mine: Message | undefined, peer: PeerQuestions) {
+    const { direction } = this.settings;
+    const { deps, broker } = this.parts;
+    if (direction === "out" || theirs.version === undefined) return false;
+    if (broker.values.kindOf(topic) === "none") return false;
+    if (this.#earlierInbound.some((rule) => rule.matches(theirs.topic))) return false;
+    const held = mine && localVersion(deps.settings.name, mine, peer.aheadMs);
+    return replaces(peerVersion(theirs.version, peer.aheadMs), held, direction === "both");
+  }
+
+  /** Returns true if the local value `mine` must replace the peer's value. */
+  #gives(mine: Message, theirs: TopicVersion, peer: PeerQuestions): boolean {
+    const { deps, memory } = this.parts;
+    if (!this.#mayLeave(mine)) return false;
+    if (!leavesValue(theirs.kind, mine)) {
+      if (this.#valueless.size < MOST_VALUELESS) this.#valueless.add(mine.topic);
+      return false;
+    }
+    const source = localVersion(deps.settings.name, mine, peer.aheadMs);
+    const held = theirs.version && peerVersion(theirs.version, peer.aheadMs);
+    if (!held?.bridged && memory.precedesRule(mine.topic, source.ms)) return false;
+    return replaces(source, held, this.settings.direction === "both");
+  }
+
+  async #fetch(topics: string[], peer: PeerQuestions, round: HealingRound): Promise<void> {
+    const { deps, broker, copier } = this.parts;
+    while (topics.length > 0) {
+      copier.fetching = new Set(topics.map((topic) => this.#mapping.map(topic)));
+      const { values = [] } = await peer.ask({ ask: "read", topics });
+      topics = values.length === 0 ? [] : topics.slice(values.length);
+      const writes: Promise<void>[] = [];
+      for (const value of values) {
+        const topic = value && this.#mapping.map(value.topic);
+        if (!value || !topic) continue;
+        // On an ordinary topic, a value without RETAIN would be delivered again and not stored.
+        const retain = value.retain || value.payload === "";
+        if (!leavesValue(broker.values.kindOf(topic), { retain })) continue;
+        const mine = await copier.read(topic);
+        if (deps.stopped) return;
+        // A message that has arrived meanwhile may be newer than this value.
+        if (mine === "changed" || !copier.fetching.delete(topic)) round.undecided();
+        else if (this.#takes({ ...value, kind: "latest" }, topic, mine, peer)) {
+          writes.push(this.#store(topic, { ...value, retain }, round));
+        }
+      }
+      await Promise.all(writes);
+    }
+  }
+
+  async #store(topic: string, value: CopiedValue, round: HealingRound): Promise<void> {
+    const { deps, copier } = this.parts;
+    if (value.payload.length * 3 / 4 - 2 > deps.context.limits.maxMessageSize) return;
+    const refusal = await copier.store(topic, value);
+    if (refusal?.storageAway) round.again();
+    else if (refusal !== undefined) deps.notStored("never_accepted", topic, refusal.reason);
+  }
+}

@@ -1,0 +1,43 @@
+import type { AppendChannel } from "../../broker/channels/append.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import type { BridgeLane } from "./lane.ts";
+import type { LogSource } from "./log_source.ts";
+import { OtherRecords } from "./other_records.ts";
+import type { BridgeSource, OutboundRule } from "./rule.ts";
+
+/** Connects a bridge rule to an `append` channel, and counts only the rule's own records as lag. */
+export class ChannelSource implements BridgeSource {
+  readonly lane: BridgeLane;
+  readonly #others: OtherRecords | undefined;
+
+  /** @param takesAll true if the rule sends every record of the channel */
+  constructor(
+    rule: OutboundRule,
+    readonly channel: AppendChannel,
+    readonly reader: LogSource,
+    takesAll: boolean,
+  ) {
+    this.lane = reader.lane;
+    this.#others = takesAll ? undefined : new OtherRecords(rule, channel, () => reader.unread);
+    const unwatch = channel.watch([rule.filter], () => reader.fill());
+    channel.bridgeReaders.add(rule.reader);
+    rule.closers.push(() => {
+      unwatch();
+      channel.bridgeReaders.delete(rule.reader);
+      reader.tick();
+    });
+  }
+
+  get lag(): number {
+    return this.reader.lag - (this.#others?.count ?? 0);
+  }
+
+  get since(): Nanoseconds | undefined {
+    return this.reader.since;
+  }
+
+  tick(): void {
+    this.reader.tick();
+    this.#others?.tick();
+  }
+}

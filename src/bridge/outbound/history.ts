@@ -1,0 +1,190 @@
+import type { Broker } from "../../broker/broker.ts";
+import type { LatestChannel } from "../../broker/channels/latest.ts";
+import { BRIDGE_NOTES, type BridgeRule, keptStore } from "../../config/bridges.ts";
+import { errorText } from "../../platform/log.ts";
+import type { AppendStore, Provider } from "../../storage/contract.ts";
+import type { Offset } from "../../storage/record.ts";
+import { filterFault } from "../../topics/filter.ts";
+import { intersection } from "../../topics/intersection.ts";
+import { templateFault, TopicMapping } from "../../topics/template.ts";
+import type { BridgeContext } from "../context.ts";
+import { Note } from "../notes.ts";
+import type { LogSource } from "./log_source.ts";
+import { type OutboundRule, readerOf } from "./rule.ts";
+
+type RuleShape = Pick<BridgeRule, "filter" | "topic">;
+
+interface HistoryNote {
+  readonly rules: readonly RuleShape[];
+  /** The outage buffers that may hold messages, oldest first. */
+  readonly buffers: readonly string[];
+}
+
+/**
+ * Knows the outbound rules that a bridge had before its configuration was changed. A changed rule
+ * continues from the positions of the old rules that sent the same topics to the same destination.
+ */
+export class RuleHistory {
+  /** The readers of each outage buffer. A message stays in its buffer until all have sent it. */
+  readonly bufferReaders = new Map<AppendStore, LogSource[]>();
+  readonly #current: readonly BridgeRule[];
+
+  private constructor(
+    private readonly deps: BridgeContext,
+    readonly home: Provider,
+    private readonly stored: HistoryNote | undefined,
+    private readonly before: readonly RuleShape[],
+    /** All outage buffers of the bridge, oldest first. */
+    readonly buffers: readonly AppendStore[],
+  ) {
+    this.#current = deps.settings.rules.filter(({ direction }) => direction !== "in");
+  }
+
+  /**
+   * Loads the earlier rules, and opens the outage buffers of the earlier and the current rules.
+   * @throws StorageFailure
+   */
+  static async load(deps: BridgeContext, broker: Broker, home: Provider): Promise<RuleHistory> {
+    const { name, rules } = deps.settings;
+    for (const provider of broker.providers.values()) {
+      await provider.addStores([{ channel: BRIDGE_NOTES, kind: "latest" }]);
+    }
+    const stored = await new Note<HistoryNote>(home, name, "rules", "list").read();
+    const names = new Set([
+      ...stored?.buffers ?? home.unopened?.filter((each) => each.startsWith(`$bridge/${name}/`)) ??
+        [],
+      ...rules.flatMap(({ keep }) => keep?.store ?? []),
+    ]);
+    await home.addStores([...names].map((channel) => ({ channel, kind: "append" })));
+    const buffers = [...names].map((channel) => home.append(channel));
+    const before = stored?.rules ?? await rulesWithPositions(name, broker, buffers);
+    return new RuleHistory(deps, home, stored, before, buffers);
+  }
+
+  /** Returns true if a buffer holds messages, or if a rule that is being replaced still fills it. */
+  mayHold(store: AppendStore): boolean {
+    const { name } = this.deps.settings;
+    return store.floor() < store.next() ||
+      this.before.some(({ filter }) =>
+        keptStore(name, filter) === store.channel && !this.#owns(store)
+      );
+  }
+
+  #owns(store: AppendStore): boolean {
+    return this.#current.some(({ keep }) => keep?.store === store.channel);
+  }
+
+  /** Stores the current rules. Call it after their positions are stored. A failure is logged. */
+  async save(): Promise<void> {
+    const note = {
+      rules: this.#current.map(({ filter, topic }) => ({ filter, topic })),
+      buffers: this.buffers.filter((store) => store.bytes() > 0 || this.bufferReaders.has(store))
+        .map(({ channel }) => channel),
+    };
+    if (JSON.stringify(note) === JSON.stringify(this.stored)) return;
+    await new Note(this.home, this.deps.settings.name, "rules", "list").write(note).catch((error) =>
+      this.deps.warn("a bridge cannot store its list of rules", { error: errorText(error) })
+    );
+  }
+
+  /**
+   * Returns the offset at which `rule` continues in a log, or undefined if the rule is new there.
+   * An inherited offset is stored as the rule's position.
+   */
+  async startIn(store: AppendStore, rule: OutboundRule): Promise<Offset | undefined> {
+    const positions = new Map(store.readers());
+    const offset = await this.#start(rule, (reader) => positions.get(reader));
+    if (offset === undefined || offset === positions.get(rule.reader)) return offset;
+    const lastSeen = this.deps.context.clock.wall();
+    const position = { reader: rule.reader, offset, expiry: 0, lastSeen };
+    await rule.guarded(store.channel, () => store.savePosition(position, "answering"));
+    return offset;
+  }
+
+  /**
+   * Returns the offset at which `rule` continues in a `latest` channel, or undefined if it is new.
+   * @throws StorageFailure
+   */
+  startInLatest(channel: LatestChannel, rule: OutboundRule): Promise<Offset | undefined> {
+    return this.#start(
+      rule,
+      (reader) => new Note<Offset>(channel.provider, reader, channel.name).read(),
+    );
+  }
+
+  async #start(
+    rule: OutboundRule,
+    positionOf: (reader: string) => Promise<Offset | undefined> | Offset | undefined,
+  ): Promise<Offset | undefined> {
+    const own = await positionOf(rule.reader);
+    const existed = own !== undefined && this.before.some((old) => isSame(old, rule.settings));
+    const offsets = existed ? [own] : [];
+    for (const old of this.#predecessors(rule.settings, existed)) {
+      const offset = await positionOf(readerOf(this.deps.settings.name, old));
+      if (offset !== undefined) offsets.push(offset);
+    }
+    const start = offsets.length === 0 ? own : Math.min(...offsets);
+    rule.resumed ||= start !== undefined;
+    return start;
+  }
+
+  /** Returns the earlier rules whose topics `rule` has taken over, wholly or in part. */
+  #predecessors(rule: BridgeRule, existed: boolean): RuleShape[] {
+    // Without a stored list, the other positions may be left over from long ago.
+    if (existed && this.stored === undefined) return [];
+    const place = this.#current.indexOf(rule);
+    const placeBefore = this.before.findIndex((old) => isSame(old, rule));
+    return this.before.filter((old, at) => {
+      const now = this.#current.findIndex((each) => isSame(each, old));
+      // A rule that still exists has lost topics only if `rule` now comes before it.
+      const lostTopics = now < 0 || (now > place && (!existed || at < placeBefore));
+      return lostTopics && !(existed && at > placeBefore) && sendsAlike(old, rule);
+    });
+  }
+}
+
+function isSame(a: RuleShape, b: RuleShape): boolean {
+  return a.filter === b.filter && (a.topic ?? "") === (b.topic ?? "");
+}
+
+/** Returns true if two rules match common topics, and give them the same names at the peer. */
+function sendsAlike(a: RuleShape, b: RuleShape): boolean {
+  const common = intersection(a.filter, b.filter);
+  if (common === undefined) return false;
+  const topic = common.replace(/[+#]/g, (_, at) => `level${at}`);
+  const [first, second] = [a, b].map((rule) =>
+    new TopicMapping(rule.filter, rule.topic).map(topic)
+  );
+  return first === second;
+}
+
+/** Finds the earlier rules by the names of their positions. An older release stored no list. */
+async function rulesWithPositions(
+  bridge: string,
+  { channels }: Broker,
+  buffers: readonly AppendStore[],
+): Promise<RuleShape[]> {
+  const readers = new Set<string>();
+  for (const store of [...channels.map((channel) => channel.store), ...buffers]) {
+    if (store.kind === "append") { for (const [reader] of store.readers()) readers.add(reader); }
+  }
+  for (const { kind, name, provider } of channels) {
+    if (kind !== "latest") continue;
+    const scan = provider.latest(BRIDGE_NOTES).scan(`+/${encodeURIComponent(name)}`, 0, false);
+    for (let page; (page = await scan.next(256)).length > 0;) {
+      for (const { message } of page) readers.add(decodeURIComponent(message.topic.split("/")[0]));
+    }
+  }
+  const prefix = `bridge:${bridge} `;
+  return [...readers].filter((reader) => reader.startsWith(prefix))
+    .flatMap((reader) => shapesOf(reader.slice(prefix.length)));
+}
+
+/** Returns the rules that can have the name `<filter> <topic>`. Both parts may contain spaces. */
+function shapesOf(name: string): RuleShape[] {
+  const splits = [...name.matchAll(/ /g)]
+    .map(({ index }) => ({ filter: name.slice(0, index), topic: name.slice(index + 1) }));
+  return [...splits, { filter: name, topic: undefined }].filter(({ filter, topic }) =>
+    filterFault(filter) === undefined && (topic === undefined || !templateFault(filter, topic))
+  );
+}

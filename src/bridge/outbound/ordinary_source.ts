@@ -1,0 +1,82 @@
+import type { Copies } from "../../broker/publishing/copies.ts";
+import type { SpareRoom } from "../../broker/publishing/spare_room.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import { type Message, recordSize } from "../../storage/record.ts";
+import type { KeptSource } from "./kept_source.ts";
+import type { BridgeLane } from "./lane.ts";
+import type { LiveSource } from "./live_source.ts";
+import type { BridgeSource, OutboundRule } from "./rule.ts";
+
+/** How long in ms the default outage buffer is not written after storage has refused a write. */
+const PAUSE_MS = 5_000;
+
+/**
+ * Forwards the ordinary topics of a bridge rule. It decides for each message whether the message
+ * waits in the rule's outage buffer or only in memory.
+ *
+ * A written `keep` stores every message, and the publish is refused if that fails. The default
+ * buffer stores the messages at QoS 1 and 2 and retained messages, and never causes a refusal.
+ */
+export class OrdinarySource implements BridgeSource {
+  readonly lane: BridgeLane;
+  #pausedUntil = 0;
+
+  /**
+   * @param buffers the buffers that the rule reads, oldest first. Earlier rules have filled some.
+   * @param own the buffer that takes new messages, or undefined if the rule has `keep: none`
+   */
+  constructor(
+    private readonly rule: OutboundRule,
+    private readonly room: SpareRoom,
+    private readonly live: LiveSource,
+    private readonly buffers: readonly KeptSource[],
+    private readonly own: KeptSource | undefined,
+  ) {
+    this.lane = (own ?? live).lane;
+  }
+
+  get lag(): number {
+    return this.buffers.reduce((sum, { lag }) => sum + lag, this.live.lag);
+  }
+
+  get since(): Nanoseconds | undefined {
+    return earliest([this.live, ...this.buffers].map(({ since }) => since));
+  }
+
+  get unheld(): Pick<BridgeSource, "lag" | "since"> {
+    const readers = this.buffers.map(({ reader }) => reader);
+    return {
+      lag: readers.reduce((lag, { held }) => lag - held.records, this.lag),
+      since: earliest([this.live.since, ...readers.map(({ unheldSince }) => unheldSince)]),
+    };
+  }
+
+  tick(): void {
+    this.live.tick();
+    for (const buffer of this.buffers) buffer.tick();
+  }
+
+  copies(message: Message): Copies | undefined {
+    const { own, live, rule: { settings, deps } } = this;
+    if (own === undefined) return live.copies(message);
+    if (settings.keep!.written) return own.copies(message);
+    // A retained QoS 0 message must not overtake the older values of its topic in the buffer.
+    const waits = message.qos > 0 || (message.retain && (!deps.connected || this.#buffered));
+    const { clock } = deps.context;
+    if (!waits || clock.monotonic() < this.#pausedUntil || !this.room.take(recordSize(message))) {
+      return live.copies(message);
+    }
+    return own.optionalCopies(message, () => {
+      this.#pausedUntil = clock.monotonic() + PAUSE_MS;
+      return live.copies(message);
+    });
+  }
+
+  get #buffered(): boolean {
+    return this.buffers.some(({ lag, writing }) => lag > 0 || writing > 0);
+  }
+}
+
+function earliest(times: readonly (Nanoseconds | undefined)[]): Nanoseconds | undefined {
+  return times.reduce((a, b) => a === undefined || (b !== undefined && b < a) ? b : a, undefined);
+}

@@ -1,0 +1,208 @@
+/** Answers the questions with which another saguin's bridge compares its values with ours. */
+import { toMilliseconds } from "../../platform/clock.ts";
+import { StorageFailure } from "../../storage/contract.ts";
+import { type Message, recordSize } from "../../storage/record.ts";
+import { filterFault, topicFault } from "../../topics/filter.ts";
+import { templateFault, TopicMapping } from "../../topics/template.ts";
+import { firstReceivedMs } from "../publishing/origin_times.ts";
+import type { Refusal } from "../refusals/reason.ts";
+import { ID_HEADER, publishedHeaders, remainingExpiry } from "../session/delivery.ts";
+import type { Session } from "../session/session.ts";
+import {
+  addToSums,
+  bucketOf,
+  type ComparedSet,
+  COMPARISON_TOPIC,
+  type ComparisonAnswer,
+  type ComparisonQuestion,
+  type CopiedValue,
+  deflatedJson,
+  inflatedJson,
+  MOST_ASKED_TOPICS,
+  MOST_BUCKETS,
+  payloadHash,
+  type TopicVersion,
+  type ValueVersion,
+} from "../values/comparison.ts";
+import type { TopicValues } from "../values/values.ts";
+import { type ControlDependencies, type ControlRequest, refusal, reply } from "./request.ts";
+
+const QUESTION_BYTES = 128 * 1024;
+/** The approximate size in bytes at which an answer takes no further topics or values. */
+const ANSWER_BYTES = 512 * 1024;
+/** The approximate size in bytes of a listed version, without its topic. */
+const VERSION_BYTES = 100;
+/** No question is answered while this many bytes wait to be written to the connection. */
+const UNREAD_BYTES = 8 * 1024 * 1024;
+const SMALLEST_PART_BYTES = 64;
+
+type ComparisonDependencies = Pick<ControlDependencies, "context" | "routes">;
+type AnswerBody = Omit<ComparisonAnswer, "now">;
+/** A question with its id, and the maximum size in bytes of each part of its answer. */
+type NumberedQuestion = ComparisonQuestion & { readonly id: number; readonly partBytes: number };
+
+export async function compare(
+  deps: ComparisonDependencies,
+  values: TopicValues,
+  request: ControlRequest,
+): Promise<Refusal | undefined> {
+  const asked = questionIn(request.publish.payload);
+  if (asked === undefined) return refusal("the payload is not a question of a saguin bridge");
+  if (request.link.buffered > UNREAD_BYTES) return refusal("earlier answers are still unread");
+  const body = await new Comparison(deps, values, request.session).answer(asked).catch((error) => {
+    if (error instanceof StorageFailure) return { error: "its storage cannot be read" };
+    throw error;
+  });
+  const bytes = deflatedJson({ ...body, now: toMilliseconds(deps.context.clock.wall()) });
+  for (let at = 0; at < bytes.length; at += asked.partBytes) {
+    const part = bytes.subarray(at, at + asked.partBytes);
+    const payload = new Uint8Array(2 + part.length);
+    payload.set([asked.id, Number(at + part.length < bytes.length)]);
+    payload.set(part, 2);
+    reply(request, { topic: COMPARISON_TOPIC, payload, correlationData: undefined });
+  }
+  return undefined;
+}
+
+/** Returns the question in a payload, or undefined if the payload holds no valid question. */
+function questionIn(payload: Uint8Array): NumberedQuestion | undefined {
+  let asked: NumberedQuestion | null;
+  try {
+    asked = inflatedJson(payload, QUESTION_BYTES) as NumberedQuestion | null;
+  } catch {
+    return undefined;
+  }
+  if (!asked || !Number.isInteger(asked.id) || !Number.isInteger(asked.partBytes)) return undefined;
+  return asked.partBytes >= SMALLEST_PART_BYTES && isValid(asked) ? asked : undefined;
+}
+
+function isValid(asked: ComparisonQuestion): boolean {
+  if (asked.ask === "look" || asked.ask === "read") {
+    return Array.isArray(asked.topics) && asked.topics.length <= MOST_ASKED_TOPICS &&
+      asked.topics.every((topic) => typeof topic === "string" && topicFault(topic) === undefined);
+  }
+  if (asked.ask !== "sums" && !(asked.ask === "list" && Array.isArray(asked.buckets))) return false;
+  const { filter, template, buckets } = asked.set ?? {};
+  return typeof filter === "string" && filterFault(filter) === undefined &&
+    (template === undefined ||
+      (typeof template === "string" && !templateFault(filter, template))) &&
+    Number.isInteger(buckets) && buckets >= 1 && buckets <= MOST_BUCKETS;
+}
+
+/** Reads the values for one question, as far as the ACL lets the asking session see them. */
+class Comparison {
+  constructor(
+    private readonly deps: ComparisonDependencies,
+    private readonly values: TopicValues,
+    private readonly session: Session,
+  ) {}
+
+  answer(asked: ComparisonQuestion): Promise<AnswerBody> {
+    switch (asked.ask) {
+      case "sums":
+        return this.#sums(asked.set);
+      case "list":
+        return this.#list(asked.set, new Set(asked.buckets));
+      case "look":
+        return this.#look(asked.topics);
+      case "read":
+        return this.#read(asked.topics);
+    }
+  }
+
+  /** Yields each selected value together with its topic at the destination. */
+  async *#selected({ filter, template, own }: ComparedSet, deletions: boolean) {
+    const mapping = new TopicMapping(filter, template);
+    for await (const value of this.values.scan(filter, deletions)) {
+      if (this.session.link === undefined) return;
+      const topic = mapping.map(value.topic);
+      if (topic === undefined || !(own ? this.#isOwn(value) : this.#mayRead(value.topic))) continue;
+      yield [topic, value] as const;
+    }
+  }
+
+  async #sums(set: ComparedSet): Promise<AnswerBody> {
+    const sums = new Uint32Array(set.buckets);
+    let count = 0;
+    for await (const [topic, value] of this.#selected(set, false)) {
+      addToSums(sums, topic, value);
+      count++;
+    }
+    return { sums: [...sums], count };
+  }
+
+  async #list(set: ComparedSet, buckets: ReadonlySet<number>): Promise<AnswerBody> {
+    const versions: TopicVersion[] = [];
+    let bytes = 0;
+    for await (const [mapped, value] of this.#selected(set, true)) {
+      if (!buckets.has(bucketOf(mapped, set.buckets))) continue;
+      const { topic } = value;
+      if ((bytes += topic.length + VERSION_BYTES) > ANSWER_BYTES) return {};
+      versions.push({ topic, kind: this.values.kindOf(topic), version: this.#versionOf(value) });
+    }
+    return { versions };
+  }
+
+  async #look(topics: readonly string[]): Promise<AnswerBody> {
+    const versions: TopicVersion[] = [];
+    for (const topic of topics) {
+      const value = await this.values.get(topic);
+      const visible = this.#mayRead(topic) ||
+        (value === undefined ? this.#mayPublish(topic) : this.#isOwn(value));
+      versions.push(
+        visible
+          ? { topic, kind: this.values.kindOf(topic), version: value && this.#versionOf(value) }
+          : { topic, kind: "none" },
+      );
+    }
+    return { versions };
+  }
+
+  async #read(topics: readonly string[]): Promise<AnswerBody> {
+    const values: (CopiedValue | null)[] = [];
+    let bytes = 0;
+    for (const topic of topics) {
+      const value = this.#mayRead(topic) ? await this.values.get(topic) : undefined;
+      values.push(value === undefined ? null : this.#copyOf(value));
+      if (value !== undefined && (bytes += recordSize(value)) > ANSWER_BYTES) break;
+    }
+    return { values };
+  }
+
+  #copyOf(value: Message): CopiedValue {
+    const { topic, qos, retain, messageId, properties: { correlationData, ...properties } } = value;
+    const messageExpiry = remainingExpiry(value, this.deps.context.clock.wall());
+    const { headers } = publishedHeaders(value.headers);
+    return {
+      topic,
+      payload: value.payload.toBase64(),
+      qos,
+      retain,
+      properties: { ...properties, messageExpiry },
+      correlationData: correlationData?.toBase64(),
+      headers: messageId === "" ? headers : [[ID_HEADER, messageId], ...headers],
+      version: this.#versionOf(value),
+    };
+  }
+
+  #versionOf(value: Message): ValueVersion {
+    const bridged = this.#isOwn(value);
+    return { hash: payloadHash(value.payload), ms: firstReceivedMs(value), bridged };
+  }
+
+  /** Returns true if the asking client has published `value`, and may still publish its topic. */
+  #isOwn(value: Message): boolean {
+    return value.clientId === this.session.clientId && this.#mayPublish(value.topic);
+  }
+
+  #mayRead(topic: string): boolean {
+    const { session, deps: { routes } } = this;
+    return session.access?.rules.maySubscribe(topic) !== false &&
+      session.mayRead(topic, routes.holder(topic)?.name);
+  }
+
+  #mayPublish(topic: string): boolean {
+    const channel = this.deps.routes.holder(topic)?.name;
+    return this.session.access?.rules.mayPublish(topic, channel, false) !== false;
+  }
+}

@@ -1,0 +1,97 @@
+import { fromMilliseconds } from "../../platform/clock.ts";
+import { errorText } from "../../platform/log.ts";
+import type { LatestStore } from "../../storage/contract.ts";
+import { retainedText, storeRows } from "../../storage/notes.ts";
+import { type Message, NO_PROPERTIES, recordSize } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import type { Destination } from "../destination.ts";
+import type { Copies } from "../publishing/copies.ts";
+import { RECEIVED_HEADER } from "../publishing/origin_times.ts";
+import type { SpareRoom } from "../publishing/spare_room.ts";
+
+const DELETIONS = "$bridge/deletions";
+/** The topic of an entry that keeps the store from being empty. No bridge rule matches the topic. */
+const IN_USE = "$saguin";
+/** The payload of an entry. An empty payload would delete the entry. */
+const ENTRY = Uint8Array.of(1);
+
+/** A site that is offline for longer than this does not learn of a deletion. */
+const KEPT_MS = 400 * 24 * 3_600_000;
+/** Above this number of entries, the oldest entries are removed. */
+const MOST_ENTRIES = 100_000;
+const TRIM_EVERY_MS = 60_000;
+
+/**
+ * Remembers when retained messages and the values of `latest` channels were deleted. A bridge needs
+ * this record to tell a deleted value from a value that a broker has lost. A broker records
+ * deletions only after it has had a bridge, or a connection from another saguin's bridge.
+ */
+export class RecordedDeletions {
+  /** The store with one entry for each deleted topic. It is undefined until recording starts. */
+  store: LatestStore | undefined;
+  #opening: Promise<void> | undefined;
+  #trimmedAt = -Infinity;
+
+  constructor(private readonly room: SpareRoom, private readonly context: Context) {}
+
+  /** Continues to record deletions if an earlier run of the broker has recorded them. */
+  async resume(): Promise<void> {
+    if (this.room.provider.unopened?.includes(DELETIONS)) await this.start();
+  }
+
+  /** Starts to record deletions. A storage failure is logged, and the next call tries again. */
+  start(): Promise<void> {
+    return this.#opening ??= this.#open().catch((error) => {
+      this.#opening = undefined;
+      this.#failed(error);
+    });
+  }
+
+  async #open(): Promise<void> {
+    const { provider } = this.room;
+    await provider.addStores([{ channel: DELETIONS, kind: "latest" }]);
+    const store = this.store = provider.latest(DELETIONS);
+    if (store.size() === 0) await this.#markInUse(store);
+  }
+
+  #markInUse(store: LatestStore): Promise<void> {
+    const message = retainedText(IN_USE, "1", this.context.clock.wall());
+    return storeRows(this.room.provider, [{ kind: "set", store, message, offset: 0 }]);
+  }
+
+  /** Returns the write that records a publish with an empty payload, if the publish deletes. */
+  copies(published: Message, channel: Destination | undefined): Copies | undefined {
+    const { store, room } = this;
+    const deletes = channel === undefined ? published.retain : channel.kind === "latest";
+    if (store === undefined || !deletes) return undefined;
+    const headers = published.headers.filter(([name]) => name === RECEIVED_HEADER);
+    const message = { ...published, payload: ENTRY, headers, properties: NO_PROPERTIES };
+    const bytes = recordSize(message);
+    if (!room.take(bytes)) return undefined;
+    return {
+      provider: room.provider,
+      rows: [{ kind: "set", store, message, offset: 0 }],
+      bytes,
+      unstored: () => this.#failed("storage refused the write"),
+      accepted: () => void this.#trim(store).catch((error) => this.#failed(error)),
+      // The entry of a refused deletion is never used, because the topic still has its value.
+      refused: () => {},
+    };
+  }
+
+  async #trim(store: LatestStore): Promise<void> {
+    const { clock } = this.context;
+    if (clock.monotonic() - this.#trimmedAt < TRIM_EVERY_MS) return;
+    this.#trimmedAt = clock.monotonic();
+    let ageMs = KEPT_MS;
+    do {
+      const before = clock.wall() - fromMilliseconds(ageMs);
+      if (before > 0n) await store.trim(before, 0n);
+      ageMs = Math.floor(ageMs * 3 / 4);
+    } while (store.size() > MOST_ENTRIES && ageMs > 0);
+  }
+
+  #failed(error: unknown): void {
+    this.context.log.warn("cannot record deleted values for bridges", { error: errorText(error) });
+  }
+}

@@ -1,0 +1,104 @@
+import { type Message, recordSize } from "../../storage/record.ts";
+import type { LatestStore } from "../../storage/contract.ts";
+import type { Channel } from "../channels/channel.ts";
+import type { Context } from "../context.ts";
+import type { Routes } from "../routes.ts";
+import { isExpired } from "../session/delivery.ts";
+import type { RecordedDeletions } from "./deletions.ts";
+
+const FIRST_PAGE_VALUES = 8;
+const PAGE_VALUES = 256;
+const PAGE_BYTES = 1024 * 1024;
+const EMPTY = new Uint8Array();
+
+/**
+ * Says which publishes on a topic leave a value behind. In a `latest` channel every publish does.
+ * On an ordinary topic a publish with RETAIN does. In an `append` channel or a queue none does.
+ */
+export type ValueKind = "latest" | "retained" | "none";
+
+export function leavesValue(kind: ValueKind, { retain }: { readonly retain: boolean }): boolean {
+  return kind === "latest" || (kind === "retained" && retain);
+}
+
+/**
+ * Reads the current values of topics, whether they are retained messages or belong to a `latest`
+ * channel. A recorded deletion is returned as a message with an empty payload.
+ */
+export class TopicValues {
+  constructor(
+    private readonly routes: Routes<Channel>,
+    private readonly retained: LatestStore,
+    readonly deletions: RecordedDeletions,
+    private readonly context: Context,
+  ) {}
+
+  kindOf(topic: string): ValueKind {
+    const route = this.routes.route(topic);
+    if (route.kind === "broadcast") return "retained";
+    return route.kind === "channel" && route.channel.kind === "latest" ? "latest" : "none";
+  }
+
+  /**
+   * Returns the value of a topic or its recorded deletion, or undefined if there is neither.
+   * @throws StorageFailure
+   */
+  async get(topic: string): Promise<Message | undefined> {
+    if (this.kindOf(topic) === "none") return undefined;
+    const stored = (await this.#storeOf(topic).get(topic))?.message;
+    if (stored !== undefined) {
+      return stored.payload.length === 0 || this.#isCurrent(stored) ? stored : undefined;
+    }
+    const deleted = (await this.deletions.store?.get(topic))?.message;
+    return deleted && { ...deleted, payload: EMPTY };
+  }
+
+  /**
+   * Yields the values whose topics match `filter`, in no particular order.
+   * @param deletions true to yield the recorded deletions too
+   * @throws StorageFailure
+   */
+  async *scan(filter: string, deletions: boolean): AsyncGenerator<Message> {
+    const channels = this.routes.touched(filter).filter((each) => each.kind === "latest");
+    for (const store of [this.retained, ...channels.map((each) => each.store)]) {
+      for await (const message of messagesOf(store, filter, deletions)) {
+        if (this.kindOf(message.topic) === "none" || this.#storeOf(message.topic) !== store) {
+          continue;
+        }
+        if (message.payload.length === 0 || this.#isCurrent(message)) yield message;
+      }
+    }
+    if (!deletions || this.deletions.store === undefined) return;
+    for await (const message of messagesOf(this.deletions.store, filter, false)) {
+      const { topic } = message;
+      if (this.kindOf(topic) === "none" || await this.#storeOf(topic).get(topic)) continue;
+      yield { ...message, payload: EMPTY };
+    }
+  }
+
+  #storeOf(topic: string): LatestStore {
+    const channel = this.routes.holder(topic);
+    return channel?.kind === "latest" ? channel.store : this.retained;
+  }
+
+  #isCurrent(message: Message): boolean {
+    const channel = this.routes.holder(message.topic);
+    if (channel?.kind === "latest" && channel.isPast(message)) return false;
+    return !isExpired(message, this.context.clock.wall());
+  }
+}
+
+async function* messagesOf(store: LatestStore, filter: string, deletions: boolean) {
+  if (store.size() === 0) return;
+  const scan = store.scan(filter, 0, deletions);
+  for (let page, most = FIRST_PAGE_VALUES; (page = await scan.next(most)).length > 0;) {
+    let largest = 1;
+    for (const { message } of page) {
+      largest = Math.max(largest, recordSize(message));
+      yield message;
+    }
+    most = Math.max(1, Math.min(PAGE_VALUES, Math.floor(PAGE_BYTES / largest)));
+    // A memory store answers at once, so a long scan would otherwise block the event loop.
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+}
