@@ -70,6 +70,8 @@ export class Bridge implements ConnectionEvents {
   readonly #screening: Screening;
   readonly #notification: Notification;
   #announcing = false;
+  /** True if the peer was a saguin broker at the last connection. */
+  #peerIsSaguin = false;
   readonly #said = new Set<string>();
   #carriedBefore = 0;
 
@@ -204,10 +206,13 @@ export class Bridge implements ConnectionEvents {
     for (const { sources } of this.rules) for (const source of sources) source.tick();
   }
 
-  #connect(level = this.deps.settings.level ?? 5): void {
+  #connect(
+    level = this.deps.settings.level ?? 5,
+    greeting = this.deps.settings.connectUserProperties,
+  ): void {
     const { settings, context } = this.deps;
     context.log.debug("a bridge tries to connect", { bridge: settings.name, mqtt_level: level });
-    this.#connection = new PeerConnection(settings, level, this, context);
+    this.#connection = new PeerConnection(settings, level, this, context, greeting);
     void this.#connection.run();
   }
 
@@ -224,6 +229,7 @@ export class Bridge implements ConnectionEvents {
     else deps.warn("bridge link up again", { ...fields, down_ms: downMs });
     deps.whyDown = undefined;
     this.connections++;
+    this.#peerIsSaguin = terms.relays;
     this.#said.clear();
     this.#carriedBefore = deps.sent + deps.received;
     this.inbox.opened(connection, terms.sessionPresent);
@@ -273,6 +279,12 @@ export class Bridge implements ConnectionEvents {
     if (deps.stopped) return;
     if (kind === "version" && settings.level === undefined && this.#connection!.level === 5) {
       return this.#connect(4);
+    }
+    // Every later attempt sends the User Properties again, because the refusal may have had another
+    // cause, and two saguin brokers need the properties to detect duplicates.
+    const { level, greeting } = this.#connection!;
+    if (kind === "properties" && level === 5 && greeting && !this.#peerIsSaguin) {
+      return this.#connect(5, false);
     }
     deps.whyDown = reason;
     this.retry.failed();

@@ -32,6 +32,23 @@ export function peerFault(text: string): string | undefined {
   return undefined;
 }
 
+const PROXY = /^http:\/\/(?:\[([0-9A-Fa-f:.]+)\]|([^\s/?#@:[\]]+)):(\d{1,5})\/?$/;
+
+/** Returns an error message unless the text is the address of an HTTP proxy, `http://host:port`. */
+export function proxyFault(text: string): string | undefined {
+  if (text.includes("@")) return "holds a login; write proxy_user and proxy_password_file instead";
+  const port = Number(PROXY.exec(text)?.[3]);
+  return port >= 1 && port <= 65_535
+    ? undefined
+    : "is not http://host:port; write one such as http://proxy.example:3128";
+}
+
+/** Parses the address of an HTTP proxy. The text must already have been validated. */
+export function parseProxy(text: string): { readonly host: string; readonly port: number } {
+  const [, address, name, port] = PROXY.exec(text)!;
+  return { host: address ?? name, port: Number(port) };
+}
+
 /** Parses the address of a bridge's remote broker. The text must already have been validated. */
 export function parsePeer(text: string): PeerAddress {
   const [, scheme, address, name, port, path = "/mqtt"] = PEER.exec(text)!;

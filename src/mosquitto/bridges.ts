@@ -1,7 +1,8 @@
 /** Translates mosquitto's `connection` sections into the `bridges` block of saguin.yaml. */
 import { peerFault } from "../config/peer.ts";
-import { filterFault, isSystem, topicFault } from "../topics/filter.ts";
-import { templateFault } from "../topics/template.ts";
+import { alpnFault, notificationTopicFault } from "../config/table/bridges.ts";
+import { filterFault, intersects, isSystem } from "../topics/filter.ts";
+import { templateFault, templateOf, TopicMapping } from "../topics/template.ts";
 import type { Section } from "./installation.ts";
 import { freeName, type MosquittoImport, readText, type Remark } from "./move.ts";
 
@@ -20,18 +21,22 @@ const KEEP = "64MiB";
  */
 export const SESSION_EXPIRY = "365d";
 
+/** mosquitto's default for `max_inflight_messages`. */
+const INFLIGHT = 20;
+
 const DAY_SECONDS = 86_400;
 
 export function translateBridges(
   sections: readonly Section[],
+  broker: Section,
   move: MosquittoImport,
 ): Map<string, object> {
-  const bridges = new Map<string, object>();
+  const bridges = new Map<string, { readonly topics: BridgeTopicRule[] }>();
   const sessions = new Set<string>();
   for (const section of sections) {
     const wanted = section.head.value.replace(/[^\w.-]+/g, "-").slice(0, 56) || "bridge";
     const name = freeName(wanted, bridges);
-    const bridge = translate(section, name, move);
+    const bridge = translate(section, broker, name, move);
     if (bridge === undefined) continue;
     const session = `${bridge.peer} ${bridge.client_id}`;
     if (sessions.has(session)) {
@@ -41,6 +46,17 @@ export function translateBridges(
       );
     } else bridges.set(name, bridge);
     sessions.add(session);
+  }
+  for (const bridge of bridges.values()) {
+    const others = [...bridges.values()].filter((other) => other !== bridge);
+    const arriving = others.flatMap(({ topics }) => topics).filter(({ direction }) =>
+      direction !== "out"
+    )
+      .map(({ filter, topic }) => new TopicMapping(filter, topic).image);
+    // mosquitto forwards a message that one bridge has received through its other bridges.
+    for (const rule of bridge.topics.filter(({ direction }) => direction !== "in")) {
+      if (arriving.some((filter) => intersects(filter, rule.filter))) rule.relay = true;
+    }
   }
   return bridges;
 }
@@ -57,7 +73,7 @@ export function isLocalId(bridge: Section, clientId: string): boolean {
   return clientId.startsWith("local.") && clientId.endsWith(`.${bridge.head.value}`);
 }
 
-function translate(section: Section, name: string, move: MosquittoImport) {
+function translate(section: Section, broker: Section, name: string, move: MosquittoImport) {
   const clean = section.flag("cleansession") === true;
   const queues = !(section.flag("local_cleansession") ?? clean);
   const rules = section.all("topic").flatMap((line) => rulesOf(line, queues, move));
@@ -82,6 +98,9 @@ function translate(section: Section, name: string, move: MosquittoImport) {
       "is at least 3.1.1 here; check that the peer speaks it",
     );
   }
+  // Azure IoT Hub speaks only MQTT 3.1.1, which is also mosquitto's default.
+  const isIotHub = /\.azure-devices\./.test(link.peer) ||
+    topics.some(({ filter, topic }) => (topic ?? filter).startsWith("$iothub/"));
   const retry = section.bound("restart_timeout", DAY_SECONDS);
   const longest = parseInt(section.get("restart_timeout")?.value.split(/\s+/)[1] ?? "") || 0;
   const exactlyOnce = section.all("topic").some(({ value }) => / (in|out|both)\s+2\b/i.test(value));
@@ -90,7 +109,7 @@ function translate(section: Section, name: string, move: MosquittoImport) {
     client_id: section.get("remote_clientid")?.value ?? `${Deno.hostname()}.${section.head.value}`,
     user,
     password_file: user && password && move.write(`bridge-${name}.password`, password),
-    protocol_version: version && (version === "mqttv50" ? "5" : "3.1.1"),
+    protocol_version: version === "mqttv50" ? "5" : version || isIotHub ? "3.1.1" : undefined,
     max_qos: exactlyOnce ? 2 : 1,
     keep_alive: seconds(section.bound("keepalive_interval", 65_535)),
     retry_min: seconds(retry),
@@ -98,7 +117,10 @@ function translate(section: Section, name: string, move: MosquittoImport) {
     session_expiry: seconds(clean ? 1 : section.bound("bridge_session_expiry_interval")) ??
       SESSION_EXPIRY,
     receive_maximum: section.bound("bridge_receive_maximum", 65_535),
-    status_topic: statusTopic(section),
+    inflight_per_topic: inflight(broker),
+    send_existing_values: true,
+    send_retain: section.flag("bridge_outgoing_retain"),
+    ...notifications(section),
     topics,
   };
 }
@@ -138,20 +160,50 @@ function linkOf(section: Section, name: string, move: MosquittoImport) {
   if ((cert || key) && !(certFile && keyFile)) {
     return move.note(section.head, `lacks a certificate or its key: ${LEFT_OUT}; name both`);
   }
-  return { peer, ca_file: ca, cert_file: certFile, key_file: keyFile };
+  return {
+    peer,
+    ca_file: ca,
+    cert_file: certFile,
+    key_file: keyFile,
+    alpn: alpnOf(section, !!encrypted),
+  };
 }
 
-function statusTopic(section: Section): string | undefined {
+function alpnOf(section: Section, encrypted: boolean): string | undefined {
+  const name = section.get("bridge_alpn")?.value;
+  if (name === undefined || (encrypted && alpnFault(name) === undefined)) return name;
+  return section.note("bridge_alpn", "is passed over; write one name, and bridge_cafile too");
+}
+
+/** Returns how many messages of one topic a mosquitto bridge has in flight. 0 means no limit there. */
+function inflight(broker: Section): number {
+  const count = broker.number("max_inflight_messages") ?? INFLIGHT;
+  return count > 0 ? Math.min(count, 65_535) : 65_535;
+}
+
+/** Returns the keys for the topics on which the bridge reports whether it is connected. */
+function notifications(section: Section) {
+  if (section.flag("notifications") === false) return { notification_topic: "none" };
   const topic = section.get("notification_topic")?.value;
-  if (topic === undefined || section.flag("notifications") === false) return undefined;
-  if (section.flag("notifications_local_only") || topicFault(topic) !== undefined) {
-    return section.note("notification_topic", "is passed over; watch the bridge's metrics");
+  const localOnly = section.flag("notifications_local_only");
+  if (topic === undefined) {
+    if (!localOnly) {
+      section.note(
+        "notifications",
+        "are published on this broker only; write status_topic to tell the peer too",
+      );
+    }
+    return {};
   }
+  if (notificationTopicFault(topic) !== undefined) {
+    return section.note("notification_topic", "is passed over; write a topic without wildcards");
+  }
+  if (localOnly) return { notification_topic: topic };
   section.note(
     "notification_topic",
-    "says online and offline in place of 1 and 0, at the peer only; adapt what reads it",
+    "says 1 and 0 on this broker, but online and offline at the peer; adapt what reads it there",
   );
-  return topic;
+  return { notification_topic: topic, status_topic: topic };
 }
 
 interface BridgeTopicRule {
@@ -159,6 +211,7 @@ interface BridgeTopicRule {
   readonly filter: string;
   readonly topic?: string;
   readonly keep?: string;
+  relay?: true;
 }
 
 /**
@@ -184,27 +237,21 @@ function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): BridgeTo
   const fault = filterFault(local) ?? filterFault(remote);
   if (fault !== undefined) return leftOut(`${fault}; fix the pattern or its prefixes`);
   if (
-    isSystem(local) || /^\$(share|saguin)/.test(remote) || /^\$|[{}]/.test(local) ||
-    /[{}]/.test(remote)
+    isSystem(local) || [local, remote].some((each) => /^\$(share|saguin)(\/|$)|[{}]/.test(each))
   ) {
     return leftOut(
       "topics with braces and a broker's own $ topics do not cross; write another rule under bridges:",
     );
   }
-  const keep = queues && qos !== "0" ? KEEP : undefined;
+  const keep = queues && qos !== "0" ? KEEP : "none";
   if (way === "both" && local === remote) return [{ direction: way, filter: local, keep }];
   return [
-    { direction: "out", filter: local, topic: template(remote), keep },
-    { direction: "in", filter: remote, topic: template(local) },
+    { direction: "out", filter: local, topic: templateOf(remote), keep },
+    { direction: "in", filter: remote, topic: templateOf(local) },
   ].filter(({ direction }) => way === "both" || way === direction).flatMap((rule) => {
     const fault = templateFault(rule.filter, rule.topic);
     return fault === undefined ? [rule] : leftOut(`the topic on arrival ${fault}`);
   });
-}
-
-function template(filter: string): string {
-  let captures = 0;
-  return filter.replace(/[+#]/g, (wildcard) => wildcard === "#" ? "$#" : `$${++captures}`);
 }
 
 export function seconds(count: number | undefined): string | undefined {

@@ -118,11 +118,6 @@ const ADVICE: readonly (readonly [names: string, advice: string, unless?: string
     "is not needed, since the rules of the bridge decide; write local_user to have acl.yaml judge too",
   ],
   [
-    "notifications notifications_local_only",
-    "has no $SYS topic here; write status_topic, or watch the bridge's metrics",
-    "false",
-  ],
-  [
     "start_type idle_timeout threshold",
     "has no counterpart: a bridge is always connected; raise keep_alive to spare the link",
     "automatic",
@@ -150,16 +145,10 @@ const ADVICE: readonly (readonly [names: string, advice: string, unless?: string
     "0",
   ],
   [
-    "bridge_outgoing_retain",
-    "has no counterpart; check that the peer takes retained messages or says in MQTT 5 that it does not",
-    "true",
-  ],
-  [
     "bridge_insecure",
     "is always false; write the peer by a name that its certificate has",
     "false",
   ],
-  ["bridge_alpn", "has no counterpart; use the peer's port that needs no ALPN, usually 8883"],
   ["bridge_require_ocsp", "has no counterpart; name a narrow authority in ca_file", "false"],
   [
     "bridge_tls_version bridge_ciphers bridge_ciphers_tls1.3",

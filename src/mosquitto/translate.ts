@@ -56,7 +56,7 @@ export function translate(
       "A channel that you add needs channel: rules; topic: rules grant only topics without one.",
     ]),
   );
-  const bridges = translateBridges(installation.bridges, move);
+  const bridges = translateBridges(installation.bridges, broker, move);
   const byKind = Map.groupBy(listeners, ({ kind }) => kind);
   const document = {
     broker: {

@@ -1,11 +1,15 @@
 /**
  * Rewrites topics by a template. In a template, `$1` stands for the topic level that the filter's
- * first `+` matched. `$#` stands for the levels that the filter's `#` matched.
+ * first `+` matched. `$#` stands for the levels that the filter's `#` matched. `$$` stands for one
+ * `$`. Any other `$` is literal text, as in `$aws/things`.
  */
 import { levelEnd, matches } from "./filter.ts";
 
 const TAIL = "$#";
-const CAPTURE = /\$(\d+)/;
+const PLACEHOLDER = /\$(\d+|[$#])/;
+
+/** Matches the topics that belong to a broker itself. No bridge rule may publish to them. */
+const BROKERS_OWN = /^\$(SYS|saguin|share)(\/|$)/;
 
 /**
  * Checks a topic-rewriting template, such as `out/$1/$#`, against the filter whose wildcards it
@@ -13,22 +17,35 @@ const CAPTURE = /\$(\d+)/;
  * it, or undefined if the template is valid.
  */
 export function templateFault(filter: string, template: string): string | undefined {
-  const pieces = headOf(template).split(CAPTURE);
+  const pieces = headOf(template).split(PLACEHOLDER);
   const text = pieces.filter((_, at) => at % 2 === 0).join(" ");
-  if (text.includes(TAIL)) return "has $# elsewhere than as its whole last level; move it there";
-  if (text.includes("$")) return "has a $ that stands for nothing; write $1, $2 and so on, or $#";
+  const marks = pieces.filter((_, at) => at % 2 === 1);
+  if (marks.includes("#")) return "has $# elsewhere than as its whole last level; move it there";
+  if (text.includes("${")) {
+    return "has a ${ that stands for nothing; write $1, $2 and so on, $#, or $$ for a plain $";
+  }
   if (/[+#]/.test(text)) return "holds a wildcard; write $1 for the filter's first +, $# for its #";
   if (text.includes("\0")) return "holds a NUL character; remove it";
-  if (template.startsWith("/") || template.endsWith("/")) return "begins or ends with /; remove it";
+  if (BROKERS_OWN.test(template.replace(/^\$\$/, "$"))) {
+    return "is below $SYS, $saguin or $share, which belong to the broker; write another topic";
+  }
   const captures = captureLevels(filter).length;
-  const missing = pieces.find((piece, at) => at % 2 === 1 && (+piece < 1 || +piece > captures));
+  const missing = marks.find((mark) => +mark < 1 || +mark > captures);
   if (missing !== undefined) {
     return `uses $${missing}, and the filter has ${captures} of +; count them from $1`;
   }
-  if (hasTail(template) === filter.endsWith("#")) return undefined;
-  return hasTail(template)
+  return hasTail(template) && !filter.endsWith("#")
     ? "uses $#, and the filter does not end in #; remove it"
-    : "drops what the filter's # matched; end it with /$#";
+    : undefined;
+}
+
+/** Returns the template that gives every topic of `filter` unchanged. */
+export function templateOf(filter: string): string {
+  let captures = 0;
+  return filter.replace(
+    /[+#]|\$(?![a-z])/gi,
+    (mark) => mark === "+" ? `$${++captures}` : `$${mark}`,
+  );
 }
 
 /** A topic filter, and the template that rewrites the topics which it matches. */
@@ -40,6 +57,9 @@ export class TopicMapping {
   readonly #pieces: readonly (string | number)[];
   /** The number of levels in the filter, not counting a final `#`. */
   readonly #depth: number;
+  readonly #hasTail: boolean;
+  /** True if the configuration itself puts a `$` at the start of the new topics. */
+  readonly #namesDollar: boolean;
 
   /**
    * `template` says how to rewrite the topics that match `filter`, and must already be validated.
@@ -47,9 +67,11 @@ export class TopicMapping {
    */
   constructor(readonly filter: string, readonly template: string | undefined) {
     const captures = captureLevels(filter);
-    this.#pieces = headOf(template ?? "").split(CAPTURE)
-      .map((piece, at) => at % 2 === 0 ? piece : captures[+piece - 1]);
+    this.#pieces = headOf(template ?? "").split(PLACEHOLDER)
+      .map((piece, at) => at % 2 === 0 || piece === "$" ? piece : captures[+piece - 1]);
     this.#depth = filter.split("/").length - (filter.endsWith("#") ? 1 : 0);
+    this.#hasTail = hasTail(template ?? TAIL);
+    this.#namesDollar = /^\$(?![\d#])/.test(template ?? templateOf(filter));
   }
 
   matches(topic: string): boolean {
@@ -58,11 +80,13 @@ export class TopicMapping {
 
   /**
    * Rewrites a topic with the template. The topic must match this mapping's filter. Returns
-   * undefined if the new topic would be empty or begin with `$`.
+   * undefined if the new topic would be empty or belong to a broker itself. Also returns undefined
+   * if the new topic begins with a `$` that the publisher chose, and not the configuration.
    */
   map(topic: string): string | undefined {
     const made = this.#fill(topic);
-    return made === "" || made.startsWith("$") ? undefined : made;
+    if (!made.startsWith("$")) return made || undefined;
+    return this.#namesDollar && !BROKERS_OWN.test(made) ? made : undefined;
   }
 
   /** The most specific topic filter that matches all topics that this mapping can produce. */
@@ -71,13 +95,15 @@ export class TopicMapping {
   }
 
   /**
-   * The placeholders (`$1`, `$2`, ...) that the template does not use. Each placeholder stands for
-   * one `+` in the filter. If one is unused, different topics can be rewritten to the same topic.
+   * The placeholders (`$1`, `$2`, ..., `$#`) that the template does not use. Each placeholder stands
+   * for one wildcard in the filter. If one is unused, different topics can be rewritten to the same
+   * topic.
    */
   get unused(): string[] {
     if (this.template === undefined) return [];
     return captureLevels(this.filter)
-      .flatMap((level, at) => this.#pieces.includes(level) ? [] : [`$${at + 1}`]);
+      .flatMap((level, at) => this.#pieces.includes(level) ? [] : [`$${at + 1}`])
+      .concat(this.filter.endsWith("#") && !this.#hasTail ? [TAIL] : []);
   }
 
   #fill(topic: string): string {
@@ -93,7 +119,7 @@ export class TopicMapping {
     let made = "";
     for (const piece of this.#pieces) made += typeof piece === "string" ? piece : levels[piece];
     // If `#` matched no level, omit the slash before it too.
-    return at > topic.length ? made : `${made}/${topic.slice(at)}`;
+    return !this.#hasTail || at > topic.length ? made : `${made}/${topic.slice(at)}`;
   }
 }
 

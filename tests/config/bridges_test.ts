@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import * as fc from "fast-check";
 import { BridgeRoutes } from "../../src/bridge/describe.ts";
-import { TopicMapping } from "../../src/topics/template.ts";
+import { templateFault, templateOf, TopicMapping } from "../../src/topics/template.ts";
 import { accepted, channels, findings, load } from "./support.ts";
 
 const BOTH = { filter: "a/#", direction: "both" };
@@ -37,11 +38,14 @@ Deno.test("D18.15 what a bridge cannot honour is one finding", () => {
     [text(inbound("{a,b}/+", "$2")), "uses $2"],
     [text(inbound("+", "$0")), "uses $0"],
     [text(inbound("a", "b/$#")), "does not end in #"],
-    [text(inbound("a/#", "b")), "drops what"],
     [text(inbound("a/#", "$#/b")), "whole last level"],
-    [text(inbound("a", "$b")), "stands for nothing"],
+    [text(inbound("a", "${1}")), "stands for nothing"],
     [text(inbound("a", "b/+")), "holds a wildcard"],
-    [text(inbound("a", "/b")), "begins or ends"],
+    [text(inbound("a", "$SYS/b")), "belong to the broker"],
+    [text(inbound("a", "$$saguin/b")), "belong to the broker"],
+    [text({ alpn: "mqtt" }), "without TLS"],
+    [text({ proxy: "https://proxy.example:443" }), "is not http://host:port"],
+    [text({ proxy_user: "u" }), "without proxy"],
     [text(inbound("a", "b" + "/b".repeat(200))), "201 levels"],
     [text(inbound("#", "jobs/__dlq/$#")), "dead letters"],
   ];
@@ -62,10 +66,29 @@ Deno.test("D18.15 a template puts in what the wildcards matched", () => {
     ["#", "b/$#", "/a", "b//a"],
     ["a/#", "$#", "a"],
     ["a/#", "$#", "a/$SYS"],
+    ["a/#", "$#", "a/$aws/b"],
+    ["a/+", "$$$1/kv", "a/saguin"],
+    ["a/+", "$aws/things/$1", "a/b", "$aws/things/b"],
+    ["a/+", "$$iothub/?$rid=$1$$1$", "a/7", "$iothub/?$rid=7$1$"],
+    ["$aws/#", "/b/$#", "$aws/c", "/b/c"],
+    ["a/#", "events/", "a/b/c", "events/"],
   ];
   for (const [filter, template, topic, made] of cases) {
     assert.equal(new TopicMapping(filter, template).map(topic), made);
   }
+});
+
+Deno.test("D18.15 the template of a filter gives each matching topic unchanged", async () => {
+  const level = fc.constantFrom("a", "", "$", "$1", "$$", "$aws", "x$", "$.ct=1", "+");
+  await fc.assert(
+    fc.property(fc.array(level, { minLength: 2, maxLength: 5 }), fc.boolean(), (levels, tail) => {
+      const filter = levels.join("/") + (tail ? "/#" : "");
+      const topic = filter.replaceAll("+", "7").replace("#", "$1/");
+      assert.equal(templateFault(filter, templateOf(filter)), undefined);
+      assert.equal(new TopicMapping(filter, templateOf(filter)).map(topic), topic);
+    }),
+    { seed: 1 },
+  );
 });
 
 Deno.test("D18.15 the summary warns of merged topics, of queues and of rules that never match", () => {

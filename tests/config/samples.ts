@@ -14,6 +14,8 @@ const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "channels.*.retry.backoff_base": { backoff: "linear" },
   "bridges.*.password_file": { user: "u" },
   "bridges.*.topics.topic": { direction: "in", filter: "sample" },
+  "bridges.*.proxy_user": { proxy: "http://proxy.example:3128" },
+  "bridges.*.proxy_password_file": { proxy: "http://proxy.example:3128", proxy_user: "u" },
   "bridges.*.cert_file": { key_file: "/x" },
   "bridges.*.key_file": { cert_file: "/x" },
 };
@@ -50,6 +52,7 @@ function sample(key: Key): string {
   switch (kind.of) {
     case "text":
       if (key.path.endsWith(".url")) return "postgresql://user@db.example/plant";
+      if (key.path.endsWith(".proxy")) return "http://proxy.example:3128";
       return key.path.endsWith(".peer") ? "tls://peer.example:8883" : "sample";
     case "word":
       return key.path.endsWith(".direction") ? "both" : kind.words[0];

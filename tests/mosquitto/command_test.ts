@@ -117,11 +117,36 @@ accept_protocol_versions 3, 5`,
   await guest.expectClose(0x8e);
 });
 
-Deno.test("R10 a bridge's session outlasts a long outage, as it did at mosquitto", async () => {
+Deno.test("R10 a bridge keeps its cloud topics, ALPN, window, notifications and long session", async () => {
   using installed = new Installed("house");
-  installed.write("mosquitto.conf", "connection up\naddress localhost\ntopic orders/# in 1\n");
+  installed.write(
+    "mosquitto.conf",
+    `connection up
+address localhost:443
+bridge_tls_use_os_certs true
+bridge_alpn x-amzn-mqtt-ca
+bridge_outgoing_retain false
+notification_topic link
+notifications_local_only true
+topic shadow/# both 1 aws/ $aws/things/$1/
+topic /devices/# out 0
+connection meter
+address localhost
+notifications false
+topic /devices/meter/+ in 1`,
+  );
   await installed.move();
-  assert.equal(parse(installed.read("new/saguin.yaml")).bridges.up.session_expiry, "365d");
+  const { up, meter } = parse(installed.read("new/saguin.yaml")).bridges;
+  assert.deepEqual(up.topics, [
+    { direction: "out", filter: "aws/shadow/#", topic: "$aws/things/$$1/shadow/$#", keep: "64MiB" },
+    { direction: "in", filter: "$aws/things/$1/shadow/#", topic: "aws/shadow/$#" },
+    { direction: "out", filter: "/devices/#", topic: "/devices/$#", keep: "none", relay: true },
+  ]);
+  assert.deepEqual(
+    [up.alpn, up.send_retain, up.inflight_per_topic, up.session_expiry, up.status_topic],
+    ["x-amzn-mqtt-ca", false, 20, "365d", undefined],
+  );
+  assert.deepEqual([up.notification_topic, meter.notification_topic], ["link", "none"]);
 });
 
 Deno.test("R10 a file of mosquitto in the place of ours is answered with the command", async () => {

@@ -23,11 +23,13 @@ export const DISCONNECT = packet(PacketType.Disconnect << 4, []);
  * Builds the CONNECT packet with which a bridge resumes its session at the remote broker. The
  * packet sets no Maximum Packet Size, because the remote broker would silently drop messages above
  * that size.
+ * @param greeting whether to send the User Properties by which two saguin brokers recognise each other
  */
 export function connectPacket(
   bridge: BridgeConfiguration,
   level: 4 | 5,
   password: Uint8Array | undefined,
+  greeting = true,
 ): Uint8Array {
   const { statusTopic, user } = bridge;
   const expiry = bridge.sessionExpiryMs / 1_000;
@@ -40,8 +42,12 @@ export function connectPacket(
     ...properties(level, [
       ...[PropertyId.SessionExpiry, ...twoBytes(expiry >>> 16), ...twoBytes(expiry)],
       ...[PropertyId.ReceiveMaximum, ...twoBytes(bridge.receiveMaximum)],
-      ...[PropertyId.UserProperty, ...BRIDGE_GREETING.flatMap(field)],
-      ...[PropertyId.UserProperty, ...featuresHeader().flatMap(field)],
+      ...greeting
+        ? [
+          ...[PropertyId.UserProperty, ...BRIDGE_GREETING.flatMap(field)],
+          ...[PropertyId.UserProperty, ...featuresHeader().flatMap(field)],
+        ]
+        : [],
     ]),
     ...field(bridge.clientId),
     ...statusTopic ? [...properties(level), ...field(statusTopic), ...field("offline")] : [],

@@ -39,10 +39,11 @@ export interface ConnectionLoss {
   readonly reason: string;
   /**
    * The cause of the disconnect, if it needs special handling. `version` means that the peer does
-   * not support this MQTT version. `unanswered` means that the peer answers pings, but not a
+   * not support this MQTT version. `properties` means that the peer may have refused the CONNECT
+   * because of its User Properties. `unanswered` means that the peer answers pings, but not a
    * publish. `resend` means that the bridge reconnects in order to send messages again.
    */
-  readonly kind?: "version" | "unanswered" | "resend";
+  readonly kind?: "version" | "properties" | "unanswered" | "resend";
 }
 
 export interface ConnectionEvents {
@@ -77,6 +78,15 @@ const CONGESTED_BYTES = 256 * 1024;
  * that sending a message takes at this speed.
  */
 const SLOWEST_BYTES_PER_MS = 0.5;
+
+/** The reason codes with which a peer may refuse a CONNECT because it has User Properties. */
+const MAY_MEAN_PROPERTIES: readonly number[] = [
+  Reason.UnspecifiedError,
+  Reason.MalformedPacket,
+  Reason.ProtocolError,
+  Reason.ImplementationSpecificError,
+  Reason.PacketTooLarge,
+];
 
 const RETURN_CODES = new Map<number, number>([
   [ReturnCode.UnacceptableProtocolVersion, Reason.UnsupportedProtocolVersion],
@@ -118,6 +128,8 @@ export class PeerConnection {
     readonly level: 4 | 5,
     private readonly events: ConnectionEvents,
     private readonly context: Context,
+    /** Whether the CONNECT has the User Properties by which saguin brokers recognise each other. */
+    readonly greeting = true,
   ) {
     this.packets.level = level;
   }
@@ -134,7 +146,7 @@ export class PeerConnection {
         throw new Error(`${file} ${says}`);
       });
       const { log } = this.context;
-      const link = await dial(bridge.peer, secrets, this.#abort.signal, this.#failed, log);
+      const link = await dial(bridge, secrets, this.#abort.signal, this.#failed, log);
       this.#socket = new SocketWriter(link, this.packets.output, {
         beforeTake: () => {
           if (this.packets.length === 0 && !this.#ended) this.events.drained();
@@ -143,10 +155,11 @@ export class PeerConnection {
         writeFailed: this.#failed,
       });
       this.#suspicion = ownCertificateFault(secrets, toMilliseconds(this.context.clock.wall()));
-      this.send(connectPacket(bridge, this.level, secrets.password));
+      this.send(connectPacket(bridge, this.level, secrets.password, this.greeting));
       await this.#read(link);
       const unanswered = " without answering CONNECT; if that lasts, check the scheme, " +
-        "cert_file and protocol_version";
+        "cert_file and protocol_version" +
+        (this.level === 5 && this.greeting ? ", or set connect_user_properties: false" : "");
       this.end({ reason: `the peer closed the connection${this.#open ? "" : unanswered}` });
     } catch (error) {
       this.#failed(error);
@@ -167,7 +180,7 @@ export class PeerConnection {
   readonly #failed = (error: unknown) => {
     if (!(error instanceof MalformedPacket)) {
       const text = errorText(error);
-      const unknown = /failed to lookup|getaddrinfo/.test(text);
+      const unknown = this.bridge.proxy === undefined && /failed to lookup|getaddrinfo/.test(text);
       this.end({ reason: unknown ? `unknown host ${this.bridge.peer.host}: ${text}` : text });
     } else this.end({ reason: `the peer does not speak MQTT: ${error.reason}` });
   };
@@ -206,7 +219,11 @@ export class PeerConnection {
     if (code !== Reason.Success) {
       return this.end({
         reason: `the peer refused the connection: ${refusalText({ code, properties })}`,
-        kind: code === Reason.UnsupportedProtocolVersion ? "version" : undefined,
+        kind: code === Reason.UnsupportedProtocolVersion
+          ? "version"
+          : MAY_MEAN_PROPERTIES.includes(code)
+          ? "properties"
+          : undefined,
       });
     }
     if (this.events.isOwn(properties.userProperties ?? [])) {
@@ -222,7 +239,7 @@ export class PeerConnection {
       sessionPresent,
       window: Math.min(properties.receiveMaximum ?? Infinity, bridge.receiveMaximum),
       maxQos: properties.maximumQoS ?? bridge.maxQos,
-      retains: properties.retainAvailable !== 0,
+      retains: bridge.sendRetain && properties.retainAvailable !== 0,
       relays: greets(properties.userProperties),
       features: featuresIn(properties.userProperties),
     });

@@ -1,5 +1,6 @@
 /** Opens a TCP, TLS or WebSocket connection to a bridge's peer. */
 import { randomBytes } from "node:crypto";
+import type { BridgeConfiguration } from "../../config/bridges.ts";
 import type { PeerAddress } from "../../config/peer.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import { ConnLink } from "../../listeners/conn_link.ts";
@@ -17,14 +18,15 @@ const LONGEST_HEAD_BYTES = 16 * 1024;
  * @param failed called with TLS errors that occur after the handshake
  */
 export async function dial(
-  peer: PeerAddress,
+  bridge: BridgeConfiguration,
   secrets: Secrets,
   signal: AbortSignal,
   failed: (error: Error) => void,
   log: Log,
 ): Promise<ByteLink> {
-  const link = peer.encrypted
-    ? await (await import("./tls.ts")).openTlsLink(peer, secrets, signal, failed, log)
+  const { peer } = bridge;
+  const link = peer.encrypted || bridge.proxy !== undefined
+    ? await (await import("./tls.ts")).openSocketLink(bridge, secrets, signal, failed, log)
     : await connectTcp(peer, signal);
   if (signal.aborted) link.close();
   signal.addEventListener("abort", () => link.close());

@@ -9,6 +9,7 @@ import { unreadable } from "../../config/walk.ts";
 
 export interface Secrets {
   readonly password: Uint8Array | undefined;
+  readonly proxyPassword: string | undefined;
   /** The trusted CA certificates for verifying the peer, in PEM format. */
   readonly ca: string | undefined;
   readonly cert: string | undefined;
@@ -44,13 +45,16 @@ export function readSecrets(
     (text) => !cert || new X509Certificate(cert).checkPrivateKey(createPrivateKey(text)),
     "is not the key of cert_file; write that key in PEM, without a passphrase",
   );
-  const line = read(
-    bridge.passwordFile,
-    (text) => /^[^\r\n]{1,65535}[\r\n]*$/.test(text),
-    "is not one line; write the password and nothing else",
-  )?.replace(/[\r\n]+$/, "");
+  const passwordIn = (file: string | undefined) =>
+    read(
+      file,
+      (text) => /^[^\r\n]{1,65535}[\r\n]*$/.test(text),
+      "is not one line; write the password and nothing else",
+    )?.replace(/[\r\n]+$/, "");
+  const line = passwordIn(bridge.passwordFile);
+  const proxyPassword = passwordIn(bridge.proxyPasswordFile);
   const password = line === undefined ? undefined : new TextEncoder().encode(line);
-  return { password, ca: certificate(bridge.caFile), cert, key };
+  return { password, proxyPassword, ca: certificate(bridge.caFile), cert, key };
 }
 
 /**

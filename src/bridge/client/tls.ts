@@ -1,24 +1,31 @@
-/** Opens a bridge's TLS connection and wraps it as a byte stream. */
-import type { TLSSocket } from "node:tls";
-import type { PeerAddress } from "../../config/peer.ts";
+/** Opens a bridge's connection with TLS, through a proxy or both, and wraps it as a byte stream. */
+import type { Socket } from "node:net";
+import type { BridgeConfiguration } from "../../config/bridges.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Log } from "../../platform/log.ts";
 import { connectTls } from "../../platform/tls/client.ts";
+import { openTunnel } from "./proxy.ts";
 import type { Secrets } from "./secrets.ts";
 
 /**
- * Opens a TLS connection to the peer.
+ * Opens a connection to a peer that needs TLS or a proxy.
  * @param failed called with errors after the handshake, which is when TLS 1.3 rejects a client
  *   certificate
  */
-export async function openTlsLink(
-  { host, port }: PeerAddress,
-  { ca, cert, key }: Secrets,
+export async function openSocketLink(
+  bridge: BridgeConfiguration,
+  secrets: Secrets,
   signal: AbortSignal,
   failed: (error: Error) => void,
   log: Log,
 ): Promise<ByteLink> {
-  const socket = await connectTls({ host, port, verify: "host", ca, cert, key, signal, log });
+  const { peer: { host, port, encrypted }, proxy, alpn } = bridge;
+  const { ca, cert, key } = secrets;
+  const tunnel = () => openTunnel(bridge, secrets, signal);
+  const connect = proxy === undefined ? undefined : tunnel;
+  const socket = encrypted
+    ? await connectTls({ host, port, verify: "host", ca, cert, key, alpn, connect, signal, log })
+    : await tunnel();
   return new SocketLink(socket.on("error", failed));
 }
 
@@ -26,7 +33,7 @@ class SocketLink implements ByteLink {
   readonly #chunks: AsyncIterator<Uint8Array>;
   #rest: Uint8Array = new Uint8Array(0);
 
-  constructor(private readonly socket: TLSSocket) {
+  constructor(private readonly socket: Socket) {
     this.#chunks = socket[Symbol.asyncIterator]();
   }
 

@@ -36,6 +36,8 @@ class BridgeChecks {
     this.#needs(bridge, "cert_file", "key_file");
     this.#needs(bridge, "key_file", "cert_file");
     this.#needs(bridge, "password_file", "user");
+    this.#needs(bridge, "proxy_user", "proxy");
+    this.#needs(bridge, "proxy_password_file", "proxy_user");
     this.#peer(bridge);
     this.#keep(bridge);
     const outbound = new Map<string, Block>();
@@ -46,7 +48,7 @@ class BridgeChecks {
     const written = bridge.text("peer");
     if (written === undefined) return;
     const { encrypted, host, port, path } = parsePeer(written);
-    for (const key of encrypted ? [] : ["ca_file", "cert_file", "key_file"]) {
+    for (const key of encrypted ? [] : ["ca_file", "cert_file", "key_file", "alpn"]) {
       this.#refuse(bridge, key, "does nothing for a peer without TLS; write tls:// or wss://");
     }
     const session = JSON.stringify([host, port, path, bridge.text("client_id")]);
@@ -116,8 +118,8 @@ class BridgeChecks {
     const [first] = filter.split("/", 1);
     if (first === "$saguin") return "names $saguin, which never crosses; write other topics";
     if (first === "$share") return "is a shared subscription; write the filter inside it";
-    if (first.startsWith("$") && direction === "both") {
-      return "begins with $, where nothing may land; write direction in, and a topic";
+    if (first === "$SYS" && direction === "both") {
+      return "begins with $SYS, where nothing may land; write direction in, and a topic";
     }
     return this.#tooDeep(filter);
   }

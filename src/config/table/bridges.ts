@@ -1,6 +1,6 @@
 /** The configuration keys of bridges, which connect this broker to other brokers. */
 import { topicFault } from "../../topics/filter.ts";
-import { peerFault } from "../peer.ts";
+import { peerFault, proxyFault } from "../peer.ts";
 import type { Key } from "./key.ts";
 import { count, file, filter, flag, milliseconds, seconds, size, text, word } from "./kinds.ts";
 
@@ -57,6 +57,42 @@ export const BRIDGE_KEYS = [
     doc: "The client certificate that the bridge presents to the remote broker.",
   },
   { path: "bridges.*.key_file", kind: file, doc: "The private key of `cert_file`." },
+  {
+    path: "bridges.*.alpn",
+    kind: { of: "text", fault: alpnFault },
+    doc: "The protocol name that the bridge offers in the TLS extension ALPN. AWS IoT Core needs " +
+      "`x-amzn-mqtt-ca` on port 443.",
+  },
+  {
+    path: "bridges.*.proxy",
+    kind: { of: "text", fault: proxyFault },
+    doc: "An HTTP proxy as `http://host:port`. The bridge reaches the remote broker through a " +
+      "CONNECT tunnel of this proxy.",
+  },
+  {
+    path: "bridges.*.proxy_user",
+    kind: text,
+    doc: "The user name for Basic authentication at the HTTP proxy.",
+  },
+  {
+    path: "bridges.*.proxy_password_file",
+    kind: file,
+    doc: "A file that contains only the password of `proxy_user`.",
+  },
+  {
+    path: "bridges.*.connect_user_properties",
+    kind: flag,
+    default: "true",
+    doc: "Whether the bridge's CONNECT has the User Properties by which two saguin brokers " +
+      "recognise each other. Set it to false for a remote broker that refuses them.",
+  },
+  {
+    path: "bridges.*.send_retain",
+    kind: flag,
+    default: "true",
+    doc: "Whether forwarded messages keep their RETAIN flag. Set it to false for a remote broker " +
+      "that refuses retained messages.",
+  },
   {
     path: "bridges.*.protocol_version",
     field: false,
@@ -203,7 +239,7 @@ export const BRIDGE_KEYS = [
     doc: "The topic under which a forwarded message is published on the destination broker. `$1` " +
       "stands for the topic level that the first `+` in the rule's `filter` matched, `$2` for " +
       "the second, and so on. `$#` stands for the topic levels that the `#` in `filter` " +
-      "matched.",
+      "matched. `$$` stands for a plain `$`.",
   },
   {
     path: "bridges.*.topics.direction",
@@ -229,10 +265,16 @@ export const BRIDGE_KEYS = [
   },
 ] as const satisfies readonly Key[];
 
-function notificationTopicFault(topic: string): string | undefined {
+export function notificationTopicFault(topic: string): string | undefined {
   const reserved = topic.startsWith("$") && !topic.startsWith("$SYS/");
   const fault = topicFault(topic) ?? (reserved ? "only $SYS/ may begin with $" : undefined);
   return fault && `is no topic: ${fault}; write one such as health/uplink, or none`;
+}
+
+export function alpnFault(name: string): string | undefined {
+  return /^[!-~]{1,255}$/.test(name)
+    ? undefined
+    : "is no ALPN name; write up to 255 ASCII characters without spaces, such as mqtt";
 }
 
 function statusTopicFault(topic: string): string | undefined {

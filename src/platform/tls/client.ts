@@ -43,6 +43,10 @@ export interface TlsClientOptions {
    * It is called on each new TCP connection, before the TLS handshake.
    */
   readonly startTls?: (socket: Socket) => Promise<void>;
+  /** Opens the TCP connection, for example through a proxy. By default it is a direct connection. */
+  readonly connect?: () => Promise<Socket>;
+  /** The protocol name to offer in the TLS extension ALPN. */
+  readonly alpn?: string;
   readonly log?: Log;
 }
 
@@ -145,8 +149,9 @@ async function connectWithoutKeyProof(
   return socket;
 }
 
-async function open({ host, port, signal, startTls }: TlsClientOptions): Promise<Socket> {
-  const socket = await connectTcp(host, port, signal);
+async function open(options: TlsClientOptions): Promise<Socket> {
+  const { host, port, signal, startTls } = options;
+  const socket = await (options.connect?.() ?? connectTcp(host, port, signal));
   try {
     await startTls?.(socket);
     return socket;
@@ -158,14 +163,25 @@ async function open({ host, port, signal, startTls }: TlsClientOptions): Promise
 
 async function handshake(
   below: Duplex,
-  { host, ca, cert, key, signal }: TlsClientOptions,
+  { host, ca, cert, key, alpn, signal }: TlsClientOptions,
   more: ConnectionOptions = {},
 ): Promise<TLSSocket> {
   const servername = isIP(host) ? undefined : host;
   // Turn off Deno's own rejection, which depends on environment variables and gives no reason.
   // `verified` rejects the certificate instead.
   const unchecked = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
-  const socket = connect({ socket: below, host, servername, ca, cert, key, ...unchecked, ...more });
+  const offered = alpn === undefined ? {} : { ALPNProtocols: [alpn] };
+  const socket = connect({
+    socket: below,
+    host,
+    servername,
+    ca,
+    cert,
+    key,
+    ...offered,
+    ...unchecked,
+    ...more,
+  });
   await once(closedBy(signal, socket), "secureConnect", { signal });
   return socket;
 }
