@@ -45,6 +45,7 @@ Deno.test("D18.15 what a bridge cannot honour is one finding", () => {
     [text(inbound("a", "$$saguin/b")), "belong to the broker"],
     [text({ alpn: "mqtt" }), "without TLS"],
     [text({ proxy: "https://proxy.example:443" }), "is not http://host:port"],
+    [text({ proxy: "http://u:secret@proxy.example:1" }), '***@proxy.example:1" holds a login'],
     [text({ proxy_user: "u" }), "without proxy"],
     [text(inbound("a", "b" + "/b".repeat(200))), "201 levels"],
     [text(inbound("#", "jobs/__dlq/$#")), "dead letters"],

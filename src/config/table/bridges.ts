@@ -66,6 +66,7 @@ export const BRIDGE_KEYS = [
   {
     path: "bridges.*.proxy",
     kind: { of: "text", fault: proxyFault },
+    shown: (text: string) => text.replace(/^(\w+:\/\/)?.*@/s, "$1***@"),
     doc: "An HTTP proxy as `http://host:port`. The bridge reaches the remote broker through a " +
       "CONNECT tunnel of this proxy.",
   },
