@@ -20,9 +20,9 @@ export const MEMORY_STORAGE = "memory_storage";
 const PUBLISHES = "publishes";
 
 /** Estimates of the memory that one object needs, in bytes. */
-const SESSION_BYTES = 2_000;
+const SESSION_BYTES = 1_500;
 const CONNECTION_BYTES = 8_000;
-const FILTER_BYTES = 400;
+const FILTER_BYTES = 50;
 const PUBLISH_BYTES = 256;
 
 /** The refusal of MQTT work for lack of memory. */
@@ -41,7 +41,7 @@ interface SessionOwner {
 
 /** The parts of a session that take memory. */
 interface MeasuredSession extends SessionOwner {
-  readonly subscriptions: ReadonlyMap<string, unknown>;
+  readonly subscriptions: { keys(): Iterable<string> };
   readonly will: { readonly armed: StoredWill | undefined };
   readonly link: { readonly buffered: number } | undefined;
 }
@@ -89,9 +89,9 @@ function measureSessions(
   for (const [user, bytes] of users) report(bytes, "user", user);
 }
 
-/** Estimates the memory of one filter. Each level can need a node in the subscription tree. */
+/** Estimates the memory of one filter. The session and the subscription tree each hold its text. */
 function filterBytes(filter: string): number {
-  return FILTER_BYTES + 8 * filter.length;
+  return FILTER_BYTES + 2 * filter.length;
 }
 
 function admitsFor({ clientId, user, durable }: SessionOwner, bytes: number): boolean {

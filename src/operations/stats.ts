@@ -194,7 +194,7 @@ export class StatsCollector {
  * session's unread backlog in channels (the broker's message stores).
  */
 export function queuedFor(session: Session): number {
-  return session.outbox.window.size + liveQueues.of(session)!.length +
+  return session.outbox.window.size + (liveQueues.of(session)?.length ?? 0) +
     (logReaders.of(session)?.length ?? 0);
 }
 

@@ -70,11 +70,17 @@ export function levels(topicOrFilter: string): number {
  * the first level does not match a topic that begins with `$` (MQTT 5, section 4.7.2).
  */
 export function matches(filter: string, topic: string): boolean {
+  if (topic.charCodeAt(0) === DOLLAR && filter.charCodeAt(0) !== DOLLAR) return false;
+  return matchesFrom(filter, 0, topic, 0);
+}
+
+/**
+ * Returns true if the rest of `filter` matches the rest of `topic`. The positions `f` in the filter
+ * and `t` in the topic must each be the start of a level.
+ */
+export function matchesFrom(filter: string, f: number, topic: string, t: number): boolean {
   const filterEnd = filter.length;
   const topicEnd = topic.length;
-  if (topic.charCodeAt(0) === DOLLAR && filter.charCodeAt(0) !== DOLLAR) return false;
-  let f = 0;
-  let t = 0;
   while (f < filterEnd) {
     let c = filter.charCodeAt(f);
     if (c === HASH) return true;

@@ -1,4 +1,23 @@
 import { levelEnd } from "./filter.ts";
+import {
+  EMPTY_LEAF,
+  isFull,
+  type Leaf,
+  matchLeaf,
+  placeIn,
+  subscriptionsIn,
+  valueAt,
+  withoutSubscription,
+  withSubscription,
+} from "./leaf.ts";
+
+/**
+ * The number of subscriptions from which a tree stores new filters in leaves (see `leaf.ts`). A
+ * smaller tree uses only nodes, which are a little faster to match.
+ */
+const LEAVES_FROM = 1_024;
+/** The number of topic levels at which a leaf can begin. It limits the work of splitting a leaf. */
+const LEAF_LEVELS = 16;
 
 /**
  * While a topic filter has at most this many subscribers, a subscriber is found by linear search.
@@ -31,6 +50,12 @@ class Subscribers<V, K> {
 
   push(key: K, value: V): void {
     this.places?.set(key, this.keys.length);
+    if (this.keys.length === 0) {
+      // A push to an empty array would reserve room for 17 items, and most filters have one.
+      this.keys = [key];
+      this.values = [value];
+      return;
+    }
     this.keys.push(key);
     this.values.push(value);
     if (this.places === undefined && this.keys.length > SCANNED_KEYS) {
@@ -62,8 +87,47 @@ class TreeNode<V, K> {
   plus: TreeNode<V, K> | undefined;
   here: Subscribers<V, K> | undefined;
   hash: Subscribers<V, K> | undefined;
+  /** The children that are leaves, by topic level. A level has either a leaf or a node. */
+  leaves: Map<string, Leaf> | undefined;
+  /** The text of a filter before the level of a leaf. It is set with the first leaf. */
+  path = "";
+  /** The position in a filter at which the level of this node's children begins. */
+  readonly childrenAt: number;
 
-  constructor(readonly parent: TreeNode<V, K> | undefined, readonly level: string) {}
+  constructor(readonly parent: TreeNode<V, K> | undefined, readonly level: string) {
+    this.childrenAt = parent === undefined ? 0 : parent.childrenAt + level.length + 1;
+  }
+
+  /** Replaces the leaf that would hold `filter`. An empty leaf is removed. */
+  setLeaf(filter: string, leaf: Leaf): void {
+    const level = this.levelOf(filter);
+    if (leaf.length > 0) {
+      this.path ||= own(filter.slice(0, this.childrenAt));
+      (this.leaves ??= new Map()).set(own(level), leaf);
+    } else if (this.leaves?.delete(level) && this.leaves.size === 0) this.leaves = undefined;
+  }
+
+  /** Returns the part of `filter` that a leaf below this node stores. */
+  suffixOf(filter: string): string {
+    return filter.slice(levelEnd(filter, this.childrenAt));
+  }
+
+  /** Returns the leaf below this node that would hold `filter`, which must pass this node. */
+  leafOf(filter: string): Leaf {
+    if (this.leaves === undefined || this.childrenAt > filter.length) return EMPTY_LEAF;
+    return this.leaves.get(this.levelOf(filter)) ?? EMPTY_LEAF;
+  }
+
+  /** Returns the level of `filter` that comes after this node's level. */
+  levelOf(filter: string): string {
+    return filter.slice(this.childrenAt, levelEnd(filter, this.childrenAt));
+  }
+
+  /** Returns this node's subscribers of `filter`. The result is undefined if `filter` goes deeper. */
+  subscribersOf(filter: string): Subscribers<V, K> | undefined {
+    if (this.childrenAt > filter.length) return this.here;
+    return filter[this.childrenAt] === "#" ? this.hash : undefined;
+  }
 
   literal(level: string): TreeNode<V, K> | undefined {
     if (this.only !== undefined) return this.only.level === level ? this.only : undefined;
@@ -99,9 +163,12 @@ class TreeNode<V, K> {
 
   get bare(): boolean {
     return this.here === undefined && this.hash === undefined && this.plus === undefined &&
-      this.only === undefined && this.many === undefined;
+      this.only === undefined && this.many === undefined && this.leaves === undefined;
   }
 }
+
+/** A leaf that a topic leads to, with the arguments that `matchLeaf` needs. */
+type ReachedLeaf = readonly [leaf: Leaf, prefix: string, end: number];
 
 /**
  * A tree of subscriptions that finds those which match a topic. A subscription is identified by its
@@ -117,6 +184,10 @@ export class SubscriptionTree<V, K = string> {
   #now: TreeNode<V, K>[] = [];
   #next: TreeNode<V, K>[] = [];
   #hits: Subscribers<V, K>[] | undefined;
+  /** The leaves that the last call of `#collect` reached. Undefined if it reached none. */
+  #reached: ReachedLeaf[] | undefined;
+
+  constructor(private readonly leavesFrom = LEAVES_FROM) {}
 
   /** The number of subscriptions in the tree. */
   get size(): number {
@@ -138,7 +209,7 @@ export class SubscriptionTree<V, K = string> {
   add(filter: string, key: K, value: V): V | undefined {
     let node = this.#root;
     let subscribers: Subscribers<V, K> | undefined;
-    for (let at = 0; at <= filter.length;) {
+    for (let at = 0, depth = 0; at <= filter.length; depth++) {
       const end = levelEnd(filter, at);
       const level = filter.slice(at, end);
       if (level === "#") {
@@ -147,9 +218,25 @@ export class SubscriptionTree<V, K = string> {
       }
       let child = level === "+" ? node.plus : node.literal(level);
       if (child === undefined) {
+        const leaf = node.leafOf(filter);
+        const suffix = filter.slice(end);
+        const place = placeIn(leaf, suffix, key);
+        const fitsLeaf = leaf.length > 0
+          ? place >= 0 || !isFull(leaf)
+          : this.#size >= this.leavesFrom && level !== "+" && depth < LEAF_LEVELS;
+        if (fitsLeaf) {
+          node.setLeaf(filter, withSubscription(leaf, place, suffix, key, value));
+          if (place < 0) this.#size++;
+          return valueAt(leaf, place);
+        }
         child = new TreeNode(node, own(level));
         node.attach(child);
         this.#nodes++;
+        node.setLeaf(filter, EMPTY_LEAF);
+        for (const [movedSuffix, movedKey, movedValue] of subscriptionsIn<V, K>(leaf)) {
+          this.#size--;
+          this.add(filter.slice(0, end) + movedSuffix, movedKey, movedValue);
+        }
       }
       node = child;
       at = end + 1;
@@ -169,54 +256,67 @@ export class SubscriptionTree<V, K = string> {
   /** Removes a subscription and returns its value, or undefined if it did not exist. */
   remove(filter: string, key: K): V | undefined {
     const node = this.#descend(filter);
-    if (node === undefined) return undefined;
-    const wild = endsWithHash(filter);
-    const subscribers = wild ? node.hash : node.here;
-    const place = subscribers === undefined ? -1 : subscribers.place(key);
-    if (subscribers === undefined || place < 0) return undefined;
+    const subscribers = node.subscribersOf(filter);
+    if (subscribers === undefined) return this.#removeFromLeaf(node, filter, key);
+    const place = subscribers.place(key);
+    if (place < 0) return undefined;
     const old = subscribers.values[place];
     if (this.#walks > 0) subscribers.values = subscribers.values.slice();
     subscribers.take(place);
     this.#size--;
     if (subscribers.keys.length > 0) return old;
-    if (wild) node.hash = undefined;
+    if (subscribers === node.hash) node.hash = undefined;
     else node.here = undefined;
+    this.#prune(node);
+    return old;
+  }
+
+  #removeFromLeaf(node: TreeNode<V, K>, filter: string, key: K): V | undefined {
+    const leaf = node.leafOf(filter);
+    const place = placeIn(leaf, node.suffixOf(filter), key);
+    if (place < 0) return undefined;
+    node.setLeaf(filter, withoutSubscription(leaf, place));
+    this.#size--;
+    this.#prune(node);
+    return valueAt(leaf, place);
+  }
+
+  /** Removes `node` and its ancestors, as far as they have no subscriptions. */
+  #prune(node: TreeNode<V, K>): void {
     for (let gone = node; gone.bare && gone.parent !== undefined; gone = gone.parent) {
       gone.parent.detach(gone);
       this.#nodes--;
     }
-    return old;
   }
 
   /** Returns the value of a subscription, or undefined if it does not exist. */
   get(filter: string, key: K): V | undefined {
-    const subscribers = this.#subscribers(filter);
-    const place = subscribers === undefined ? -1 : subscribers.place(key);
-    return subscribers === undefined || place < 0 ? undefined : subscribers.values[place];
+    const node = this.#descend(filter);
+    const subscribers = node.subscribersOf(filter);
+    if (subscribers !== undefined) return subscribers.values[subscribers.place(key)];
+    const leaf = node.leafOf(filter);
+    return valueAt(leaf, placeIn(leaf, node.suffixOf(filter), key));
   }
 
   /** Returns a new array with the values of all subscriptions that have exactly this filter. */
   at(filter: string): V[] {
-    return this.#subscribers(filter)?.values.slice() ?? [];
-  }
-
-  #subscribers(filter: string): Subscribers<V, K> | undefined {
     const node = this.#descend(filter);
-    return endsWithHash(filter) ? node?.hash : node?.here;
+    return node.subscribersOf(filter)?.values.slice() ??
+      subscriptionsIn<V, K>(node.leafOf(filter)).filter(([each]) => each === node.suffixOf(filter))
+        .map(([, , value]) => value).toArray();
   }
 
   /**
-   * Returns the tree node that stores the subscriptions of `filter`, or undefined if there is no
-   * such node. A final `#` has no node of its own, so `a/b/#` gives the node of `a/b`.
+   * Returns the deepest node on the path of `filter`. A final `#` has no node of its own, so
+   * `a/b/#` gives at most the node of `a/b`.
    */
-  #descend(filter: string): TreeNode<V, K> | undefined {
-    let node: TreeNode<V, K> | undefined = this.#root;
-    for (let at = 0; node !== undefined && at <= filter.length;) {
-      const end = levelEnd(filter, at);
-      const level = filter.slice(at, end);
-      if (level === "#") return node;
-      node = level === "+" ? node.plus : node.literal(level);
-      at = end + 1;
+  #descend(filter: string): TreeNode<V, K> {
+    let node = this.#root;
+    while (node.childrenAt <= filter.length) {
+      const level = node.levelOf(filter);
+      const child = level === "+" ? node.plus : node.literal(level);
+      if (child === undefined) break;
+      node = child;
     }
     return node;
   }
@@ -233,12 +333,18 @@ export class SubscriptionTree<V, K = string> {
     const hits = this.#hits ?? [];
     this.#hits = undefined;
     const count = this.#collect(topic, hits);
+    const reached = this.#reached;
+    this.#reached = undefined;
     this.#walks++;
     try {
       for (let i = 0; i < count; i++) {
         const { filter, values } = hits[i];
         const end = values.length;
         for (let j = 0; j < end; j++) visit(values[j], filter);
+      }
+      if (reached === undefined) return;
+      for (const [leaf, prefix, end] of reached) {
+        matchLeaf(leaf, prefix, topic, end, visit);
       }
     } finally {
       this.#walks--;
@@ -273,6 +379,10 @@ export class SubscriptionTree<V, K = string> {
         }
         const child = node.literal(level);
         if (child !== undefined) next[found++] = child;
+        else if (node.leaves !== undefined) {
+          const leaf = node.leaves.get(level);
+          if (leaf !== undefined) (this.#reached ??= []).push([leaf, node.path + level, end]);
+        }
       }
       const swap = now;
       now = next;
@@ -292,10 +402,6 @@ export class SubscriptionTree<V, K = string> {
     }
     return count;
   }
-}
-
-function endsWithHash(filter: string): boolean {
-  return filter.charCodeAt(filter.length - 1) === 0x23;
 }
 
 /**

@@ -45,7 +45,7 @@ Deno.test("match agrees with scanning a list, while subscriptions come and go (I
   const random = seeded("subscription tree");
   let hits = 0;
   for (let round = 0; round < 60; round++) {
-    const tree = new SubscriptionTree<string>();
+    const tree = new SubscriptionTree<string>([0, 20, Infinity][round % 3]);
     const list = new Map<string, { filter: string; key: string; value: string }>();
     for (let step = 0; step < 400; step++) {
       const known = [...list.values()];

@@ -163,6 +163,7 @@ export class Broadcast {
     if (live.length === 0) return;
     const owned = ownedMessage(message);
     for (const session of live) {
+      if (session.link === undefined) continue;
       const grant = session.grant(owned);
       if (grant === undefined) continue;
       liveQueues.of(session)!.offer(owned, grant, Math.min(grant.qos, owned.qos) as 0 | 1 | 2);

@@ -42,8 +42,19 @@ export interface Mark {
   readonly logEnd: Offset;
 }
 
-/** Gives each session its `LiveQueue`, the queue of messages that are kept only in memory. */
+/**
+ * Gives each connected session its `LiveQueue`, the queue of messages that are kept only in memory.
+ * An offline session usually has none.
+ */
 export const liveQueues = new SessionSlot<LiveQueue>();
+
+/** Returns the session's `LiveQueue`, and creates the queue if the session has none. */
+export function openLiveQueue(session: Session, context: Context): LiveQueue {
+  if (liveQueues.of(session) === undefined) {
+    liveQueues.set(session, new LiveQueue(session, context));
+  }
+  return liveQueues.of(session)!;
+}
 
 /**
  * A session's in-memory queue of outgoing messages. It holds QoS 0 messages, and all messages for a
@@ -235,6 +246,13 @@ export class LiveQueue implements DeliverySource, Borrower {
   clear(): void {
     while (this.length > 0) this.#take();
     this.#loan = undefined;
+  }
+
+  /** Removes the empty queue of an offline session, unless retained messages are holding it. */
+  free(): void {
+    if (this.#held !== undefined || this.length > 0) return;
+    this.session.outbox.removeSource(this);
+    liveQueues.set(this.session, undefined);
   }
 
   acknowledged(_entry: WindowEntry): void {}

@@ -35,7 +35,8 @@ type SendOutcome = "handed" | "blocked" | "later";
  * subscriptions.
  */
 export class LogReader implements DeliverySource, Debt, Borrower {
-  readonly window: LogWindow;
+  /** The window is created on first use. It is freed while the client is offline. */
+  #window: LogWindow | undefined;
   readonly #owed = new OwedList();
   /**
    * The retained messages that were copied to storage for this session after a SUBSCRIBE. They are
@@ -45,33 +46,48 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   #end: Offset = 0;
   #heldFrom: Offset = Infinity;
   #loan: Loan | undefined;
-  readonly #pages: LogPages;
+  #pages: LogPages | undefined;
   /**
    * The other senders, such as shared subscriptions, that use this reader's in-flight window. They
    * are woken when the window has space.
    */
-  readonly #others = new Set<DeliverySource>();
+  #others: Set<DeliverySource> | undefined;
   #closed = false;
 
   constructor(
     readonly session: Session,
     private readonly broadcastLog: BroadcastLog,
-    cursor: Offset,
+    private cursor: Offset,
     /**
      * The offset below which messages are sent with the DUP flag (MQTT-3.3.1-1). The broker may
      * already have sent these messages before a crash.
      */
     private readonly maybeSentBelow: Offset = 0,
   ) {
-    this.#pages = new LogPages(broadcastLog, session.clientId, () => session.outbox.wake(this));
-    this.window = new LogWindow(
-      session,
-      broadcastLog,
-      cursor,
+    session.outbox.addSource(this);
+  }
+
+  get window(): LogWindow {
+    return this.#window ??= new LogWindow(
+      this.session,
+      this.broadcastLog,
+      this.cursor,
       () => Math.min(this.#owed.firstOffset ?? Infinity, this.#copies?.firstOffset ?? Infinity),
       () => this.#roomMade(),
     );
-    session.outbox.addSource(this);
+  }
+
+  /** The window, or undefined if the reader has none now. Nothing is in flight without a window. */
+  get openWindow(): LogWindow | undefined {
+    return this.#window;
+  }
+
+  /** Frees the window of an offline session, if the window holds nothing but a read position. */
+  freeWindow(): void {
+    const cursor = this.#window?.restingCursor;
+    if (cursor === undefined) return;
+    this.cursor = cursor;
+    this.#window = undefined;
   }
 
   get #context(): Context {
@@ -212,7 +228,7 @@ export class LogReader implements DeliverySource, Debt, Borrower {
       this.window.makeRoom();
       return "later";
     }
-    const message = this.#pages.at(owed.offset);
+    const message = (this.#pages ??= this.#newPages()).at(owed.offset);
     if (message === undefined) return "later";
     if (message === "gone") {
       // The message was evicted from the log to free space.
@@ -271,11 +287,11 @@ export class LogReader implements DeliverySource, Debt, Borrower {
    * window. The sender is woken when the window has space.
    */
   addSource(source: DeliverySource): void {
-    this.#others.add(source);
+    (this.#others ??= new Set()).add(source);
   }
 
   removeSource(source: DeliverySource): void {
-    this.#others.delete(source);
+    this.#others?.delete(source);
   }
 
   #roomMade(): void {
@@ -286,11 +302,18 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   #wakeOthers(): void {
+    if (this.#others === undefined) return;
     for (const source of this.#others) this.session.outbox.wait(source);
   }
 
   detached(): void {
-    this.#pages.clear();
+    this.#pages?.close();
+    this.#pages = undefined;
+  }
+
+  #newPages(): LogPages {
+    const { broadcastLog, session } = this;
+    return new LogPages(broadcastLog, session.clientId, () => session.outbox.wake(this));
   }
 
   // ---------------------------------------------------------------- the window, as a source of it
@@ -327,7 +350,7 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     if (this.#closed) return;
     this.#closed = true;
     while (this.#due.length > 0) this.broadcastLog.settle(this.#take().offset);
-    this.#pages.close();
+    this.#pages?.close();
     this.window.close();
     this.session.outbox.removeSource(this);
   }

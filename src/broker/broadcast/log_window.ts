@@ -512,6 +512,16 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
+   * The stored read position, if that position is the window's only state. A new window with that
+   * position can then replace this one. Undefined while anything is in flight or not yet stored.
+   */
+  get restingCursor(): Offset | undefined {
+    const busy = this.size > 0 || this.#rows.size > 0 || this.#changes.any || this.storing ||
+      this.#flushScheduled || !this.#writes.idle || this.#channelRows !== undefined || this.#closed;
+    return busy ? undefined : this.cursor;
+  }
+
+  /**
    * Starts tracking an unacknowledged delivery that was loaded from storage at startup. The
    * delivery must already be in the session's in-flight window.
    */

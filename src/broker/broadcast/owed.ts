@@ -22,6 +22,9 @@ export const OWED_BYTES = 80;
  */
 const PIECE = 64;
 
+/** The pieces of every list that has never held a message. This array stays empty. */
+const NO_PIECES: number[][] = [];
+
 /**
  * A FIFO queue of the stored messages that one recipient still has to be sent, ordered by offset.
  *
@@ -35,7 +38,7 @@ export class OwedList {
    * The queue's contents, split into chunks. Each chunk holds an offset and a size for each of its
    * messages.
    */
-  #pieces: number[][] = [];
+  #pieces = NO_PIECES;
   /**
    * The index in the first chunk at which the queue begins. Entries before that index have already
    * been removed.
@@ -73,6 +76,7 @@ export class OwedList {
    * order instead.
    */
   push(owed: Owed): void {
+    if (this.#pieces === NO_PIECES) this.#pieces = [];
     const pieces = this.#pieces;
     let last = pieces.length === 0 ? undefined : pieces[pieces.length - 1];
     if (last !== undefined && last[last.length - 2] > owed.offset) return this.insert(owed);

@@ -9,7 +9,7 @@ import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
 import type { WindowEntry } from "../session/window.ts";
-import { liveQueues, type Mark } from "./live_queue.ts";
+import { type Mark, openLiveQueue } from "./live_queue.ts";
 import type { BroadcastLog, Debt } from "./log.ts";
 import { logReaders } from "./log_reader.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
@@ -96,7 +96,7 @@ class RetainedValues implements DeliverySource {
     private readonly deps: RetainedDependencies,
     private readonly context: Context,
   ) {
-    const live = liveQueues.of(session)!;
+    const live = openLiveQueue(session, context);
     live.holdAt(live.mark);
     serving.set(session, this);
     session.outbox.addSource(this);
@@ -107,7 +107,7 @@ class RetainedValues implements DeliverySource {
     const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
     const request: Request = {
       scan: new LatestScan("state", store, wanted, undefined),
-      mark: liveQueues.of(session)!.mark,
+      mark: openLiveQueue(session, this.context).mark,
       wasRetained: undefined,
     };
     this.#requests.push(request);
@@ -122,7 +122,7 @@ class RetainedValues implements DeliverySource {
     if (this.#writing) return;
     if (logReaders.of(session)?.hasSentCopies === false) return session.outbox.park(this);
     if (this.#unlogged.length > 0) return this.#sendUnlogged();
-    const live = liveQueues.of(session)!;
+    const live = openLiveQueue(session, this.context);
     const request = this.#requests.peek();
     if (this.#copies.length === 0) live.holdAt(request?.mark);
     if (request?.wasRetained !== undefined && live.hasSent(request.mark)) {

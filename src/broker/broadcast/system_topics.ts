@@ -83,7 +83,7 @@ export class SystemTopics {
       const grant = session.grant(message);
       if (grant === undefined || !own.some((filter) => matches(filter, topic))) continue;
       if (this.#lastSent.get(topic) !== value) this.#lastSent.delete(topic);
-      liveQueues.of(session)!.offer(message, { ...grant, retainAsPublished: true }, 0);
+      liveQueues.of(session)?.offer(message, { ...grant, retainAsPublished: true }, 0);
     }
   }
 

@@ -7,6 +7,7 @@ import type { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { Reason } from "../refusals/reason.ts";
+import { shrinkOffline } from "./offline_memory.ts";
 import type { SessionRegistry } from "./registry.ts";
 import type { Session } from "../session/session.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
@@ -114,7 +115,7 @@ export class Disconnects {
    */
   detach(session: Session): void {
     session.detach();
-    liveQueues.of(session)!.clear();
+    liveQueues.of(session)?.clear();
     for (const queue of this.deps.queueChannels) queue.connectionEnded(session);
   }
 
@@ -178,6 +179,7 @@ export class Disconnects {
     try {
       if (session.link === undefined && !session.ended) await this.#write(session);
       this.#unwritten.delete(session);
+      shrinkOffline(session);
     } catch (error) {
       this.#refused(session, error);
     } finally {

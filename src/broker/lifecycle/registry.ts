@@ -1,5 +1,5 @@
 import type { Context } from "../context.ts";
-import { LiveQueue, liveQueues } from "../broadcast/live_queue.ts";
+import { openLiveQueue } from "../broadcast/live_queue.ts";
 import { KeyedLocks } from "../locks.ts";
 import { Session } from "../session/session.ts";
 
@@ -32,7 +32,7 @@ export class SessionRegistry {
       user,
       queueBytes: this.context.limits.sessionQueueBytes,
     });
-    liveQueues.set(session, new LiveQueue(session, this.context));
+    openLiveQueue(session, this.context);
     return session;
   }
 

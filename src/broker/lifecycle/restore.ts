@@ -1,8 +1,7 @@
 import { NANOSECONDS_PER_MS } from "../../platform/clock.ts";
-import type { GroupImage, SessionImage, SessionStore } from "../../storage/contract.ts";
+import type { GroupImage, InFlight, SessionImage, SessionStore } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
-import { matches } from "../../topics/filter.ts";
-import { inSlices } from "../../topics/partition.ts";
+import { SubscriptionTree } from "../../topics/tree.ts";
 import type { HandedByGroup } from "../channels/group_handovers.ts";
 import type { Context } from "../context.ts";
 import type { SessionDropCause } from "../counters.ts";
@@ -15,6 +14,7 @@ import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "../share/group.ts";
 import { restoredEntry } from "../session/window.ts";
 import { rangesEnd } from "../../storage/acknowledged_ranges.ts";
+import { shrinkOffline } from "./offline_memory.ts";
 import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
@@ -25,6 +25,7 @@ import { SessionAccess } from "../session/access.ts";
 const MIN_WILL_GRACE_MS = 5_000;
 const MAX_WILL_GRACE_MS = 60_000;
 
+const SESSIONS_A_READ = 500;
 const READ_RECORDS = 512;
 const READ_BYTES = 4 * 1024 * 1024;
 
@@ -34,16 +35,9 @@ const READ_BYTES = 4 * 1024 * 1024;
  */
 const NO_SESSION = "";
 
-interface Restored {
-  readonly session: Session;
-  readonly image: SessionImage;
-  readonly inFlight: ReadonlyMap<Offset, readonly SessionImage["inFlight"][number][]>;
-}
-
 interface RestoredGroup {
   readonly group: ShareGroup;
   readonly image: GroupImage;
-  readonly returned: ReadonlySet<Offset>;
 }
 
 /**
@@ -51,8 +45,13 @@ interface RestoredGroup {
  * at startup, before any listener opens.
  */
 export class Restoration {
-  readonly #sessions = new Map<string, Restored>();
-  readonly #groups: RestoredGroup[] = [];
+  /** The restored sessions, each with the log offset before which it needs no new message. */
+  readonly #sessions = new Map<Session, Offset>();
+  /** The deliveries that were in flight, by log offset. */
+  readonly #inFlight = new Map<Offset, { session: Session; row: InFlight }[]>();
+  readonly #groups = new SubscriptionTree<RestoredGroup>();
+  /** The shared subscriptions to which a message was returned, by log offset. */
+  readonly #returned = new Map<Offset, ShareGroup[]>();
   readonly #channelRows: SessionRow[] = [];
   /**
    * The deliveries that consumer groups had sent to their members and that were still
@@ -69,14 +68,22 @@ export class Restoration {
 
   async load(): Promise<void> {
     const before = this.context.clock.wall();
-    const { sessions, groups } = await this.store.load();
+    let page = await this.store.load({ most: SESSIONS_A_READ });
+    const { groups } = page;
     this.deps.shares.restore(groups);
-    // A session that was connected when the broker was killed counts as offline since this load.
-    for (const image of sessions) this.#restoreSession(image, image.record.awaySince >= before);
+    for (;;) {
+      for (const image of page.sessions) {
+        // A session that was connected when the broker was killed counts as offline since this load.
+        this.#restoreSession(image, image.record.awaySince >= before);
+      }
+      if (page.last === undefined) break;
+      page = await this.store.load({ most: SESSIONS_A_READ, after: page.last });
+    }
     for (const image of groups) {
       const group = this.deps.shares.get(image.name);
       if (group === undefined) continue;
-      this.#groups.push({ group, image, returned: new Set(image.returned) });
+      this.#groups.add(group.filter, group.name, { group, image });
+      for (const offset of new Set(image.returned)) addTo(this.#returned, offset, group);
     }
     await this.#readLog();
     this.handedByGroups = await restoreChannelRows(
@@ -132,17 +139,12 @@ export class Restoration {
     for (const subscription of record.subscriptions) {
       this.deps.joins.record(session, subscription);
     }
-    const inFlight = new Map<Offset, SessionImage["inFlight"][number][]>();
+    shrinkOffline(session);
     for (const row of image.inFlight) {
-      if (row.channel !== undefined) {
-        this.#channelRows.push({ ...row, channel: row.channel, session });
-        continue;
-      }
-      const rows = inFlight.get(row.offset);
-      if (rows === undefined) inFlight.set(row.offset, [row]);
-      else rows.push(row);
+      if (row.channel === undefined) addTo(this.#inFlight, row.offset, { session, row });
+      else this.#channelRows.push({ ...row, channel: row.channel, session });
     }
-    this.#sessions.set(session.clientId, { session, image, inFlight });
+    this.#sessions.set(session, rangesEnd(image.cursor, image.acknowledgedRanges));
   }
 
   // ------------------------------------------------------------------------------------------- log
@@ -170,33 +172,39 @@ export class Restoration {
     }
   }
 
+  /**
+   * Queues a stored message for its subscribers, and returns how many deliveries it still needs.
+   * The work grows with the number of matching subscribers, and not with the number of sessions.
+   */
   #owers(record: StoredRecord): number {
+    const { offset, message } = record;
+    const { onlyFor } = message;
+    const entry = { offset, bytes: recordSize(message) };
+    const sentToSessions = new Set<Session>();
+    const sentByGroups = new Set<string>();
     let owers = 0;
-    const entry = { offset: record.offset, bytes: recordSize(record.message) };
-    const out = new Set<string>();
-    const { onlyFor } = record.message;
-    const concerned = onlyFor === "" ? this.#sessions.values() : [this.#sessions.get(onlyFor)];
-    for (const restored of concerned) {
-      if (restored === undefined) continue;
-      const rows = restored.inFlight.get(record.offset) ?? [];
-      for (const row of rows) {
-        this.#onWire(restored.session, record, row);
-        if (row.group !== "") out.add(row.group);
-        owers++;
-      }
-      if (rows.some(({ group }) => group === "") || !owed(restored, record)) continue;
-      const reader = logReaders.of(restored.session)!;
-      if (record.message.onlyFor === "") reader.restore(entry);
+    for (const { session, row } of this.#inFlight.get(offset) ?? []) {
+      if (onlyFor !== "" && onlyFor !== session.clientId) continue;
+      this.#onWire(session, record, row);
+      if (row.group === "") sentToSessions.add(session);
+      else sentByGroups.add(row.group);
+      owers++;
+    }
+    const concerned = onlyFor === ""
+      ? this.deps.broadcast.subscribers(message.topic)
+      : [this.sessions.registry.get(onlyFor)];
+    for (const session of concerned) {
+      if (session === undefined || sentToSessions.has(session)) continue;
+      if (offset < this.#sessions.get(session)! || !owed(session, record)) continue;
+      const reader = logReaders.of(session)!;
+      if (onlyFor === "") reader.restore(entry);
       else reader.oweCopy(entry);
       owers++;
     }
-    for (const restored of this.#groups) {
-      if (!out.has(restored.group.name) && this.#groupOwed(restored, record)) owers++;
-    }
-    return owers;
+    return owers + this.#queueForGroups(record, entry.bytes, sentByGroups);
   }
 
-  #onWire(session: Session, record: StoredRecord, row: SessionImage["inFlight"][number]): void {
+  #onWire(session: Session, record: StoredRecord, row: InFlight): void {
     const { message } = record;
     const { window } = logReaders.of(session)!;
     const delivery = {
@@ -215,16 +223,24 @@ export class Restoration {
     window.restore(entry, row.group === "" ? undefined : this.deps.shares.heir(row.group));
   }
 
-  #groupOwed({ group, image, returned }: RestoredGroup, { offset, message }: StoredRecord) {
-    const bytes = recordSize(message);
+  /**
+   * Queues a stored message for the shared subscriptions that still need it, and returns their
+   * number.
+   * @param sent the names of the shared subscriptions that have the message in flight
+   */
+  #queueForGroups({ offset, message }: StoredRecord, bytes: number, sent: Set<string>): number {
+    if (this.#groups.isEmpty) return 0;
     const since = this.context.clock.monotonic() - this.#ageMs(message.timestamp);
-    if (returned.has(offset)) group.backlog.giveBack(offset, bytes, since);
-    else if (
-      offset >= image.cursor && message.qos > 0 && message.onlyFor === "" &&
-      matches(group.filter, message.topic)
-    ) group.backlog.owe({ offset, bytes }, since);
-    else return false;
-    return true;
+    const returned = new Set(this.#returned.get(offset)?.filter(({ name }) => !sent.has(name)));
+    for (const group of returned) group.backlog.giveBack(offset, bytes, since);
+    let queued = returned.size;
+    if (message.qos === 0 || message.onlyFor !== "") return queued;
+    this.#groups.match(message.topic, ({ group, image }) => {
+      if (offset < image.cursor || sent.has(group.name) || returned.has(group)) return;
+      group.backlog.owe({ offset, bytes }, since);
+      queued++;
+    });
+    return queued;
   }
 
   #ageMs(timestamp: bigint): number {
@@ -242,7 +258,7 @@ export class Restoration {
   async settle(): Promise<void> {
     const { disconnects } = this.sessions;
     const now = this.context.clock.wall();
-    for (const { session } of this.#sessions.values()) {
+    for (const session of this.#sessions.keys()) {
       const awayMs = Math.max(0, Number((now - session.lifetime.awaySince) / NANOSECONDS_PER_MS));
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       if (session.ended) continue;
@@ -275,7 +291,7 @@ export class Restoration {
    */
   awaitReturns(graceMs: number | undefined): void {
     const { disconnects } = this.sessions;
-    for (const { session } of this.#sessions.values()) {
+    for (const session of this.#sessions.keys()) {
       const { armed, cutByRestart } = session.will;
       if (armed === undefined || !cutByRestart) continue;
       const waitMs = willGraceMs(graceMs, session.lifetime.login?.keepAlive ?? 0);
@@ -326,13 +342,18 @@ function willGraceMs(configuredMs: number | undefined, keepAlive: number): numbe
  * Returns true if a session that is restored at startup still has to receive the given stored
  * message. Messages that were already in flight are handled by the caller.
  */
-function owed({ session, image }: Restored, { offset, message }: StoredRecord): boolean {
-  if (offset < rangesEnd(image.cursor, image.acknowledgedRanges) || message.groupCopy) return false;
+function owed(session: Session, { offset, message }: StoredRecord): boolean {
+  if (message.groupCopy) return false;
   if (message.onlyFor !== "") return message.onlyFor === session.clientId;
   if (message.qos === 0) return false;
-  return image.record.subscriptions.some((subscription) =>
+  return session.subscriptionsFor(message.topic).some((subscription) =>
     subscription.qos > 0 && subscription.logOffset <= offset &&
-    !(subscription.noLocal && message.clientId === session.clientId) &&
-    matches(subscription.filter, message.topic) && inSlices(subscription.partitions, message.topic)
+    !(subscription.noLocal && message.clientId === session.clientId)
   );
+}
+
+function addTo<T>(lists: Map<Offset, T[]>, offset: Offset, item: T): void {
+  const list = lists.get(offset);
+  if (list === undefined) lists.set(offset, [item]);
+  else list.push(item);
 }

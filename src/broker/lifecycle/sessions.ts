@@ -12,6 +12,7 @@ import type { Context } from "../context.ts";
 import { type DisconnectCause, Disconnects } from "./disconnects.ts";
 import { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
+import { openLiveQueue } from "../broadcast/live_queue.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LateWrites } from "./late_writes.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
@@ -290,6 +291,7 @@ export class Sessions {
         if (!sameRules && request.access?.rules.narrows) this.deps.broadcast.forget();
         logIn(session, request);
         noteConnection(session, request, link);
+        openLiveQueue(session, this.context);
         this.#rejoin(session);
         session.outbox.resume(link);
         if (!stored) this.#lateWrites.storeResumed(session, link);

@@ -101,6 +101,6 @@ export class Withdrawals {
  * members. Those members cannot get the messages until this session ends.
  */
 function holdsUpGroup(session: Session): boolean {
-  const handed = logReaders.of(session)?.window.handed() ?? [];
+  const handed = logReaders.of(session)?.openWindow?.handed() ?? [];
   return handed.some(({ group }) => group.size > 1);
 }

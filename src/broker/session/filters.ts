@@ -1,9 +1,11 @@
+import { memory } from "../../platform/memory/account.ts";
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { QoS } from "../../storage/record.ts";
 import { matches } from "../../topics/filter.ts";
 import { inSlices } from "../../topics/partition.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { SessionAccess } from "./access.ts";
+import { PackedSubscriptions, type SubscriptionList } from "./packed_subscriptions.ts";
 
 /**
  * The combined options of all of a session's subscriptions that match one topic. The session gets
@@ -44,19 +46,15 @@ export interface TopicGrants {
  */
 const NO_IDENTIFIERS: readonly number[] = [];
 
-const NO_SUBSCRIPTIONS: ReadonlyMap<string, StoredSubscription> = new Map();
+const NO_SUBSCRIPTIONS: SubscriptionList = new Map();
 
 /**
  * The maximum number of topics whose match result a connected session caches. Publishers tend to
  * repeat topics.
  */
 const CACHED_TOPICS = 1_024;
-
-/**
- * The maximum number of topics for which an offline session caches its matching subscriptions. Each
- * offline session has its own cache, and there may be very many of them. So the limit is small.
- */
-const CACHED_WHILE_OFFLINE = 16;
+/** The same maximum while the process is short of memory. */
+const CACHED_WHILE_SHORT = 16;
 
 /**
  * The largest number of topic filters in a session that are matched by a linear scan. A session
@@ -85,9 +83,9 @@ export class SessionFilters {
   version = 0;
   /**
    * The subscriptions by topic filter. The map is created on first use, because many sessions only
-   * publish.
+   * publish. While the client is offline, the map may be replaced by a smaller form.
    */
-  #subscriptions: Map<string, StoredSubscription> | undefined;
+  #subscriptions: Map<string, StoredSubscription> | PackedSubscriptions | undefined;
   #several: Set<string> | undefined;
   #grants: Map<string, TopicGrants> | undefined;
   /**
@@ -101,8 +99,30 @@ export class SessionFilters {
 
   constructor(private readonly session: { readonly access: SessionAccess | undefined }) {}
 
-  get subscriptions(): ReadonlyMap<string, StoredSubscription> {
+  get subscriptions(): SubscriptionList {
     return this.#subscriptions ?? NO_SUBSCRIPTIONS;
+  }
+
+  /**
+   * Moves the subscriptions to a form that takes less memory and is slower to read. A session with
+   * many filters is left as it is, because the smaller form has no index.
+   */
+  pack(): void {
+    if (this.#subscriptions instanceof Map && this.#subscriptions.size > 0 && !this.#tree) {
+      this.#subscriptions = new PackedSubscriptions(this.#subscriptions);
+    }
+  }
+
+  /** Undoes `pack`. */
+  unpack(): void {
+    if (this.#subscriptions !== undefined) this.#asMap();
+  }
+
+  #asMap(): Map<string, StoredSubscription> {
+    if (this.#subscriptions instanceof Map) return this.#subscriptions;
+    return this.#subscriptions = new Map(
+      this.subscriptions.values().map((each) => [each.filter, each]),
+    );
   }
 
   /**
@@ -116,7 +136,7 @@ export class SessionFilters {
       this.partitioned++;
       this.slices += subscription.partitions.indices.length;
     }
-    (this.#subscriptions ??= new Map()).set(filter, subscription);
+    this.#asMap().set(filter, subscription);
     if (several) (this.#several ??= new Set()).add(filter);
     this.#tree?.add(filter, filter, filter);
     if (this.#tree === undefined && this.subscriptions.size > SCANNED_FILTERS) this.#buildTree();
@@ -131,7 +151,7 @@ export class SessionFilters {
   /** Removes a subscription. Returns false if the session did not have it. */
   remove(filter: string): boolean {
     this.#forgetSlice(filter);
-    if (!this.#subscriptions?.delete(filter)) return false;
+    if (!this.#asMap().delete(filter)) return false;
     this.#several?.delete(filter);
     this.#tree?.remove(filter, filter);
     this.changed();
@@ -158,20 +178,25 @@ export class SessionFilters {
 
   /**
    * Returns the delivery options for `topic`, such as the QoS, merged from all matching
-   * subscriptions. The result is cached. The cache is kept smaller while the client is `offline`.
+   * subscriptions. The result is cached unless the client is `offline`, because there may be very
+   * many offline sessions.
    */
   grants(topic: string, offline: boolean): TopicGrants {
+    if (offline) return this.#computeGrants(topic);
     const known = this.#grants ??= new Map();
     let grants = known.get(topic);
     if (grants === undefined) {
-      if (known.size >= (offline ? CACHED_WHILE_OFFLINE : CACHED_TOPICS)) known.clear();
-      const matching = this.#narrowedAway(topic) ? [] : this.#matching(topic);
-      const others = this.#combine(matching, false);
-      const alike = matching.every(({ noLocal }) => !noLocal);
-      grants = { others, own: alike ? others : this.#combine(matching, true) };
-      known.set(topic, grants);
+      if (known.size >= (memory.short ? CACHED_WHILE_SHORT : CACHED_TOPICS)) known.clear();
+      known.set(topic, grants = this.#computeGrants(topic));
     }
     return grants;
+  }
+
+  #computeGrants(topic: string): TopicGrants {
+    const matching = this.#narrowedAway(topic) ? [] : this.matching(topic);
+    const others = this.#combine(matching, false);
+    const alike = matching.every(({ noLocal }) => !noLocal);
+    return { others, own: alike ? others : this.#combine(matching, true) };
   }
 
   /**
@@ -188,13 +213,15 @@ export class SessionFilters {
    * Returns the subscriptions whose filter matches `topic`. A subscription can ask for only a share
    * of its topics, selected by topic hash. It is then included only if `topic` is in that share.
    */
-  #matching(topic: string): StoredSubscription[] {
+  matching(topic: string): StoredSubscription[] {
     const matching: StoredSubscription[] = [];
     const take = (subscription: StoredSubscription) => {
       if (inSlices(subscription.partitions, topic)) matching.push(subscription);
     };
     if (this.#tree !== undefined) {
       this.#tree.match(topic, (filter) => take(this.subscriptions.get(filter)!));
+    } else if (this.#subscriptions instanceof PackedSubscriptions) {
+      this.#subscriptions.match(topic, take);
     } else {
       for (const subscription of this.subscriptions.values()) {
         if (matches(subscription.filter, topic)) take(subscription);

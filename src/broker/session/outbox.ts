@@ -49,7 +49,11 @@ export class Outbox implements Taker {
   #waitingBytes = 0;
   #sent = 0;
   #answers = 0;
-  readonly #sources = new Set<DeliverySource>();
+  /**
+   * All message sources of the session. An offline session with a single source holds that source
+   * without a set, to save memory. Read the sources with `#allSources`.
+   */
+  #sources: Set<DeliverySource> | DeliverySource | undefined;
   /**
    * The message sources (such as channel readers) that have messages to send. The set is created on
    * first use, because most sessions are idle.
@@ -62,7 +66,7 @@ export class Outbox implements Taker {
    * Unacknowledged deliveries from an earlier connection that wait to be resent on the current
    * connection. They are in reverse order, so `pop` returns the oldest.
    */
-  #resends: WindowEntry[] = [];
+  #resends: WindowEntry[] | undefined;
   #pumping: DeliverySource | undefined;
   /**
    * True if the message source whose turn it is had to stop, because the in-flight window or the
@@ -142,7 +146,7 @@ export class Outbox implements Taker {
    */
   permissionsChanged(): void {
     if (this.#link === undefined) return;
-    for (const source of this.#sources) {
+    for (const source of this.#allSources()) {
       source.permissionsChanged?.();
       (this.#waiting ??= new Set()).add(source);
     }
@@ -152,11 +156,24 @@ export class Outbox implements Taker {
   // ------------------------------------------------------------------------------------ sources
 
   addSource(source: DeliverySource): void {
-    this.#sources.add(source);
+    if (this.#sources === undefined) this.#sources = source;
+    else this.#sourceSet().add(source);
+  }
+
+  #sourceSet(): Set<DeliverySource> {
+    return this.#sources instanceof Set
+      ? this.#sources
+      : this.#sources = new Set(this.#allSources());
+  }
+
+  #allSources(): Iterable<DeliverySource> {
+    return this.#sources instanceof Set ? this.#sources : this.#sources ? [this.#sources] : [];
   }
 
   removeSource(source: DeliverySource): void {
-    this.#sources.delete(source);
+    const sources = this.#sourceSet();
+    sources.delete(source);
+    if (this.#link === undefined && sources.size <= 1) [this.#sources] = sources;
     this.#waiting?.delete(source);
   }
 
@@ -195,7 +212,7 @@ export class Outbox implements Taker {
     this.#waiting = new Set();
     let unfinished = false;
     for (const source of waiting) {
-      if (!this.#sources.has(source)) continue;
+      if (!this.#sourceSet().has(source)) continue;
       this.#pumping = source;
       this.#roomRefused = false;
       try {
@@ -240,7 +257,7 @@ export class Outbox implements Taker {
    * Until then, channels send no new messages, not even at QoS 0. That keeps the messages in order.
    */
   resent(): boolean {
-    const resent = this.#resends.length === 0;
+    const resent = !this.#resends?.length;
     if (!resent) this.#roomRefused = true;
     return resent;
   }
@@ -328,7 +345,7 @@ export class Outbox implements Taker {
       if (!this.window.mayResend) {
         // The entry was prepared for an earlier connection that had a larger Receive Maximum.
         entry.state = "sent";
-        this.#resends.unshift(entry);
+        (this.#resends ??= []).unshift(entry);
         return true;
       }
       if (this.#link.deliver(entry.delivery, entry.packetId, entry.dup)) this.window.sent(entry);
@@ -345,7 +362,7 @@ export class Outbox implements Taker {
    */
   sendWithheld(entry: WindowEntry): void {
     this.window.readmit(entry);
-    this.#resends.unshift(entry);
+    (this.#resends ??= []).unshift(entry);
     this.#resendSome();
   }
 
@@ -459,7 +476,7 @@ export class Outbox implements Taker {
     }
     this.#resends.reverse();
     this.#resendSome();
-    for (const source of this.#sources) (this.#waiting ??= new Set()).add(source);
+    for (const source of this.#allSources()) (this.#waiting ??= new Set()).add(source);
     this.#schedulePump();
   }
 
@@ -468,7 +485,7 @@ export class Outbox implements Taker {
    * Receive Maximum is reached.
    */
   #resendSome(): void {
-    while (this.#resends.length > 0 && this.#link !== undefined && this.window.mayResend) {
+    while (this.#resends?.length && this.#link !== undefined && this.window.mayResend) {
       const entry = this.#resends.pop()!;
       if (this.window.get(entry.packetId) !== entry) continue;
       if (this.#link.deliver(entry.delivery, entry.packetId, entry.dup)) {
@@ -495,7 +512,7 @@ export class Outbox implements Taker {
       if (entry.qos === 2 && entry.dup) this.#release(entry);
       else this.window.remove(entry);
     }
-    this.#resends = this.#resends.filter((entry) => entry.source !== source);
+    this.#resends = this.#resends?.filter((entry) => entry.source !== source);
   }
 
   #release(entry: WindowEntry): void {
@@ -525,12 +542,12 @@ export class Outbox implements Taker {
    */
   detach(): void {
     this.#link = undefined;
-    this.#resends = [];
+    this.#resends = undefined;
     this.#waiting = undefined;
     this.window.detach();
     for (const entry of this.window.entries()) {
       if (entry.source.takesBack?.(entry)) this.window.remove(entry);
     }
-    for (const source of this.#sources) source.detached?.();
+    for (const source of this.#allSources()) source.detached?.();
   }
 }

@@ -5,6 +5,7 @@ import { SessionFilters, type SubscriptionGrant, type TopicGrants } from "./filt
 import { Lifetime } from "./lifetime.ts";
 import type { ClientLink } from "./link.ts";
 import { Outbox } from "./outbox.ts";
+import type { SubscriptionList } from "./packed_subscriptions.ts";
 import { SessionWill } from "./will.ts";
 import { emptySlots } from "./slot.ts";
 
@@ -72,8 +73,18 @@ export class Session {
   /**
    * The session's subscriptions by topic filter. Only `subscribe` and `unsubscribe` change them.
    */
-  get subscriptions(): ReadonlyMap<string, StoredSubscription> {
+  get subscriptions(): SubscriptionList {
     return this.#filters.subscriptions;
+  }
+
+  /** Returns the subscriptions that select `topic`. The ACL is not checked. */
+  subscriptionsFor(topic: string): StoredSubscription[] {
+    return this.#filters.matching(topic);
+  }
+
+  /** Reduces the memory of the subscriptions until the client connects again. */
+  packSubscriptions(): void {
+    this.#filters.pack();
   }
 
   /**
@@ -153,6 +164,7 @@ export class Session {
   identify(user: string, access: SessionAccess | undefined): void {
     this.#user = user;
     this.#access = access;
+    this.#filters.unpack();
     this.#filters.forget();
   }
 

@@ -178,6 +178,14 @@ export interface SubscriptionChange {
   readonly end: readonly string[];
 }
 
+/** A part of the stored sessions, in the database's order of client ids. */
+export interface SessionPage {
+  /** The maximum number of sessions. */
+  readonly most: number;
+  /** The client id after which the page begins. It is absent for the first page. */
+  readonly after?: string;
+}
+
 /**
  * Stores MQTT sessions. The setting `broker.session.storage` chooses the storage provider for them.
  */
@@ -185,8 +193,13 @@ export interface SessionStore {
   /**
    * Loads all sessions and shared subscription groups, and repairs any state that a crash left
    * incomplete. Call it once, after the storage has been opened.
+   *
+   * With `page`, a database returns only some sessions, so that a start needs little memory. Call
+   * again until the result has no `last`. Only the first page repairs state and has the groups.
    */
-  load(): Promise<{
+  load(page?: SessionPage): Promise<{
+    /** The value of `after` for the next page. It is absent if there are no more sessions. */
+    readonly last?: string;
     readonly sessions: readonly SessionImage[];
     readonly groups: readonly GroupImage[];
   }>;

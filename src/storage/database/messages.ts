@@ -5,6 +5,7 @@ import type {
   Hold,
   InFlight,
   Position,
+  SessionPage,
   SessionRecord,
   SubscriptionChange,
   WindowChange,
@@ -132,6 +133,7 @@ export type Write =
   | { readonly op: "changeWindow"; readonly change: WindowChange; readonly now: Nanoseconds }
   | {
     readonly op: "loadSessions";
+    readonly page?: SessionPage;
     readonly now: Nanoseconds;
     /**
      * True if loading the sessions is being retried because the disk was full. Loading normally

@@ -3,7 +3,7 @@ import {
   DiskFull,
   type GroupImage,
   type Priority,
-  type SessionImage,
+  type SessionPage,
   sessionReader,
   type SessionRecord,
   type SessionStore,
@@ -28,10 +28,8 @@ export class DatabaseSessions implements SessionStore {
     private readonly broadcastLog: DatabaseAppend | undefined,
   ) {}
 
-  async load(): Promise<
-    { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] }
-  > {
-    const request = { op: "loadSessions", now: this.clock.wall() } as const;
+  async load(page?: SessionPage): ReturnType<SessionStore["load"]> {
+    const request = { op: "loadSessions", now: this.clock.wall(), page } as const;
     const loaded = await this.writes.write<LoadedSessions>("maintenance", request).catch(
       (error) => {
         if (!(error instanceof DiskFull)) throw error;
@@ -39,11 +37,12 @@ export class DatabaseSessions implements SessionStore {
       },
     );
     const cursors = this.broadcastLog?.positions;
-    cursors?.clear();
+    if (page?.after === undefined) cursors?.clear();
     for (const { record, cursor } of loaded.sessions) {
       cursors?.set(sessionReader(record.clientId), cursor);
     }
-    return loaded;
+    if (loaded.sessions.length !== page?.most) return loaded;
+    return { ...loaded, last: loaded.sessions.at(-1)!.record.clientId };
   }
 
   async begin(

@@ -1,9 +1,9 @@
 import { readRanges } from "../../acknowledged_ranges.ts";
-import { BROADCAST_LOG } from "../../contract.ts";
+import { BROADCAST_LOG, type SessionPage } from "../../contract.ts";
 import type { LoadedSessions } from "../../database/messages.ts";
 import { parseWill, storedLogin } from "../../database/session_text.ts";
 import { IN_BROADCAST_LOG, readOrigin } from "../../in_flight.ts";
-import { Raised, type Rows } from "../statement.ts";
+import { Raised, type Rows, type Statement } from "../statement.ts";
 import type { Plan } from "./plan.ts";
 
 const LOG = `channel = '${BROADCAST_LOG}'`;
@@ -24,37 +24,55 @@ const noSession = (client: string) =>
  * @param diskFull if true, that disconnect time is not stored, because an UPDATE needs space. The
  *   next startup then assigns a new disconnect time.
  */
-export function planLoad(now: bigint, diskFull: boolean): Plan {
+export function planLoad(now: bigint, diskFull: boolean, page?: SessionPage): Plan {
+  const isFirst = page?.after === undefined;
+  const bounds = [page?.after ?? "", page?.most ?? null];
+  const clients = "SELECT client FROM sessions WHERE client > $1 ORDER BY client LIMIT $2";
+  const inPage = `client > $1 AND client <= (SELECT max(client) FROM (${clients}) page)`;
   return {
     statements: [
-      [`DELETE FROM sessions t WHERE NOT EXISTS ${cursor("")}`],
-      [`DELETE FROM positions WHERE ${LOG} AND reader ^@ 'mqtt:' AND ${
-        noSession("substr(reader, 6)")
-      }`],
-      [`DELETE FROM session_inflight t WHERE ${noSession("t.client")}`],
-      [`DELETE FROM saguin_subscriptions t WHERE ${noSession("t.client")}`],
+      ...isFirst ? repairs(now, diskFull) : [],
       [
-        "UPDATE sessions SET away_since = $1 WHERE away_since = 0 AND $2 = 0",
-        now,
-        diskFull ? 1 : 0,
+        `SELECT client, expiry, away_since, "window", will, will_due, login, c.*
+        FROM sessions t, LATERAL ${cursor('"offset", beyond')} c WHERE ${inPage} ORDER BY client`,
+        ...bounds,
       ],
-      [`SELECT saguin_raise('${Raised.Refused}', format(
-          'session "%s" has message %s in flight, which the broadcast log never held', client, "offset"))
-        FROM session_inflight WHERE ${IN_BROADCAST_LOG}
-          AND "offset" >= (SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`],
-      [`DELETE FROM session_inflight t WHERE share_group IS NULL AND "offset" < ${
-        cursor('"offset"')
-      }
-        OR ${IN_BROADCAST_LOG} AND (SELECT 1 FROM records WHERE ${LOG} AND "offset" = t.offset) IS NULL`],
-      [`SELECT client, expiry, away_since, "window", will, will_due, login, c.*
-        FROM sessions t, LATERAL ${cursor('"offset", beyond')} c ORDER BY client`],
-      ["SELECT client, filter, options FROM saguin_subscriptions ORDER BY place"],
-      [`SELECT client, packet, "offset", qos, state, coalesce(share_group, '') FROM session_inflight ORDER BY 3, 2`],
+      [
+        `SELECT client, filter, options FROM saguin_subscriptions WHERE ${inPage} ORDER BY place`,
+        ...bounds,
+      ],
+      [
+        `SELECT client, packet, "offset", qos, state, coalesce(share_group, '') FROM session_inflight
+        WHERE ${inPage} ORDER BY 3, 2`,
+        ...bounds,
+      ],
       [`SELECT name, cursor, ARRAY(SELECT "offset" FROM share_returned WHERE share_group = name ORDER BY 1)
-        FROM share_groups ORDER BY name`],
+        FROM share_groups WHERE ${isFirst} ORDER BY name`],
     ],
     value: (results) => loaded(results.slice(-4), now),
   };
+}
+
+function repairs(now: bigint, diskFull: boolean): Statement[] {
+  return [
+    [`DELETE FROM sessions t WHERE NOT EXISTS ${cursor("")}`],
+    [`DELETE FROM positions WHERE ${LOG} AND reader ^@ 'mqtt:' AND ${
+      noSession("substr(reader, 6)")
+    }`],
+    [`DELETE FROM session_inflight t WHERE ${noSession("t.client")}`],
+    [`DELETE FROM saguin_subscriptions t WHERE ${noSession("t.client")}`],
+    [
+      "UPDATE sessions SET away_since = $1 WHERE away_since = 0 AND $2 = 0",
+      now,
+      diskFull ? 1 : 0,
+    ],
+    [`SELECT saguin_raise('${Raised.Refused}', format(
+          'session "%s" has message %s in flight, which the broadcast log never held', client, "offset"))
+        FROM session_inflight WHERE ${IN_BROADCAST_LOG}
+          AND "offset" >= (SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`],
+    [`DELETE FROM session_inflight t WHERE share_group IS NULL AND "offset" < ${cursor('"offset"')}
+        OR ${IN_BROADCAST_LOG} AND (SELECT 1 FROM records WHERE ${LOG} AND "offset" = t.offset) IS NULL`],
+  ];
 }
 
 function loaded([sessions, subscriptions, inFlight, groups]: Rows[], now: bigint): LoadedSessions {

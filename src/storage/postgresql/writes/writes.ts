@@ -68,7 +68,7 @@ export function planWrite(
     case "amqp":
       return planAmqp(write.write, hasRoom);
     case "loadSessions":
-      return planLoad(write.now, write.diskFull === true);
+      return planLoad(write.now, write.diskFull === true, write.page);
     case "beginSession":
     case "saveSession":
     case "resubscribe":

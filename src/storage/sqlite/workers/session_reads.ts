@@ -6,6 +6,7 @@ import {
   BROADCAST_LOG,
   type GroupImage,
   type InFlight,
+  type SessionPage,
   type SessionRecord,
 } from "../../contract.ts";
 import type { LoadedSessions } from "../../database/messages.ts";
@@ -21,39 +22,31 @@ import { SubscriptionRows } from "./subscription_rows.ts";
 export function storedSessions(
   database: DatabaseSync,
   subscriptions = new SubscriptionRows(database),
+  page?: SessionPage,
 ): LoadedSessions {
-  return { sessions: sessionsOf(database, subscriptions), groups: groupsOf(database) };
+  return {
+    sessions: sessionsOf(database, subscriptions, page),
+    groups: page?.after === undefined ? groupsOf(database) : [],
+  };
 }
 
 function sessionsOf(
   database: DatabaseSync,
   subscriptions: SubscriptionRows,
+  page: SessionPage | undefined,
 ): LoadedSessions["sessions"] {
-  const inFlight = new Map<string, InFlight[]>();
-  const rows = database.prepare(
-    "SELECT client, packet, offset, qos, state, share_group FROM session_inflight " +
-      "ORDER BY client, offset, packet",
+  const inFlight = database.prepare(
+    "SELECT packet, offset, qos, state, share_group FROM session_inflight WHERE client = ? " +
+      "ORDER BY offset, packet",
   );
-  for (const row of rows.iterate()) {
-    const client = row.client as string;
-    let list = inFlight.get(client);
-    if (list === undefined) inFlight.set(client, list = []);
-    list.push({
-      packetId: row.packet as number,
-      offset: exact(row.offset),
-      qos: row.qos as 1 | 2,
-      state: row.state as InFlight["state"],
-      ...readOrigin(row.share_group as string | null ?? ""),
-    });
-  }
   const select = database.prepare(
     "SELECT client, sessions.expiry AS expiry, away_since, window, will, " +
-      "will_due, login, offset, beyond FROM sessions JOIN positions " +
-      "ON channel = ? AND reader = 'mqtt:' || client",
+      "will_due, login, offset, beyond FROM sessions CROSS JOIN positions " +
+      "ON channel = ? AND reader = 'mqtt:' || client WHERE client > ? ORDER BY client LIMIT ?",
   );
   select.setReadBigInts(true);
   const sessions: LoadedSessions["sessions"] = [];
-  for (const row of select.iterate(BROADCAST_LOG)) {
+  for (const row of select.iterate(BROADCAST_LOG, page?.after ?? "", page?.most ?? -1)) {
     const clientId = row.client as string;
     const record: SessionRecord = {
       clientId,
@@ -69,7 +62,13 @@ function sessionsOf(
       record,
       cursor: exact(row.offset),
       ...readRanges(row.beyond),
-      inFlight: inFlight.get(clientId) ?? [],
+      inFlight: inFlight.all(clientId).map((row) => ({
+        packetId: row.packet as number,
+        offset: exact(row.offset),
+        qos: row.qos as 1 | 2,
+        state: row.state as InFlight["state"],
+        ...readOrigin(row.share_group as string | null ?? ""),
+      })),
     });
   }
   return sessions;

@@ -104,7 +104,7 @@ export class SessionWrites {
       case "changeWindow":
         return this.#change(write.change, write.now);
       case "loadSessions":
-        return this.#load(write.now);
+        return this.#load(write);
       default:
         throw new Error(`unknown write ${JSON.stringify(write)}`);
     }
@@ -260,7 +260,12 @@ export class SessionWrites {
    * Loads the stored sessions at startup. First deletes the inconsistent rows that a crash or a
    * move to another storage provider left behind.
    */
-  #load(now: bigint): LoadedSessions {
+  #load({ now, page }: Extract<SessionWrite, { op: "loadSessions" }>): LoadedSessions {
+    if (page?.after === undefined) this.#repair(now);
+    return storedSessions(this.database, this.#subscriptions, page);
+  }
+
+  #repair(now: bigint): void {
     const log = this.channels.named(BROADCAST_LOG);
     const run = (sql: string, ...values: (string | bigint | number)[]) =>
       this.database.prepare(sql).run(...values);
@@ -283,7 +288,6 @@ export class SessionWrites {
         "(SELECT offset FROM positions WHERE channel = ?1 AND reader = 'mqtt:' || client))",
       BROADCAST_LOG,
     );
-    return storedSessions(this.database, this.#subscriptions);
   }
 
   #refuseImpossible(logNext: Offset | undefined): void {

@@ -1,0 +1,73 @@
+import type { StoredSubscription } from "../../storage/contract.ts";
+import { matches } from "../../topics/filter.ts";
+
+/** The methods with which other modules read a session's subscriptions, by topic filter. */
+export interface SubscriptionList {
+  readonly size: number;
+  has(filter: string): boolean;
+  get(filter: string): StoredSubscription | undefined;
+  keys(): IteratorObject<string>;
+  values(): IteratorObject<StoredSubscription>;
+}
+
+/** The character between the filters of a packed list. MQTT forbids it in a topic filter. */
+const SEPARATOR = "\0";
+
+/** The options that were packed last. Devices of one fleet usually subscribe with equal options. */
+let lastOptions: StoredSubscription | undefined;
+
+/**
+ * Holds the few subscriptions of an offline session in little memory. The filters are one string,
+ * and subscriptions with equal options share one object. Each read creates new objects.
+ */
+export class PackedSubscriptions implements SubscriptionList {
+  readonly size: number;
+  readonly #filters: string;
+  /** The options of each filter, or one object if all filters have equal options. */
+  readonly #options: StoredSubscription | StoredSubscription[];
+
+  /** @param subscriptions a list with at least one subscription */
+  constructor(subscriptions: SubscriptionList) {
+    const all = [...subscriptions.values()];
+    this.size = all.length;
+    this.#filters = all.map(({ filter }) => filter).join(SEPARATOR);
+    const options = all.map((each) =>
+      lastOptions && haveEqualOptions(each, lastOptions) ? lastOptions : lastOptions = each
+    );
+    this.#options = options.every((each) => each === options[0]) ? options[0] : options;
+  }
+
+  has(filter: string): boolean {
+    return this.#filters.split(SEPARATOR).includes(filter);
+  }
+
+  get(filter: string): StoredSubscription | undefined {
+    const index = this.#filters.split(SEPARATOR).indexOf(filter);
+    return index < 0 ? undefined : this.#at(filter, index);
+  }
+
+  keys(): IteratorObject<string> {
+    return this.#filters.split(SEPARATOR).values();
+  }
+
+  values(): IteratorObject<StoredSubscription> {
+    return this.#filters.split(SEPARATOR).map((filter, index) => this.#at(filter, index)).values();
+  }
+
+  /** Calls `visit` for each subscription whose filter matches `topic`. */
+  match(topic: string, visit: (subscription: StoredSubscription) => void): void {
+    this.#filters.split(SEPARATOR).forEach((filter, index) => {
+      if (matches(filter, topic)) visit(this.#at(filter, index));
+    });
+  }
+
+  #at(filter: string, index: number): StoredSubscription {
+    return { ...Array.isArray(this.#options) ? this.#options[index] : this.#options, filter };
+  }
+}
+
+function haveEqualOptions(a: StoredSubscription, b: StoredSubscription): boolean {
+  return a.qos === b.qos && a.logOffset === b.logOffset && a.noLocal === b.noLocal &&
+    a.retainAsPublished === b.retainAsPublished && a.retainHandling === b.retainHandling &&
+    a.identifier === b.identifier && a.partitions === b.partitions;
+}
