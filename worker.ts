@@ -5,7 +5,6 @@
  */
 import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
 import { BACKUP_WORKER } from "./src/storage/backup/names.ts";
-import { DOCUMENT_WORKER } from "./src/config/worker_name.ts";
 import { TRIM_WORKER } from "./src/platform/memory/worker_name.ts";
 
 const role = (globalThis as { readonly name?: string }).name ?? "";
@@ -27,10 +26,4 @@ if (isStorageWorker(role)) {
 } else if (role === TRIM_WORKER) {
   (globalThis as unknown as Worker).postMessage(undefined);
   close();
-} else if (role === DOCUMENT_WORKER) {
-  const scope = globalThis as unknown as Worker;
-  scope.onmessage = async ({ data }) => {
-    const { answerDocument } = await import("./src/config/document_worker.ts");
-    scope.postMessage(answerDocument(data));
-  };
 }

@@ -35,13 +35,12 @@ export function loadCredentials(
 
 /**
  * Reads the password and ACL files as a generator, so that the caller can yield to the event loop
- * between steps. If `spawn` is given, a large ACL file is parsed in a worker thread.
+ * between steps.
  */
 export function* loadingCredentials(
   configuration: Configuration,
   readFile: ReadFile,
   findings: Findings,
-  spawn?: () => Worker,
 ): Steps<Credentials> {
   const { mqtt, amqp, operations, files } = configuration;
   const listeners = [...mqtt.listeners, ...amqp?.listeners ?? []];
@@ -60,7 +59,7 @@ export function* loadingCredentials(
   return {
     listeners: new Map(mqtt.listeners.map(access)),
     amqpListeners: new Map(amqp?.listeners.map(access)),
-    acl: yield* readPermissions(configuration, readFile, findings, spawn),
+    acl: yield* readPermissions(configuration, readFile, findings),
     operators: loadOperators(operations, files, readFile, findings),
   };
 }
@@ -105,13 +104,12 @@ function* readPermissions(
   configuration: Configuration,
   readFile: ReadFile,
   findings: Findings,
-  spawn: (() => Worker) | undefined,
 ): Steps<Acl | undefined> {
   const path = configuration.mqtt.aclFile;
   if (path === undefined) return undefined;
   const bytes = configuration.files.read(path, readFile, findings);
   if (bytes === undefined) return undefined;
-  const document = yield* readingAcl(bytes, path, configuration, findings, spawn);
+  const document = yield* readingAcl(bytes, path, configuration, findings);
   const acl = yield* Acl.compile(document, configuration);
   const unprovided = configuration.mqtt.listeners
     .filter((listener) =>

@@ -5,19 +5,15 @@ import { Pace } from "./pace.ts";
  * Long-running work, written as a generator so that it can be paused. The broker pauses it
  * regularly to serve clients; a command-line tool does not.
  *
- * The generator yields undefined to allow a pause. It yields a promise to wait for that promise.
+ * The generator yields undefined to allow a pause.
  */
-export type Steps<T> = Generator<Promise<unknown> | void, T, void>;
+export type Steps<T> = Generator<void, T, void>;
 
-/**
- * Runs the work synchronously to its end.
- * @throws TypeError if the work yields a promise
- */
+/** Runs the work synchronously to its end. */
 export function atOnce<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
-    if (step.value !== undefined) throw new TypeError("work that waits cannot be run at once");
   }
 }
 
@@ -27,13 +23,7 @@ export async function inSlices<T>(steps: Steps<T>): Promise<T> {
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
-    const pause = step.value ?? pace.yieldIfDue();
+    const pause = pace.yieldIfDue();
     if (pause !== undefined) await pause;
   }
-}
-
-export function* waitFor<T>(promise: Promise<T>): Steps<T> {
-  let value!: T;
-  yield promise.then((resolved) => value = resolved);
-  return value;
 }

@@ -15,7 +15,6 @@ import type { Identify } from "../mqtt/handshake.ts";
 import type { Log } from "../platform/log.ts";
 import type { PreparedReload } from "./reload.ts";
 import { inSlices } from "../platform/steps.ts";
-import { DOCUMENT_WORKER } from "../config/worker_name.ts";
 import { type Lapse, lapseOf, LOGIN_REQUIRED, passwordMark, USER_REMOVED } from "../auth/login.ts";
 import type { Login } from "../storage/contract.ts";
 import type { MqttListener } from "../mqtt/listeners/listener.ts";
@@ -144,7 +143,6 @@ export class Identities {
    */
   async reread(
     next: Configuration,
-    spawn: (name: string) => Worker,
     enforce: PreparedReload["enforce"],
   ): Promise<PreparedReload> {
     const findings = new Findings();
@@ -153,7 +151,6 @@ export class Identities {
         next,
         DEFAULT_LOAD_OPTIONS.readFile,
         findings,
-        () => spawn(DOCUMENT_WORKER),
       ),
     );
     if (!findings.empty) throw new Error(inOneLine(findings.report(this.configuration.file)));

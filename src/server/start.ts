@@ -122,7 +122,7 @@ export async function startBroker(
     // The channels are applied before the permissions, which may name them.
     reloadChannels(() => broker),
     reloadIngest(() => broker, () => ingest, (service) => ingest = service),
-    (_now, next) => identities.reread(next, spawn, () => broker.withdrawals.review()),
+    (_now, next) => identities.reread(next, () => broker.withdrawals.review()),
     ...amqp === undefined ? [] : [() => amqp.reread()],
     () => ({ apply() {}, report: () => certificates.warn() }),
     reloadLogLevel(lines, configuration),

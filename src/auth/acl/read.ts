@@ -1,6 +1,6 @@
 /** Parses and validates an ACL file, and reports all its errors in one run. */
 import type { Configuration } from "../../config/configuration.ts";
-import type { DocumentNode, MapEntry } from "../../config/document.ts";
+import { type DocumentNode, type MapEntry, readingDocument } from "../../config/document.ts";
 import { at, type Findings, quoted } from "../../config/finding.ts";
 import { read as readValue } from "../../config/kinds.ts";
 import type { Key } from "../../config/table/key.ts";
@@ -11,7 +11,6 @@ import type { AclDocument, Assignments, Role, Rule, UserEntry } from "./document
 import { below, entriesOf, fieldsOf, refuseForm, suggestion, textOf, textsOf } from "./nodes.ts";
 import { LONGEST_PATTERN, Pattern, ties } from "./pattern.ts";
 import { RuleReader } from "./read_rule.ts";
-import { readDocumentAside } from "../../config/document_worker.ts";
 import { atOnce, type Steps } from "../../platform/steps.ts";
 import { isTemplate } from "./substitution.ts";
 
@@ -75,16 +74,15 @@ export function readAcl(
 
 /**
  * Parses and validates an ACL file as a generator, so that the caller can yield to the event loop
- * between steps. If `spawn` is given, a large file is parsed in a worker thread.
+ * between steps.
  */
 export function* readingAcl(
   bytes: Uint8Array,
   file: string,
   aclContext: AclContext,
   findings: Findings,
-  spawn?: () => Worker,
 ): Steps<AclDocument> {
-  const root = yield* readDocumentAside({ bytes, file }, findings, spawn);
+  const root = yield* readingDocument(bytes, file, findings);
   return yield* new AclReader(file, aclContext, findings).read(root);
 }
 
