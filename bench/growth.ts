@@ -4,8 +4,8 @@
  *
  *     bench/growth.ts [--only records,values] [--provider sqlite] [--smoke]
  *
- * It fails when a job costs more than three times what it cost at the smallest size. No absolute time is
- * judged. `--smoke` is the short form, with two smaller sizes.
+ * It fails when a job costs more than three times what it cost at the smallest size. The only absolute time
+ * that is judged is a start with 10,000 sessions and 100,000 waiting messages. `--smoke` is the short form, with two smaller sizes.
  */
 import { parseArgs } from "node:util";
 import {
@@ -16,11 +16,24 @@ import {
 } from "../tests/support/broker_process.ts";
 import { sleep } from "../tests/support/wait.ts";
 import { connections, filters, users, vehicles } from "./growth/clients.ts";
+import { sleepers, tables } from "./growth/pairs.ts";
 import { type Measure, type ProviderKind, type Scene, stopAndStart } from "./growth/scene.ts";
 import { channels, jobs, messages, records, values } from "./growth/stored.ts";
 import { whole } from "./support/measure.ts";
 
-const SCENES = [vehicles, connections, records, values, filters, jobs, messages, users, channels];
+const SCENES = [
+  vehicles,
+  connections,
+  records,
+  values,
+  filters,
+  jobs,
+  messages,
+  users,
+  channels,
+  sleepers,
+  tables,
+];
 const LIMITS = "max_connect_rate: none\nmax_connections: 12000\nmax_subscriptions: 12000";
 
 const MOST_GROWTH = 3;
