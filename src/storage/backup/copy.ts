@@ -49,6 +49,9 @@ export async function backUp(
 ): Promise<CopySummary> {
   sourceDatabase(source);
   freeForDatabase(target);
+  if (target.endsWith(PARTIAL)) {
+    throw refusal(`${PARTIAL} marks an unfinished copy; name another file`);
+  }
   const real = Deno.realPathSync(source);
   const wanted = `${Deno.realPathSync(dirname(target))}/${target.split("/").at(-1)}`;
   if ([...BESIDE_DATABASE, ".lock", ".disk-reserve"].some((side) => real + side === wanted)) {
