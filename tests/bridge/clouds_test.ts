@@ -1,26 +1,11 @@
 /** What the clouds and the networks in front of them demand: their topics, ALPN, a proxy and a plain CONNECT. */
 import assert from "node:assert/strict";
-import { connect, createServer, type Server, type Socket } from "node:net";
+import { createServer } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
-import { freePort } from "../support/ports.ts";
-import { ScriptedPeer } from "./peers.ts";
+import { listening, relay, ScriptedPeer } from "./peers.ts";
 import { Ear, publish, rule, Site, to } from "./sites.ts";
-
-function relay(near: Socket, port: number): void {
-  const far = connect(port, "127.0.0.1");
-  for (const [from, into] of [[near, far], [far, near]]) {
-    from.on("data", (bytes) => into.write(bytes)).on("error", () => {})
-      .on("close", () => into.destroy());
-  }
-}
-
-function listening(server: Server): { port: number } & Disposable {
-  const port = freePort();
-  server.listen(port, "127.0.0.1");
-  return { port, [Symbol.dispose]: () => void server.close() };
-}
 
 Deno.test("D18.15 a bridge reaches a cloud", async (t) => {
   const place = temporaryPlace();

@@ -1,10 +1,25 @@
 /** What stands at the far end of a bridge in place of a broker, or in front of one. */
 import { Buffer } from "node:buffer";
-import { connect, createServer, type Socket } from "node:net";
+import { connect, createServer, type Server, type Socket } from "node:net";
 import mqtt, { type IPublishPacket, type Packet } from "mqtt-packet";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { lineOf } from "./sites.ts";
+
+/** Connects `near` with a port on loopback, in both directions. */
+export function relay(near: Socket, port: number): void {
+  const far = connect(port, "127.0.0.1");
+  for (const [from, into] of [[near, far], [far, near]]) {
+    from.on("data", (bytes) => into.write(bytes)).on("error", () => {})
+      .on("close", () => into.destroy());
+  }
+}
+
+export function listening(server: Server): { port: number } & Disposable {
+  const port = freePort();
+  server.listen(port, "127.0.0.1");
+  return { port, [Symbol.dispose]: () => void server.close() };
+}
 
 abstract class Listener implements Disposable {
   readonly port = freePort();

@@ -117,12 +117,42 @@ const installation = fc.record({
   prefix: maybe(3, "clientid_prefixes dev-"),
   acls: fc.tuple(aclFile, aclFile),
   listeners: fc.array(fc.tuple(listener, fc.array(client, { minLength: 10, maxLength: 10 })), {
-    minLength: 8,
-    maxLength: 8,
+    minLength: 6,
+    maxLength: 6,
   }),
 });
 
 type Drawn<T> = T extends fc.Arbitrary<infer Value> ? Value : never;
+
+/**
+ * Returns listeners that every installation has besides its generated ones. A small random sample
+ * rarely has a client that only its address or only its certificate keeps out.
+ */
+function fixedListeners(): Drawn<typeof installation>["listeners"] {
+  const plain = {
+    host: "::",
+    websocket: false,
+    tls: "",
+    security: "password_file users",
+    more: "",
+    domain: "",
+  };
+  const good = {
+    address: "::1",
+    clientId: "dev-1",
+    login: "ann:new",
+    certificate: "ann",
+    withoutTls: false,
+  };
+  const mutual =
+    "certfile server.pem\nkeyfile server.key\ncafile three.pem\nrequire_certificate true";
+  const certified = Object.keys(CERTIFICATES).map((certificate) => ({ ...good, certificate }));
+  return [
+    [plain, [good, { ...good, address: "127.0.0.1" }, { ...good, login: "twice:old" }]],
+    [{ ...plain, tls: `${mutual}\nuse_identity_as_username true` }, certified],
+    [{ ...plain, tls: `${mutual}\nuse_subject_as_username true\ncrlfile revoked.pem` }, certified],
+  ];
+}
 
 function install(drawn: Drawn<typeof installation>, perListener: boolean): Installed {
   const installed = new Installed("included");
@@ -244,6 +274,7 @@ Deno.test("R10 generated installations: saguin admits and permits nothing that m
   let [theirCount, ourCount] = [0, 0];
   const all = await fc.sample(installation, { seed, numRuns: 2 * CAMPAIGN, unbiased: true });
   for (const [round, drawn] of all.entries()) {
+    drawn.listeners.push(...fixedListeners());
     using installed = install(drawn, round % 2 === 0);
     const notes = await installed.move();
     const tables = [];
