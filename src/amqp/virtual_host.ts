@@ -22,6 +22,7 @@ import {
 import { AmqpPermissions, REPLY_PREFIX } from "./permissions.ts";
 import { DeadLetters } from "./publishing/dead_letters.ts";
 import { AmqpQueue, type QueueHost, type QueueOptions } from "./queues/queue.ts";
+import { Residence } from "./queues/residence.ts";
 import { Removals } from "./queues/removals.ts";
 import type { ConsumerSource } from "./queues/source.ts";
 import { EMPTY_TABLE, type FieldTable } from "./wire/table.ts";
@@ -101,7 +102,7 @@ export class VirtualHost implements QueueHost {
   readonly log: Log;
   readonly ids: Ids;
   readonly removals: Removals;
-  readonly residence = { bytes: 0 };
+  readonly residence = new Residence();
   readonly alarm: Alarm;
   readonly refusals: Refusals;
   readonly counters = new AmqpCounters();

@@ -12,6 +12,14 @@ interface OutputSegment {
   readonly page: Uint8Array | undefined;
 }
 
+/** Output that is encoded only when the socket is ready for it, one page at a time. */
+export interface LateOutput {
+  /** The number of bytes that have not been encoded yet. */
+  readonly length: number;
+  /** Encodes the next bytes into `page`, which has the largest size. Returns their number. */
+  fill(page: Uint8Array): number;
+}
+
 /**
  * Buffers the encoded output of one connection until the socket writer takes it. The memory comes
  * from a shared pool of reusable buffers, called pages. The write methods do not check for space,
@@ -32,7 +40,7 @@ export class OutputBuffer {
    * Older output that waits to be sent before the bytes in the current buffer. Undefined if there
    * is none, which is the usual case.
    */
-  #segments: OutputSegment[] | undefined = undefined;
+  #segments: (OutputSegment | LateOutput)[] | undefined = undefined;
   #segmentBytes = 0;
   /**
    * The buffer whose bytes are currently being written to the socket. It is on loan to the socket
@@ -123,6 +131,16 @@ export class OutputBuffer {
     this.#push(bytes, undefined);
   }
 
+  /**
+   * Appends output that is encoded later. Space that was reserved before this call must be reserved
+   * again.
+   */
+  defer(output: LateOutput): void {
+    this.#finishPage();
+    (this.#segments ??= []).push(output);
+    this.#segmentBytes += output.length;
+  }
+
   #finishPage(): void {
     if (this.at === 0) return;
     const { page } = this;
@@ -151,11 +169,18 @@ export class OutputBuffer {
       this.#lent = this.at === 0 ? undefined : this.page;
       return this.at === 0 ? undefined : this.#detachPage();
     }
-    const { bytes, page } = segments.shift()!;
+    const [first] = segments;
+    const { bytes, page } = "fill" in first ? this.#encodePage(first) : first;
+    if (!("fill" in first) || first.length === 0) segments.shift();
     if (segments.length === 0) this.#segments = undefined;
     this.#segmentBytes -= bytes.length;
     this.#lent = page;
     return bytes;
+  }
+
+  #encodePage(output: LateOutput): OutputSegment {
+    const page = this.pages.take(LARGEST_PAGE_BYTES);
+    return { bytes: page.subarray(0, output.fill(page)), page };
   }
 
   /**

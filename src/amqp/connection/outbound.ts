@@ -28,6 +28,9 @@ export interface OutboundEvents {
  */
 const FULL_AT = 2;
 
+/** The maximum size of one socket write. TLS copies each write, so a large frame goes in parts. */
+const WRITE_BYTES = 128 * 1024;
+
 /**
  * Writes the output of one AMQP connection to its socket. It adds the batched publisher confirms
  * before each write, and treats no-ack deliveries as acknowledged once they are written. It applies
@@ -122,6 +125,10 @@ export class Outbound implements WriteEvents {
   /** Requeues the no-ack deliveries that were never written to the socket. */
   giveBackUnwritten(): void {
     for (const item of this.#unwritten.all()) item.source.requeue([item]);
+  }
+
+  get maxWriteBytes(): number {
+    return WRITE_BYTES;
   }
 
   beforeTake(): void {

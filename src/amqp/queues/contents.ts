@@ -1,10 +1,8 @@
 import type { AmqpStore } from "../../storage/amqp.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
 import type { QueueEntry } from "./entry.ts";
+import { OBJECT_BYTES, type Residence } from "./residence.ts";
 import { memory } from "../../platform/memory/account.ts";
-
-/** The size of the in-memory cache of stored messages for all queues together, in bytes. */
-const RESIDENT_BYTES = 64 * 1024 * 1024;
 
 /**
  * The size of the in-memory message cache for one queue, in bytes. It is large enough to supply a
@@ -12,17 +10,12 @@ const RESIDENT_BYTES = 64 * 1024 * 1024;
  */
 const RESIDENT_BYTES_PER_QUEUE = 4 * 1024 * 1024;
 
-/** The estimated memory overhead of one message, in bytes. */
-const OBJECT_BYTES = 256;
-
 /** The maximum number of messages in one batch that is read from storage or dead-lettered. */
 const BATCH_MESSAGES = 256;
 const BATCH_BYTES = 512 * 1024;
 
-/** The total size of the messages that all queues hold in memory. */
-export interface Residence {
-  bytes: number;
-}
+/** The size of a batch when the queues together have read enough ahead, in bytes. */
+const SMALL_BATCH_BYTES = 16 * 1024;
 
 /**
  * Whether a batch with this many messages and bytes is small enough to be read from storage or
@@ -70,7 +63,7 @@ export class Contents {
   #count({ message, durable }: QueueEntry, sign: 1 | -1): void {
     const bytes = sign * (message!.propertyBytes + bodyBytes(message!) + OBJECT_BYTES);
     this.#bytes += bytes;
-    this.host.residence.bytes += bytes;
+    this.host.residence.count(message!, durable, sign);
     if (!durable) this.unstoredBytes += bytes;
   }
 
@@ -81,7 +74,27 @@ export class Contents {
   isSpare({ durable }: QueueEntry): boolean {
     return durable &&
       (memory.short || this.#bytes > RESIDENT_BYTES_PER_QUEUE ||
-        this.host.residence.bytes > RESIDENT_BYTES);
+        this.host.residence.full);
+  }
+
+  /** Returns the first of the `ready` entries, as many as the queue may read from storage at once. */
+  nextBatch(ready: Iterable<QueueEntry>): QueueEntry[] {
+    const most = this.host.residence.mayReadAhead ? Infinity : SMALL_BATCH_BYTES;
+    const batch: QueueEntry[] = [];
+    let bytes = 0;
+    for (const entry of ready) {
+      bytes += entry.bytes;
+      if (!fitsBatch(batch.length + 1, bytes)) break;
+      if (batch.length > 0 && bytes + batch.length * OBJECT_BYTES > most) break;
+      batch.push(entry);
+    }
+    return batch;
+  }
+
+  /** Frees the contents of those `entries` that can be read from storage again. */
+  dropCache(entries: Iterable<QueueEntry>): void {
+    if (this.#bytes === this.unstoredBytes) return;
+    for (const entry of entries) if (entry.durable) this.release(entry);
   }
 
   /**
@@ -93,7 +106,13 @@ export class Contents {
     const wanted = new Map<number, QueueEntry>();
     for (const entry of entries) if (entry.message === undefined) wanted.set(entry.seq, entry);
     if (wanted.size === 0) return [];
-    for (const found of await this.host.store.read(this.queue, [...wanted.keys()])) {
+    const { residence, store } = this.host;
+    const bytes = wanted.values().reduce((sum, entry) => sum + entry.bytes + OBJECT_BYTES, 0);
+    residence.readingBytes += bytes;
+    const read = await store.read(this.queue, [...wanted.keys()]).finally(() =>
+      residence.readingBytes -= bytes
+    );
+    for (const found of read) {
       const { seq, exchange, routingKey, content, propertyBytes, body } = found;
       const entry = wanted.get(seq)!;
       wanted.delete(seq);

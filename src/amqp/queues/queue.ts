@@ -8,11 +8,12 @@ import { type AmqpMessage, bodyBytes } from "../message.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { FieldTable } from "../wire/table.ts";
 import { policyOf, type QueuePolicy } from "./arguments.ts";
-import { Contents, fitsBatch, type Residence } from "./contents.ts";
+import { Contents } from "./contents.ts";
 import { QueueEntry } from "./entry.ts";
 import { Expiry } from "./expiry.ts";
 import { ReadyEntries } from "./ready_entries.ts";
 import type { Removals } from "./removals.ts";
+import type { Residence } from "./residence.ts";
 import { Ring } from "./ring.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 import { memory } from "../../platform/memory/account.ts";
@@ -442,12 +443,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   /** Loads the next batch of ready messages from the store. */
   async #read(): Promise<void> {
-    let bytes = 0;
-    const batch: QueueEntry[] = [];
-    for (const entry of this.#ready) {
-      if (!fitsBatch(batch.length + 1, bytes += entry.bytes)) break;
-      batch.push(entry);
-    }
+    const batch = this.contents.nextBatch(this.#ready);
     try {
       for (const entry of await this.contents.load(batch)) {
         if (entry.state !== "ready") continue;

@@ -2,6 +2,7 @@ import { packetTrace } from "../../broker/trace.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
 import { sharedPages, SMALLEST_PAGE_BYTES } from "../../platform/page_pool.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
+import { BodyFrames } from "./body_frames.ts";
 import { FRAME_END, FRAME_MIN_BYTES, FRAME_OVERHEAD_BYTES, FrameType } from "./frames.ts";
 import { PROTOCOL_HEADER } from "./frames.ts";
 import { type Arguments, formOf, type MethodForm, type MethodName } from "./methods.ts";
@@ -218,6 +219,9 @@ export class FrameWriter {
     const most = this.frameMax - FRAME_OVERHEAD_BYTES;
     if (size <= most && size < SHARED_BODY_BYTES) {
       return this.#body(channel, content, first, content.length);
+    }
+    if (most < SHARED_BODY_BYTES && size >= SHARED_BODY_BYTES) {
+      return output.defer(new BodyFrames(channel, content.subarray(first), most));
     }
     for (let at = first; at < content.length; at += most) {
       const end = Math.min(at + most, content.length);

@@ -1,0 +1,38 @@
+import type { LateOutput } from "../../platform/output_buffer.ts";
+import { FRAME_END, FRAME_OVERHEAD_BYTES, FrameType } from "./frames.ts";
+
+/**
+ * Cuts a large body into small body frames while the socket takes them. A client with a small
+ * `frame_max` therefore costs no copy of the whole body.
+ */
+export class BodyFrames implements LateOutput {
+  #at = 0;
+
+  /** @param most the size of the body in one frame. A frame must fit into the largest page. */
+  constructor(
+    private readonly channel: number,
+    private readonly body: Uint8Array,
+    private readonly most: number,
+  ) {}
+
+  get length(): number {
+    const left = this.body.length - this.#at;
+    return left + Math.ceil(left / this.most) * FRAME_OVERHEAD_BYTES;
+  }
+
+  fill(page: Uint8Array): number {
+    const view = new DataView(page.buffer, page.byteOffset, page.length);
+    let end = 0;
+    for (;;) {
+      const part = this.body.subarray(this.#at, this.#at + this.most);
+      if (part.length === 0 || end + part.length + FRAME_OVERHEAD_BYTES > page.length) return end;
+      view.setUint8(end, FrameType.Body);
+      view.setUint16(end + 1, this.channel);
+      view.setUint32(end + 3, part.length);
+      page.set(part, end + 7);
+      end += part.length + FRAME_OVERHEAD_BYTES;
+      page[end - 1] = FRAME_END;
+      this.#at += part.length;
+    }
+  }
+}
