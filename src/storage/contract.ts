@@ -347,8 +347,10 @@ export interface AppendStore extends RecordStore {
 export interface Scan {
   /**
    * Returns the next page of values, in the store's own topic order. An empty page marks the end.
+   * @param maxBytes limits the payload bytes that a database reads for the page. The first value is
+   *   always included.
    */
-  next(max: number): Promise<readonly StoredRecord[]>;
+  next(max: number, maxBytes?: number): Promise<readonly StoredRecord[]>;
 }
 
 /** Pages through the topic names of a store that keeps the latest message of each topic. */

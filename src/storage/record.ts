@@ -66,6 +66,7 @@ export interface Message {
   /**
    * True if this message is a copy that was made for shared subscriptions. The original is stored
    * in a channel. The copy is stored in the log of messages that wait for sessions.
+   * Together with `onlyFor`, the flag has another meaning (see `shared_payload.ts`).
    */
   readonly groupCopy: boolean;
   /**

@@ -1,12 +1,15 @@
+/** Reads stored bodies by their keys. A body that is no longer stored is left out. */
+type ReadBodies = (keys: readonly number[]) => Promise<ReadonlyMap<number, Uint8Array>>;
+
 /**
- * Lets all readers of a large stored body use one copy in memory. The object only refers to a body
+ * Lets all readers of a large stored body use one copy in memory. The object refers to a body only
  * weakly, so the body is freed when its last reader has finished with it.
  */
 export class SharedBytes {
   readonly #held = new Map<number, WeakRef<Uint8Array>>();
-  readonly #reading = new Map<number, Promise<Uint8Array | undefined>>();
+  readonly #reading = new Map<number, ReturnType<ReadBodies>>();
   readonly #freed = new FinalizationRegistry<number>((key) => {
-    if (this.#held.get(key)?.deref() === undefined) this.#held.delete(key);
+    if (this.find(key) === undefined) this.#held.delete(key);
   });
 
   /** Returns the body of `key` if it is in memory. */
@@ -14,26 +17,28 @@ export class SharedBytes {
     return this.#held.get(key)?.deref();
   }
 
-  /** Offers `bytes` to later readers of `key`, and returns `bytes`. */
-  keep(key: number, bytes: Uint8Array): Uint8Array {
+  /** Offers `bytes` to later readers of `key`. */
+  keep(key: number, bytes: Uint8Array): void {
     this.#held.set(key, new WeakRef(bytes));
     this.#freed.register(bytes, key);
-    return bytes;
   }
 
   /**
-   * Returns the body of `key`, or undefined if it is no longer stored. The function `read` runs only
-   * if the body is not in memory and no other caller is reading it.
+   * Returns the body of each key, or undefined for a body that is no longer stored. One call of
+   * `read` fetches the bodies that are not in memory and that no other caller is reading.
    */
-  get(key: number, read: () => Promise<Uint8Array | undefined>): Promise<Uint8Array | undefined> {
-    const held = this.find(key);
-    if (held !== undefined) return Promise.resolve(held);
-    let reading = this.#reading.get(key);
-    if (reading === undefined) {
-      reading = read().then((bytes) => bytes && this.keep(key, bytes))
-        .finally(() => this.#reading.delete(key));
-      this.#reading.set(key, reading);
+  get(keys: readonly number[], read: ReadBodies): Promise<(Uint8Array | undefined)[]> {
+    const held = keys.map((key) => this.find(key));
+    const missing = new Set(keys.filter((key, i) => !held[i] && !this.#reading.has(key)));
+    if (missing.size > 0) {
+      const reading = read([...missing]).then((bodies) => {
+        bodies.forEach((bytes, key) => this.keep(key, bytes));
+        return bodies;
+      }).finally(() => missing.forEach((key) => this.#reading.delete(key)));
+      for (const key of missing) this.#reading.set(key, reading);
     }
-    return reading;
+    return Promise.all(
+      keys.map(async (key, i) => held[i] ?? (await this.#reading.get(key)!).get(key)),
+    );
   }
 }

@@ -1,6 +1,7 @@
 import type { LatestStore, Scan } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
+import { heldAhead } from "../held_ahead.ts";
 
 /**
  * The maximum number of stored values that a scan reads at once, as one page. A scan holds only one
@@ -70,6 +71,8 @@ export class LatestScan {
    */
   #walkedFilters: SubscriptionTree<ScanFilter, ScanFilter> | undefined;
   #begun = false;
+  /** States the size of the page to the limit for all scans. It is created with the first read. */
+  #holds: ((bytes: number) => void) | undefined;
   /** True while a page is being read from the store. */
   reading = false;
 
@@ -131,6 +134,7 @@ export class LatestScan {
     this.#storeScan = undefined;
     this.#page = [];
     this.#pageAt = 0;
+    this.#holds?.(0);
   }
 
   /**
@@ -179,8 +183,11 @@ export class LatestScan {
     );
     this.#begun = true;
     this.reading = true;
+    const most = heldAhead.allowance(PAGE_BYTES);
+    // The read counts in advance, because many scans may begin before the first one has its page.
+    (this.#holds ??= heldAhead.meter(this))(most);
     try {
-      const page = await scan.next(this.#pageValues);
+      const page = await scan.next(this.#pageValues, most);
       if (this.#storeScan !== scan) return;
       if (page.length === 0) this.#walked(current);
       else this.#open(page);
@@ -194,6 +201,7 @@ export class LatestScan {
     this.#pageAt = 0;
     let bytes = 0;
     for (const { message } of page) bytes += recordSize(message);
+    this.#holds!(Math.min(bytes, PAGE_BYTES));
     const mean = bytes / page.length;
     this.#pageValues = Math.max(1, Math.min(PAGE_VALUES, Math.floor(PAGE_BYTES / mean)));
   }

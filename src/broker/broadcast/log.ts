@@ -1,9 +1,11 @@
 import { errorText } from "../../platform/log.ts";
 import type { AppendStore, SessionStore } from "../../storage/contract.ts";
 import { type Message, type Offset, recordSize } from "../../storage/record.ts";
+import { isSharedPayload } from "../../storage/shared_payload.ts";
 import { Tail } from "../tail.ts";
 import type { Context } from "../context.ts";
 import type { Owed } from "./owed.ts";
+import { SharedPayloads } from "./shared_payloads.ts";
 import { Watermark } from "./watermark.ts";
 import type { Flushable } from "../drain.ts";
 
@@ -41,6 +43,7 @@ export interface Debt {
 export class BroadcastLog implements Flushable {
   readonly label = "removals from the broadcast log";
   readonly tail = new Tail();
+  readonly payloads: SharedPayloads;
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
   #released: Offset[] = [];
@@ -52,7 +55,12 @@ export class BroadcastLog implements Flushable {
     readonly context: Context,
   ) {
     this.#reported = new Watermark(store.next());
-    store.onEviction((offsets) => this.#evicted(offsets));
+    this.payloads = new SharedPayloads({
+      store,
+      committed: (offset, message) => this.#committed(offset, message),
+      release: (offset) => this.#release(offset),
+    });
+    store.onEviction((offsets) => this.#evicted(this.payloads.evicted(offsets)));
   }
 
   /**
@@ -75,14 +83,28 @@ export class BroadcastLog implements Flushable {
   /**
    * Called when a message has been committed to the log. Caches the message and queues it for each
    * recipient in `debts`.
+   * @param bytes the size of the message that the recipients get
    */
-  recorded(offset: Offset, message: Message, debts: readonly Debt[]): void {
-    this.tail.push(offset, message);
-    this.#reported.report(offset);
+  recorded(
+    offset: Offset,
+    message: Message,
+    debts: readonly Debt[],
+    bytes = recordSize(message),
+  ): void {
+    this.#committed(offset, message);
     if (debts.length === 0) return this.#release(offset);
-    const owed = { offset, bytes: recordSize(message) };
+    const owed = { offset, bytes };
     this.#owers.set(offset, debts.length);
     for (const debt of debts) debt.owe(owed);
+  }
+
+  #committed(offset: Offset, message: Message): void {
+    // The cache would copy a shared payload, and no recipient looks for the payload there.
+    this.tail.push(
+      offset,
+      isSharedPayload(message) ? { ...message, payload: new Uint8Array() } : message,
+    );
+    this.#reported.report(offset);
   }
 
   /**
@@ -168,6 +190,7 @@ export class BroadcastLog implements Flushable {
     this.#released = [];
     try {
       await this.store.removeMany(offsets);
+      this.payloads.removed(offsets);
     } catch (error) {
       this.context.log.error("cannot remove delivered messages from the broadcast log", {
         messages: offsets.length,

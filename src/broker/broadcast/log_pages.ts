@@ -1,6 +1,8 @@
 import { errorText } from "../../platform/log.ts";
 import { logAndRetry } from "../../platform/retry.ts";
-import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
+import type { Message, Offset } from "../../storage/record.ts";
+import { payloadOffsetOf, withPayload } from "../../storage/shared_payload.ts";
+import { readAhead, type ReadPage } from "../read_ahead.ts";
 import type { BroadcastLog } from "./log.ts";
 
 /**
@@ -16,14 +18,11 @@ const READ_BYTES = 256 * 1024;
  * new page from storage and then calls the `ready` callback.
  */
 export class LogPages {
-  #page: readonly StoredRecord[] = [];
+  /** The page that was read last. A message that is missing from the page's range was deleted. */
+  #page: ReadPage | undefined;
   #at = 0;
-  /**
-   * The start of the offset range that the cached page of messages covers. If an offset in this
-   * range is missing from the page, its message was deleted.
-   */
-  #from: Offset = 0;
-  #to: Offset = 0;
+  /** The shared payload that was read last. Its bytes are undefined if the payload was deleted. */
+  #payload: { readonly offset: Offset; readonly bytes: Uint8Array | undefined } | undefined;
   #reading = false;
   #closed = false;
 
@@ -48,32 +47,56 @@ export class LogPages {
    * `ready` callback.
    */
   at(offset: Offset): Message | "gone" | undefined {
-    const record = this.broadcastLog.tail.at(offset);
-    if (record !== undefined) return record.message;
-    if (offset >= this.#from && offset < this.#to) {
-      if (this.#at > 0 && this.#page[this.#at - 1].offset >= offset) this.#at = 0;
-      while (this.#at < this.#page.length && this.#page[this.#at].offset < offset) this.#at++;
-      const found = this.#page[this.#at];
-      return found?.offset === offset ? found.message : "gone";
-    }
-    this.#read(offset);
-    return undefined;
+    const message = this.broadcastLog.tail.at(offset)?.message ?? this.#inPage(offset);
+    if (typeof message !== "object") return message;
+    const named = payloadOffsetOf(message);
+    if (named === undefined) return message;
+    const payload = this.#sharedPayload(named);
+    return typeof payload === "object" ? withPayload(message, payload) : payload;
   }
 
-  #read(offset: Offset): void {
+  #inPage(offset: Offset): Message | "gone" | undefined {
+    const page = this.#page;
+    if (page === undefined || offset < page.from || offset >= (page.floor ?? page.end)) {
+      return this.#read(() => this.#readPage(offset));
+    }
+    const { records } = page;
+    if (this.#at > 0 && records[this.#at - 1].offset >= offset) this.#at = 0;
+    while (this.#at < records.length && records[this.#at].offset < offset) this.#at++;
+    const found = records[this.#at];
+    return found?.offset === offset ? found.message : "gone";
+  }
+
+  async #readPage(from: Offset): Promise<void> {
+    const { store } = this.broadcastLog;
+    this.clear();
+    this.#page = await readAhead.take({
+      store,
+      from,
+      filters: undefined,
+      records: READ_RECORDS,
+      bytes: READ_BYTES,
+    });
+  }
+
+  #sharedPayload(offset: Offset): Uint8Array | "gone" | undefined {
+    const { payloads } = this.broadcastLog;
+    const read = this.#payload;
+    this.#payload = undefined;
+    if (read?.offset === offset) return read.bytes ?? "gone";
+    return payloads.find(offset) ?? this.#read(async () => {
+      this.#payload = { offset, bytes: await payloads.read(offset) };
+    });
+  }
+
+  /** Runs `read` unless another read is running, and then calls the `ready` callback. */
+  #read(read: () => Promise<void>): undefined {
     if (this.#reading) return;
     this.#reading = true;
-    const end = this.broadcastLog.store.next();
-    this.broadcastLog.store.readFrom(offset, READ_RECORDS, READ_BYTES).then((window) => {
+    read().then(() => {
       this.#reading = false;
-      if (this.#closed) return;
-      const records = window.belowFloor ? [] : window.records;
-      this.#page = records;
-      this.#at = 0;
-      this.#from = offset;
-      if (window.belowFloor) this.#to = Math.max(window.floor, offset + 1);
-      else this.#to = records.length > 0 ? records[records.length - 1].offset + 1 : end;
-      this.ready();
+      if (this.#closed) this.clear();
+      else this.ready();
     }, (error) => {
       this.#reading = false;
       const { context } = this.broadcastLog;
@@ -93,10 +116,9 @@ export class LogPages {
 
   /** Frees the cached page. Call it when the reader pauses for a while. */
   clear(): void {
-    this.#page = [];
+    if (this.#page !== undefined) readAhead.release(this.#page);
+    this.#page = this.#payload = undefined;
     this.#at = 0;
-    this.#from = 0;
-    this.#to = 0;
   }
 
   close(): void {

@@ -206,7 +206,7 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     for (let sent = 0; sent < QUANTUM; sent++) {
       const owed = this.#due.first;
       if (this.#closed) return;
-      if (owed === undefined) return this.#wakeOthers();
+      if (owed === undefined) return this.#caughtUp();
       if (this.#copies === undefined && owed.offset >= this.#heldFrom) {
         return session.outbox.park(this);
       }
@@ -216,7 +216,12 @@ export class LogReader implements DeliverySource, Debt, Borrower {
       if (outcome === "blocked") break;
     }
     if (this.#due.length > 0) session.outbox.wait(this);
-    else this.#wakeOthers();
+    else this.#caughtUp();
+  }
+
+  #caughtUp(): void {
+    this.#pages.clear();
+    this.#wakeOthers();
   }
 
   /**

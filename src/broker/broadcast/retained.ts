@@ -1,7 +1,13 @@
 import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
-import { isAtBound, type LatestStore, type Provider } from "../../storage/contract.ts";
-import { type Message, NO_HEADERS, type QoS, recordSize } from "../../storage/record.ts";
+import {
+  isAtBound,
+  type LatestStore,
+  type Provider,
+  type StorageFailure,
+} from "../../storage/contract.ts";
+import { NO_HEADERS, type QoS, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { referenceOf } from "../../storage/shared_payload.ts";
 import { LatestScan } from "./latest_scan.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
@@ -13,6 +19,7 @@ import { type Mark, openLiveQueue } from "./live_queue.ts";
 import type { BroadcastLog, Debt } from "./log.ts";
 import { logReaders } from "./log_reader.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
+import { SHARED_FROM_BYTES, type SharedPayload } from "./shared_payloads.ts";
 
 /**
  * Limits how many bytes of retained messages are copied at once to a persistent session's stored
@@ -47,6 +54,12 @@ interface Request {
   wasRetained: WasRetained | undefined;
 }
 
+/** A retained message that is copied to the stored queue of a persistent session. */
+interface RetainedCopy extends StoredRecord {
+  /** The stored payload that the copy refers to. It is undefined if the payload is small. */
+  readonly shared: SharedPayload | undefined;
+}
+
 const serving = new SessionSlot<RetainedValues>();
 
 /**
@@ -77,7 +90,7 @@ class RetainedValues implements DeliverySource {
    * The retained messages that wait to be copied to the session's stored queue. They are written in
    * batches, because each write waits for a commit.
    */
-  #copies: Message[] = [];
+  #copies: StoredRecord[] = [];
   #copiedBytes = 0;
   #writing = false;
   /**
@@ -89,7 +102,7 @@ class RetainedValues implements DeliverySource {
    * The retained messages that could not be copied to the session's stored queue. They are sent
    * from memory, before any other retained message.
    */
-  readonly #unlogged = new Fifo<Message>();
+  readonly #unlogged = new Fifo<StoredRecord>();
 
   constructor(
     private readonly session: Session,
@@ -138,8 +151,8 @@ class RetainedValues implements DeliverySource {
   #sendUnlogged(): void {
     const { outbox } = this.session;
     for (let sent = 0; sent < QUANTUM && outbox.canSend(); sent++) {
-      const message = this.#unlogged.peek();
-      if (message === undefined || !this.#hand(message)) break;
+      const record = this.#unlogged.peek();
+      if (record === undefined || !this.#hand(record)) break;
       this.#unlogged.shift();
     }
     outbox.wait(this);
@@ -155,7 +168,7 @@ class RetainedValues implements DeliverySource {
         this.#requests.shift();
         break;
       }
-      if (wasRetained(record) && !this.#hand(record.message)) break;
+      if (wasRetained(record) && !this.#hand(record)) break;
       scan.step();
       if (this.#copiedBytes >= outbox.queueBytes * COPIED_SHARE) return this.#write();
     }
@@ -167,7 +180,8 @@ class RetainedValues implements DeliverySource {
    * caller must then try again. For a persistent session, a QoS 1 or 2 message is only queued here,
    * and is sent after it is stored.
    */
-  #hand(message: Message): boolean {
+  #hand(record: StoredRecord): boolean {
+    const { message } = record;
     const { session, context: { clock, counters } } = this;
     const grant = session.grant(message);
     const now = clock.wall();
@@ -176,7 +190,7 @@ class RetainedValues implements DeliverySource {
     const qos = Math.min(grant.qos, message.qos) as QoS;
     const bytes = recordSize(message);
     if (qos > 0 && !this.#withoutLog && session.durable && logReaders.of(session) !== undefined) {
-      this.#copies.push({ ...message, onlyFor: session.clientId });
+      this.#copies.push({ ...record, message: { ...message, onlyFor: session.clientId } });
       this.#copiedBytes += bytes;
       return true;
     }
@@ -197,37 +211,68 @@ class RetainedValues implements DeliverySource {
     return true;
   }
 
+  /** Stores the collected copies. The large payloads that are not stored yet are written first. */
   #write(): void {
-    const { broadcastLog, logProvider } = this.deps;
-    const { store } = broadcastLog;
-    const rows = this.#copies.map((message) => ({
-      kind: "append" as const,
-      store,
-      message,
-      offset: 0,
-    }));
-    const bytes = this.#copiedBytes;
+    const { broadcastLog: { payloads }, logProvider } = this.deps;
+    const copies = this.#copies.map((copy): RetainedCopy => {
+      const large = copy.message.payload.length >= SHARED_FROM_BYTES;
+      return { ...copy, shared: large ? payloads.claim(copy, logProvider) : undefined };
+    });
     this.#copies = [];
     this.#copiedBytes = 0;
     this.#writing = true;
     const reader = logReaders.of(this.session)!;
     const debts: Debt[] = [{ owe: (owed) => reader.oweCopy(owed), lost: () => reader.lost() }];
+    const storing = copies.flatMap(({ shared }) => shared?.stored ?? []);
+    if (storing.length === 0) return this.#submit(copies, debts);
+    void Promise.all(storing).then((failures) => {
+      const failure = failures.find((each) => each !== undefined);
+      if (failure === undefined) this.#submit(copies, debts);
+      else this.#written(copies, debts, failure);
+    });
+  }
+
+  #submit(copies: readonly RetainedCopy[], debts: readonly Debt[]): void {
+    const { broadcastLog, logProvider } = this.deps;
+    const rows = copies.map(({ message, shared }) => ({
+      kind: "append" as const,
+      store: broadcastLog.store,
+      message: shared === undefined ? message : referenceOf(message, shared.offset),
+      offset: 0,
+    }));
     logProvider.submit({
       rows,
-      bytes,
+      bytes: rows.reduce((sum, { message }) => sum + recordSize(message), 0),
       settled: (failure) => {
-        this.#writing = false;
-        if (failure === undefined) {
-          for (const { offset, message } of rows) broadcastLog.recorded(offset, message, debts);
-        } else if (isAtBound(failure)) rows.forEach(() => broadcastLog.noRoom(debts));
-        else {
-          this.#withoutLog = true;
-          for (const { message } of rows) this.#unlogged.push(message);
-        }
-        this.session.outbox.wake(this);
+        if (failure !== undefined) return this.#written(copies, debts, failure);
+        rows.forEach(({ offset, message }, i) => {
+          const { shared, message: whole } = copies[i];
+          if (shared !== undefined) broadcastLog.payloads.referenced(offset, shared);
+          broadcastLog.recorded(offset, message, debts, recordSize(whole));
+        });
+        this.#written(copies, debts, undefined);
       },
     });
     logProvider.hurry?.();
+  }
+
+  #written(
+    copies: readonly RetainedCopy[],
+    debts: readonly Debt[],
+    failure: StorageFailure | undefined,
+  ): void {
+    const { broadcastLog } = this.deps;
+    this.#writing = false;
+    for (const copy of copies) {
+      if (copy.shared !== undefined) broadcastLog.payloads.unclaim(copy.shared);
+      if (failure === undefined) continue;
+      if (isAtBound(failure)) broadcastLog.noRoom(debts);
+      else {
+        this.#withoutLog = true;
+        this.#unlogged.push(copy);
+      }
+    }
+    this.session.outbox.wake(this);
   }
 
   async #read(scan: LatestScan): Promise<void> {

@@ -2,6 +2,7 @@ import { type AppendStore, StorageFailure } from "../../storage/contract.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 import { matchesAny } from "../../storage/index/selector.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
+import { readAhead, type ReadPage } from "../read_ahead.ts";
 import type { Tail } from "../tail.ts";
 
 /**
@@ -10,8 +11,6 @@ import type { Tail } from "../tail.ts";
  */
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
-
-const NONE: readonly StoredRecord[] = [];
 
 /** The part of an append channel (a stored message log) that a read cursor needs. */
 export interface ReadChannel {
@@ -37,9 +36,10 @@ export interface ReadChannel {
 export class AppendCursor {
   #at: Offset;
   /** The records from the last storage read, all of which match the cursor's topic filters. */
-  #batch = NONE;
-  #batchAt = 0;
-  #batchEnd: Offset = 0;
+  #page: ReadPage | undefined;
+  #pageAt = 0;
+  /** The offset below which no further matching record exists, as the last finished page showed. */
+  #searchedTo: Offset = 0;
   /**
    * A counter that increases whenever the buffered records are discarded. If it changes during a
    * storage read, the result of that read is ignored.
@@ -72,15 +72,19 @@ export class AppendCursor {
 
   /** Returns the next matching record if it is in memory, and moves the cursor to its offset. */
   peek(): StoredRecord | undefined {
-    for (; this.#batchAt < this.#batch.length; this.#batchAt++) {
-      const record = this.#batch[this.#batchAt];
-      if (record.offset < this.#at) continue;
-      this.#at = record.offset;
-      if (record.message.topic !== ERASED_TOPIC) return record;
-      this.#at++;
+    const page = this.#page;
+    if (page !== undefined) {
+      for (const { records } = page; this.#pageAt < records.length; this.#pageAt++) {
+        const record = records[this.#pageAt];
+        if (record.offset < this.#at) continue;
+        this.#at = record.offset;
+        if (record.message.topic !== ERASED_TOPIC) return record;
+        this.#at++;
+      }
+      this.#searchedTo = page.end;
+      this.#leavePage();
     }
-    this.#batch = NONE;
-    this.#at = Math.max(this.#at, Math.min(this.#batchEnd, this.channel.end));
+    this.#at = Math.max(this.#at, Math.min(this.#searchedTo, this.channel.end));
     for (;; this.#at++) {
       const record = this.channel.tail.at(this.#at);
       if (record === undefined) return undefined;
@@ -96,9 +100,14 @@ export class AppendCursor {
 
   /** Discards the buffered records and the result of any read in progress. */
   drop(): void {
-    this.#batch = NONE;
-    this.#batchEnd = 0;
+    this.#leavePage();
+    this.#searchedTo = 0;
     this.#epoch++;
+  }
+
+  #leavePage(): void {
+    if (this.#page !== undefined) readAhead.release(this.#page);
+    this.#page = undefined;
   }
 
   /**
@@ -122,16 +131,15 @@ export class AppendCursor {
   async fetch(records = READ_RECORDS): Promise<void> {
     const { store, end } = this.channel;
     const [from, epoch, filters] = [this.#at, this.#epoch, this.filters()];
-    const read =
-      await (filters === undefined
-        ? store.readFrom(from, records, READ_BYTES)
-        : store.readMatching(from, filters, records, READ_BYTES));
-    if (this.#at !== from || this.#epoch !== epoch) return;
-    if (read.belowFloor) return this.stepToFloor(read.floor);
-    this.#batch = read.records;
-    this.#batchAt = 0;
-    this.#batchEnd = "next" in read ? read.next as Offset : from;
-    if (read.records.length > 0 || this.#batchEnd > from || from >= end) return;
+    const page = await readAhead.take({ store, from, filters, records, bytes: READ_BYTES });
+    if (this.#at !== from || this.#epoch !== epoch) return readAhead.release(page);
+    this.#leavePage();
+    this.#page = page;
+    this.#pageAt = 0;
+    if (page.floor !== undefined) return this.stepToFloor(page.floor);
+    if (page.records.length > 0 || page.dropped || from >= end) return;
+    if (filters !== undefined && page.end > from) return;
+    this.#leavePage();
     // Fail here, or a damaged range without records would be read in an endless loop.
     throw new StorageFailure("failed", "a channel read came back empty below its next offset");
   }

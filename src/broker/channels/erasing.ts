@@ -4,6 +4,7 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { LatestStore } from "../../storage/contract.ts";
+import { readAhead } from "../read_ahead.ts";
 import type { AppendChannel } from "./append.ts";
 import type { Channel } from "./channel.ts";
 
@@ -39,6 +40,7 @@ async function eraseRecords({ store, tail }: AppendChannel, filter: string): Pro
     if (read.belowFloor || read.records.length === 0) continue;
     await store.erase(read.records.map(({ offset }) => offset));
     tail.clear();
+    readAhead.forget(store);
     erased += read.records.length;
   }
   return erased;

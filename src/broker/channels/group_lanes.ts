@@ -1,6 +1,10 @@
 import { Fifo } from "../../platform/fifo.ts";
 import type { StoredRecord } from "../../storage/record.ts";
+import { heldAhead } from "../held_ahead.ts";
 import type { Session } from "../session/session.ts";
+
+/** The estimated size of the objects of one waiting record, in bytes. */
+const OPEN_RECORD_BYTES = 256;
 
 /** A record that a consumer group has read and no member has acknowledged yet. */
 export interface OpenRecord {
@@ -66,6 +70,22 @@ export class Lanes {
   /** The queues that have records ready to send, in the order in which they will be served. */
   readonly #due = new Fifo<GroupLane>();
   readonly #blocked: GroupLane[] = [];
+  readonly #holds = heldAhead.meter(this);
+
+  /** The estimated memory of the unsent records, in bytes. */
+  get #weight(): number {
+    return this.bytes + this.length * OPEN_RECORD_BYTES;
+  }
+
+  /** Whether the limit for all consumer groups together lets this group read another record. */
+  get mayGrow(): boolean {
+    return this.length === 0 || this.#weight < heldAhead.allowance(Infinity);
+  }
+
+  /** Stops counting the records against the limit for all consumer groups. */
+  close(): void {
+    this.#holds(0);
+  }
 
   of(slice: number): GroupLane {
     return this.#lanes[slice] ??= new GroupLane(slice);
@@ -76,6 +96,7 @@ export class Lanes {
     open.lane.add(open, returned);
     this.length++;
     this.bytes += open.bytes;
+    this.#holds(this.#weight);
   }
 
   /**
@@ -102,6 +123,7 @@ export class Lanes {
       lane.shift();
       this.length--;
       this.bytes -= open.bytes;
+      this.#holds(this.#weight);
       if (lane.empty) this.#due.shift();
       else if (this.#due.length > 1) this.#due.push(this.#due.shift()!);
       return true;

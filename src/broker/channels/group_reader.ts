@@ -245,6 +245,7 @@ export class GroupReader implements Feed, WindowSource {
   #begin(standing: Standing): void {
     this.#epoch++;
     this.#open.clear();
+    this.#lanes.close();
     this.#lanes = new Lanes();
     this.#acknowledged = new Acknowledged(standing);
     this.#state = "reading";
@@ -268,7 +269,7 @@ export class GroupReader implements Feed, WindowSource {
 
   step(): boolean {
     const lanes = this.#lanes;
-    while (lanes.length < AHEAD_RECORDS && lanes.bytes < AHEAD_BYTES) {
+    while (lanes.length < AHEAD_RECORDS && lanes.bytes < AHEAD_BYTES && lanes.mayGrow) {
       const record = this.#peek();
       if (record === undefined) break;
       const { offset, message } = record;
@@ -517,6 +518,7 @@ export class GroupReader implements Feed, WindowSource {
   close(): void {
     this.#state = "closed";
     this.#cursor.drop();
+    this.#lanes.close();
     this.#unwatch();
     this.#expiry.close();
     this.group.removeFeed(this);

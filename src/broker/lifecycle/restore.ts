@@ -1,6 +1,7 @@
 import { NANOSECONDS_PER_MS } from "../../platform/clock.ts";
 import type { GroupImage, InFlight, SessionImage, SessionStore } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { isPayloadPart } from "../../storage/shared_payload.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { HandedByGroup } from "../channels/group_handovers.ts";
 import type { Context } from "../context.ts";
@@ -165,11 +166,15 @@ export class Restoration {
         continue;
       }
       if (window.records.length === 0) break;
-      for (const record of window.records) {
-        broadcastLog.restore(record.offset, this.#owers(record));
-        from = record.offset + 1;
+      for (const stored of window.records) {
+        const record = isPayloadPart(stored.message)
+          ? await broadcastLog.payloads.restore(stored)
+          : stored;
+        if (record !== undefined) broadcastLog.restore(record.offset, this.#owers(record));
+        from = stored.offset + 1;
       }
     }
+    broadcastLog.payloads.restored();
   }
 
   /**

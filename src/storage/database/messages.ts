@@ -184,6 +184,8 @@ export type Read =
     readonly time: Nanoseconds;
     readonly from: Offset;
   }
+  /** Reads the records at the given offsets with their payloads, however large. */
+  | { readonly op: "records"; readonly store: number; readonly offsets: readonly Offset[] }
   | { readonly op: "matching"; readonly store: number; readonly reads: readonly Wanted[] }
   | { readonly op: "position"; readonly store: number; readonly reader: string }
   | { readonly op: "lowestPositions"; readonly store: number; readonly max: number }
@@ -201,6 +203,7 @@ export type Read =
     readonly from: Offset;
     readonly deletions: boolean;
     readonly max: number;
+    readonly maxBytes: number;
   }
   | {
     /**

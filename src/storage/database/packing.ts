@@ -264,10 +264,25 @@ export class Unpacker {
  * JavaScript Number, so it is read as two 32-bit halves. Reading all integers as BigInt would be
  * slower.
  */
-export function messageColumns(flagsSql: string, client = "client", onlyFor = "NULL"): string {
-  return `topic, message_id, timestamp >> 32, timestamp & 4294967295, headers, props, payload, ` +
+export function messageColumns(
+  flagsSql: string,
+  client = "client",
+  onlyFor = "NULL",
+  payload = "payload",
+): string {
+  return `topic, message_id, timestamp >> 32, timestamp & 4294967295, headers, props, ${payload}, ` +
     `${flagsSql}, bridge, ${client}, ${onlyFor}`;
 }
+
+/**
+ * A page of records or values leaves out each payload of this size or more. The store reads such a
+ * payload separately, and only if no other reader has it in memory.
+ */
+export const LARGE_PAYLOAD_BYTES = 32 * 1024;
+
+/** The SQLite expression for the payload of a page's row. A large payload gives only its length. */
+export const PAGE_PAYLOAD_SQLITE =
+  `iif(length(payload) < ${LARGE_PAYLOAD_BYTES}, payload, length(payload))`;
 
 /**
  * A stored message as a SELECT returns it: an array with the offset first, and then the message's
@@ -281,7 +296,8 @@ export type MessageRow = [
   timeLow: number,
   headers: string | null,
   props: string | null,
-  payload: Uint8Array,
+  // A payload that is left out is its length in SQLite, and null in PostgreSQL.
+  payload: Uint8Array | number | null,
   flags: number,
   bridge: string | null,
   client: string | null,
@@ -292,19 +308,28 @@ export type MessageRow = [
 export const TOPIC_COLUMN = 1;
 export const PAYLOAD_COLUMN = 7;
 
+/** Returns the length of a SQLite row's payload, even if the payload was left out. */
+export function payloadLength(row: MessageRow): number {
+  const payload = row[PAYLOAD_COLUMN]!;
+  return typeof payload === "number" ? payload : payload.byteLength;
+}
+
 /**
  * A serialized batch of stored messages with their offsets, which a worker thread sends to the
  * event loop.
  */
 export interface RecordPack extends Pack {
   readonly offsets: Float64Array;
+  /** The indexes of the rows whose payload was left out. It is undefined if there are none. */
+  readonly leftOut?: readonly number[];
 }
 
 /** Serializes the rows of a SELECT into one batch for transfer to the event loop. */
 export function packRows(rows: readonly MessageRow[]): RecordPack {
   const count = rows.length;
   let payloadBytes = 0;
-  for (const row of rows) payloadBytes += row[7].byteLength;
+  for (const row of rows) if (row[7] instanceof Uint8Array) payloadBytes += row[7].byteLength;
+  let leftOut: number[] | undefined;
   const buffer = new ArrayBuffer(count * (8 * TIMES + 4 * NUMBERS) + payloadBytes);
   const halves = new Int32Array(buffer, 0, count * TIMES * 2);
   const numbers = new Int32Array(buffer, count * 8 * TIMES, count * NUMBERS);
@@ -319,7 +344,6 @@ export function packRows(rows: readonly MessageRow[]): RecordPack {
     halves[i * TIMES * 2] = low;
     halves[i * TIMES * 2 + 1] = high;
     numbers[at + FLAGS] = flags;
-    numbers[at + PAYLOAD] = payload.byteLength;
     numbers[at + ID] = id.length;
     numbers[at + TOPIC] = topic.length;
     text += id + topic;
@@ -343,10 +367,13 @@ export function packRows(rows: readonly MessageRow[]): RecordPack {
       numbers[at + ONLY_FOR] = onlyFor.length;
       text += onlyFor;
     }
-    payloads.set(payload, end);
-    end += payload.byteLength;
+    if (payload instanceof Uint8Array) {
+      numbers[at + PAYLOAD] = payload.byteLength;
+      payloads.set(payload, end);
+      end += payload.byteLength;
+    } else (leftOut ??= []).push(i);
   }
-  return { rows: count, text, buffer, offsets };
+  return { rows: count, text, buffer, offsets, leftOut };
 }
 
 /**

@@ -25,6 +25,7 @@ import {
   recordSize,
   type StoredRecord,
 } from "../record.ts";
+import { isSharedPayload, payloadOffsetOf } from "../shared_payload.ts";
 import { type HeadWalk, LogIndex } from "./log_index.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
@@ -279,18 +280,28 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
 
   /**
    * Chooses the oldest records to delete in order to free `bytes` bytes, and returns their offsets.
-   * It skips records for which `spared` returns true. Returns undefined if not enough can be freed.
+   * It skips the records that are in flight, and their shared payloads.
+   * Returns undefined if not enough can be freed.
    */
-  oldest(bytes: number, spared: (offset: Offset) => boolean): readonly Offset[] | undefined {
+  oldest(bytes: number, inFlight: ReadonlySetLike<Offset>): readonly Offset[] | undefined {
     const offsets: Offset[] = [];
     let found = 0;
     this.#walk(0, (record) => {
-      if (spared(record.offset)) return true;
+      if (inFlight.has(record.offset)) return true;
+      if (isSharedPayload(record.message) && this.#isNamedBy(inFlight, record.offset)) return true;
       offsets.push(record.offset);
       found += this.growth(record.message, recordSize(record.message));
       return found < bytes;
     });
     return found < bytes ? undefined : offsets;
+  }
+
+  /** Returns whether one of the records at `offsets` refers to the shared payload at `payload`. */
+  #isNamedBy(offsets: ReadonlySetLike<Offset>, payload: Offset): boolean {
+    return Iterator.from(offsets.keys()).some((offset) => {
+      const record = this.#records.get(offset);
+      return record !== undefined && payloadOffsetOf(record.message) === payload;
+    });
   }
 
   /**

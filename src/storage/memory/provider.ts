@@ -309,7 +309,7 @@ export class MemoryProvider implements Provider {
    */
   #takeFromLog(bytes: number): boolean {
     const log = this.#appends.get(BROADCAST_LOG);
-    const offsets = log?.oldest(bytes, (offset) => this.#sessions.isInFlight(offset));
+    const offsets = log?.oldest(bytes, this.#sessions.inFlight);
     if (log === undefined || offsets === undefined) return false;
     log.evict(offsets);
     return true;

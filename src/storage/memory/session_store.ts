@@ -67,8 +67,9 @@ export class MemorySessionStore implements SessionStore {
     private readonly logNext: () => Offset,
   ) {}
 
-  isInFlight(offset: Offset): boolean {
-    return this.#inFlightCounts.has(offset);
+  /** The offsets of the messages in the broadcast log that are in flight. */
+  get inFlight(): ReadonlySetLike<Offset> {
+    return this.#inFlightCounts;
   }
 
   /** Returns the total bytes that the sessions count against the memory limit (`max_bytes`). */

@@ -22,6 +22,7 @@ import {
   messageColumns,
   type MessageRow,
   packRows,
+  payloadLength,
   RECORD_FLAGS_SQL,
   unpackRecords,
 } from "../database/packing.ts";
@@ -44,7 +45,6 @@ const SQLITE_NOTADB = 26;
  */
 const BATCH_ROWS = 256;
 const BATCH_BYTES = 1024 * 1024;
-const PAYLOAD_COLUMN = 7;
 const HISTORY_COLUMN = 12;
 
 const U32_MAX = 0xffff_ffff;
@@ -358,7 +358,7 @@ function* batches(rows: Iterable<MessageRow>): Generator<MessageRow[]> {
   let bytes = 0;
   for (const row of rows) {
     batch.push(row);
-    bytes += row[PAYLOAD_COLUMN].byteLength;
+    bytes += payloadLength(row);
     if (batch.length < BATCH_ROWS && bytes < BATCH_BYTES) continue;
     yield batch;
     batch = [];

@@ -11,6 +11,7 @@ export const MAGIC = new TextEncoder().encode("SAGUSNAP");
 export const FORMATS: readonly number[] = [
   21, // The oldest supported format.
   22, // Adds acknowledged ranges to positions, and logins to sessions.
+  23, // The broadcast log may hold payloads that sessions share.
 ];
 export const FORMAT_VERSION = FORMATS[FORMATS.length - 1];
 

@@ -132,9 +132,9 @@ Deno.test("S185 a full session store refuses what grows it and takes what does n
   await store.save({ ...session("a"), awaySince: 7n }, "departed");
   const entry = { packetId: 1, offset: 1, qos: 1 as const, state: "sent" as const, group: "" };
   await store.change({ clientId: "a", put: [entry], drop: [] }, "connected");
-  assert.equal(store.isInFlight(1), true);
+  assert.equal(store.inFlight.has(1), true);
   await store.end("a", "departed");
-  assert.equal(store.isInFlight(1), false);
+  assert.equal(store.inFlight.has(1), false);
   assert.equal(count.used, 3_501);
   await store.begin(session("c"), 1, "answering");
 });

@@ -130,11 +130,11 @@ Deno.test("S89 a database of another version is refused with its version and its
     assert.equal(
       await refused("old.db"),
       "old.db: schema version 5 (created by saguin 0123456789ab at 2026-01-01T00:00:00Z); " +
-        "this broker reads version 20 to 21",
+        "this broker reads version 20 to 22",
     );
     assert.equal(
       await refused("foreign.db"),
-      "foreign.db: holds tables and states no schema version; this broker reads version 20 to 21",
+      "foreign.db: holds tables and states no schema version; this broker reads version 20 to 22",
     );
   }));
 

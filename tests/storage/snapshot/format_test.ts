@@ -54,7 +54,7 @@ Deno.test("S47 the header stands where every version has it", () => {
   assert.equal(header.byteLength, 45);
   const view = new DataView(header.buffer);
   assert.equal(new TextDecoder().decode(header.subarray(0, 8)), "SAGUSNAP");
-  assert.equal(view.getUint32(8, true), 22);
+  assert.equal(view.getUint32(8, true), 23);
   assert.equal(header[12], 2);
   assert.equal(new TextDecoder().decode(header.subarray(13, 37)), "0123456789abcdef01234567");
   assert.equal(view.getBigInt64(37, true), 1_767_225_600_000_000_001n);
@@ -103,9 +103,9 @@ Deno.test("S51 S53 a file is refused by the first thing that is wrong with it", 
   assert.equal(
     open(file(FileKind.Channels, [], 20, "deadbeef")),
     "is in format 20, written by saguin deadbeef at 2026-01-01T00:00:00.000Z; this broker reads " +
-      "format 21, 22: drain the provider with the build that wrote it",
+      "format 21, 22, 23: drain the provider with the build that wrote it",
   );
-  assert.match(open(file(FileKind.Manifest, [], 23)), /is in format 23/);
+  assert.match(open(file(FileKind.Manifest, [], 24)), /is in format 24/);
   assert.match(open(file(FileKind.Manifest, [])), /holds a manifest where channels should be/);
   assert.match(open(file(FileKind.Sessions, [])), /holds sessions where channels should be/);
   assert.match(open(file(9, [])), /is of an unknown kind, 9/);

@@ -246,7 +246,7 @@ Deno.test("T1, S198 a file without AMQP has none of its tables, and the version 
   assert.deepEqual(names(), []);
   await house.again({ amqp: true });
   assert.ok(names().includes("amqp_msg"));
-  assert.equal(house.rows("PRAGMA user_version")[0].user_version, 21);
+  assert.equal(house.rows("PRAGMA user_version")[0].user_version, 22);
 });
 
 Deno.test("a settlement removes, counts and copies as a whole or not at all", async () => {

@@ -9,7 +9,7 @@ import type {
 } from "../../amqp.ts";
 import { type AmqpMessagesAnswer, type AmqpRead, unpackMessages } from "../amqp_messages.ts";
 import type { ReadPool } from "../read_pool.ts";
-import { SharedBytes } from "../shared_bytes.ts";
+import { SharedBytes } from "../../shared_bytes.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
 /**
@@ -53,22 +53,12 @@ export class DatabaseAmqp implements AmqpStore {
    * message is left out if it was deleted with its body in the meantime.
    */
   async #withBodies(messages: readonly StoredAmqpMessage[]): Promise<StoredAmqpMessage[]> {
-    const ids: number[] = [];
-    // The read begins in a microtask, after the loop below has collected the ids.
-    let reading: Promise<Map<number, Uint8Array>> | undefined;
-    const bodies = await Promise.all(
-      messages.map(({ bodyId }) =>
-        bodyId === undefined ? undefined : this.#bodies.get(bodyId, async () => {
-          ids.push(bodyId);
-          return (await (reading ??= Promise.resolve().then(() => this.#readBodies(ids)))).get(
-            bodyId,
-          );
-        })
-      ),
-    );
-    return messages.flatMap((message, i) => {
+    const ids = messages.flatMap(({ bodyId }) => bodyId ?? []);
+    const bodies = (await this.#bodies.get(ids, (ids) => this.#readBodies(ids))).values();
+    return messages.flatMap((message) => {
       if (message.bodyId === undefined) return message;
-      return bodies[i] === undefined ? [] : { ...message, body: bodies[i] };
+      const body = bodies.next().value;
+      return body === undefined ? [] : { ...message, body };
     });
   }
 

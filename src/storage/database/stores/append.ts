@@ -9,8 +9,9 @@ import {
   type Selection,
 } from "../../contract.ts";
 import type { Wanted } from "../../index/selector.ts";
-import type { Offset } from "../../record.ts";
+import type { Offset, StoredRecord } from "../../record.ts";
 import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../messages.ts";
+import type { RecordPack } from "../packing.ts";
 import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { clientOfReader, GROUP_START } from "../../readers.ts";
@@ -53,7 +54,27 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
       maxBytes,
     });
     if (records === undefined) return { belowFloor: true, floor };
-    return { belowFloor: false, floor, records: this.unpack(records) };
+    const all = records.leftOut === undefined ? this.unpack(records) : await this.#whole(records);
+    if (all === undefined) return this.readFrom(offset, max, maxBytes);
+    return { belowFloor: false, floor, records: all };
+  }
+
+  /**
+   * Unpacks a page that left out large payloads. Returns undefined if one of their records was
+   * deleted or erased meanwhile. The page must then be read again.
+   */
+  async #whole(pack: RecordPack): Promise<StoredRecord[] | undefined> {
+    const records = await this.withLargePayloads(
+      this.unpack(pack),
+      pack.leftOut!,
+      async (large) => {
+        const offsets = large.map(({ offset }) => offset);
+        return this.unpack(
+          await this.deps.reads.read({ op: "records", store: this.state.index, offsets }),
+        );
+      },
+    );
+    return records.every((record) => record !== undefined) ? records : undefined;
   }
 
   readMatching(
@@ -69,7 +90,8 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     const { floor, records, counts, nexts } = await this.deps.reads.read<MatchingAnswer>(
       { op: "matching", store: this.state.index, reads },
     );
-    const all = this.unpack(records);
+    const all = records.leftOut === undefined ? this.unpack(records) : await this.#whole(records);
+    if (all === undefined) return this.#readTogether(reads);
     return counts.map((count, i) =>
       reads[i].from < floor
         ? { belowFloor: true, floor }

@@ -10,6 +10,9 @@ import { ValueWalk } from "./value_walk.ts";
 
 const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
 
+/** The most payload bytes in one page of a scan, unless the caller asks for another limit. */
+const SCAN_BYTES = 1024 * 1024;
+
 /** The maximum number of topic values that one transaction deletes. */
 const VALUES_PER_REMOVAL = 500;
 
@@ -39,16 +42,44 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
       ? { filter, from }
       : undefined;
     const walk = new ValueWalk(reads, this.state.index, rangesOf(filter), sought);
-    const page = async (max: number): Promise<readonly StoredRecord[]> => {
+    const page = async (max: number, maxBytes = SCAN_BYTES): Promise<readonly StoredRecord[]> => {
       for (;;) {
-        const answer = await walk.step((step) =>
-          reads.read<ValuesAnswer>({ op: "values", ...step, filter, from, deletions, max })
-        );
+        const answer = await walk.step(async (step) => {
+          const { records, left } = await reads.read<ValuesAnswer>({
+            op: "values",
+            ...step,
+            filter,
+            from,
+            deletions,
+            max,
+            maxBytes,
+          });
+          return { left, values: await this.#whole(records, deletions) };
+        });
         if (answer === undefined) return [];
-        if (answer.records.rows > 0) return this.unpack(answer.records);
+        if (answer.values.length > 0) return answer.values;
       }
     };
     return { next: page };
+  }
+
+  /**
+   * Unpacks a page of values, and adds the large payloads that the page left out. If such a value
+   * was replaced meanwhile, its topic gets the new value.
+   */
+  async #whole(pack: RecordPack, deletions: boolean): Promise<StoredRecord[]> {
+    const page = this.unpack(pack);
+    if (pack.leftOut === undefined) return page;
+    const current = ({ message }: StoredRecord) => this.get(message.topic);
+    const whole = await this.withLargePayloads(
+      page,
+      pack.leftOut,
+      (large) => Promise.all(large.map(current)),
+    );
+    const values = await Promise.all(whole.map((value, i) => value ?? current(page[i])));
+    return values.filter((value): value is StoredRecord =>
+      value !== undefined && (deletions || value.message.payload.length > 0)
+    );
   }
 
   topics(outside: readonly string[]): TopicScan {

@@ -1,5 +1,6 @@
 import { type Priority, type RecordStore, StorageFailure } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
+import { SharedBytes } from "../../shared_bytes.ts";
 import type { ChannelState } from "../channel_state.ts";
 import { type RecordPack, unpackRecords } from "../packing.ts";
 import type { StateHolder } from "../publish_group.ts";
@@ -21,6 +22,8 @@ export interface StoreDependencies {
  * access to the QoS 2 publishes that wait for PUBREL.
  */
 export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
+  readonly #largePayloads = new SharedBytes();
+
   constructor(protected readonly deps: StoreDependencies, readonly state: ChannelState) {}
 
   get channel(): string {
@@ -57,6 +60,37 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
       { op: "abandonHold", store: this.state.index, clientId, packetId },
       clientId,
     );
+  }
+
+  /**
+   * Gives the records of a page the large payloads that the page left out. All readers of a payload
+   * get the same bytes in memory. A record that was deleted or replaced meanwhile becomes undefined.
+   * @param readWhole reads records with their payloads
+   * @throws StorageFailure
+   */
+  protected async withLargePayloads(
+    records: readonly StoredRecord[],
+    leftOut: readonly number[],
+    readWhole: (records: readonly StoredRecord[]) => Promise<readonly (StoredRecord | undefined)[]>,
+  ): Promise<(StoredRecord | undefined)[]> {
+    const large = new Map(leftOut.map((i) => [records[i].offset, records[i]]));
+    const payloads = await this.#largePayloads.get(
+      leftOut.map((i) => records[i].offset),
+      async (offsets) => {
+        const found = new Map<Offset, Uint8Array>();
+        for (const record of await readWhole(offsets.map((offset) => large.get(offset)!))) {
+          // An erased record keeps its offset, but has no payload.
+          if (record?.message.payload.length) found.set(record.offset, record.message.payload);
+        }
+        return found;
+      },
+    );
+    const whole: (StoredRecord | undefined)[] = [...records];
+    leftOut.forEach((at, i) => {
+      const [{ offset, message }, payload] = [records[at], payloads[i]];
+      whole[at] = payload && { offset, message: { ...message, payload } };
+    });
+    return whole;
   }
 
   /**

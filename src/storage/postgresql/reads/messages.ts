@@ -1,6 +1,7 @@
 /** Builds the SELECT statements that read stored messages. */
 import {
   FLAGS_SQL,
+  LARGE_PAYLOAD_BYTES,
   messageColumns,
   type MessageRow,
   packRows,
@@ -11,6 +12,12 @@ import type { ResultRow } from "../statement.ts";
 
 export const MESSAGE = messageColumns(FLAGS_SQL);
 export const RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
+
+const PAGE_PAYLOAD = `CASE WHEN length(payload) < ${LARGE_PAYLOAD_BYTES} THEN payload END`;
+
+/** The columns of a value, and below of a record, in a page that leaves out large payloads. */
+export const PAGE_VALUE = messageColumns(FLAGS_SQL, "client", "NULL", PAGE_PAYLOAD);
+export const PAGE_RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for", PAGE_PAYLOAD);
 
 /**
  * Returns a SELECT for one page of messages, ordered by `key`. The SQL parameter `$2` limits the

@@ -21,7 +21,7 @@ import {
   type Statement,
   type Value,
 } from "../statement.ts";
-import { cutAt, MESSAGE, packed, page, RECORD } from "./messages.ts";
+import { cutAt, MESSAGE, packed, page, PAGE_RECORD, RECORD } from "./messages.ts";
 import { ON_DISK } from "../usage.ts";
 import { type PostgresqlSegments, WORK_A_READ } from "./segments.ts";
 import type { ValueAges } from "./value_ages.ts";
@@ -38,10 +38,12 @@ const SQL = {
   // messages are read. The floor only rises, so the result always shows whether messages were
   // deleted during the read.
   floor: "SELECT floor FROM channels WHERE name = $1",
-  window: page("records", RECORD, STRETCH),
+  window: page("records", PAGE_RECORD, STRETCH),
+  records: `SELECT "offset", ${RECORD} FROM records WHERE ` +
+    keyed("records", 'channel = $1 AND "offset" = one', "$2::bigint[]"),
   chosen: page(
     "records",
-    RECORD,
+    PAGE_RECORD,
     keyed("records", 'channel = $1 AND "offset" = one', "$4::bigint[]"),
   ),
   oldest:
@@ -129,6 +131,8 @@ export class PostgresqlReads {
         ], [SQL.floor, channel]]);
         return { floor, records: from < floor ? undefined : packed(rows) } satisfies WindowAnswer;
       }
+      case "records":
+        return packed(await select(SQL.records, read.offsets));
       case "matching":
         return this.#matching(runner, store, read.reads);
       case "firstAtOrAfter":

@@ -7,10 +7,8 @@ import type { DueAnswer, Read, ValuesAnswer, ValueScanStep } from "../../databas
 import { TOPIC_COLUMN } from "../../database/packing.ts";
 import { after, type TopicRange } from "../../index/topic_ranges.ts";
 import type { Runner, Value } from "../statement.ts";
-import { cutAt, MESSAGE, packed, page } from "./messages.ts";
+import { cutAt, packed, page, PAGE_VALUE } from "./messages.ts";
 import { EXPIRY } from "./value_ages.ts";
-
-const SCAN_BYTES = 1024 * 1024;
 
 /**
  * A topic filter is converted to a LIKE pattern only if it has fewer `+` wildcards than this. With
@@ -30,7 +28,7 @@ function inRange(first: number): string {
 
 const MATCHING = page(
   "latest_values",
-  MESSAGE,
+  PAGE_VALUE,
   `channel = $1 AND ${inRange(4)} AND topic LIKE $6 AND "offset" >= $7 AND length(payload) >= $8`,
   "topic",
 );
@@ -48,7 +46,7 @@ export async function matchingValues(
     MATCHING,
     channel,
     max,
-    SCAN_BYTES,
+    read.maxBytes,
     ...ranges[0],
     pattern,
     from,

@@ -4,6 +4,7 @@
  * Every scan starts at the channel's oldest stored offset. This skips the index entries of deleted
  * rows, which remain until the next vacuum.
  */
+import { payloadsInFlightSql } from "../../shared_payload.ts";
 import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
 import { TABLE_OF_KIND } from "../schema.ts";
@@ -115,7 +116,8 @@ export function trim(log: ChannelState, before: bigint, maxBytes: number | undef
  */
 export function makeRoom(log: ChannelState, bytes: number): Plan {
   const spare = oldest(
-    `"offset" NOT IN (SELECT "offset" FROM session_inflight WHERE ${IN_BROADCAST_LOG})`,
+    `"offset" NOT IN (SELECT "offset" FROM session_inflight WHERE ${IN_BROADCAST_LOG}
+      UNION ALL ${payloadsInFlightSql("encode(payload, 'escape')")})`,
   );
   const condition = `ctid = ANY(ARRAY(SELECT place FROM ${spare} WHERE earlier < $2))`;
   const { statements, stores } = removal(log, condition, bytes);

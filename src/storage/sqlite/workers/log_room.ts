@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { payloadsInFlightSql } from "../../shared_payload.ts";
 import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
@@ -27,7 +28,8 @@ export class LogRoom {
         "FROM records WHERE channel = ? ORDER BY offset",
     );
     this.#onWire = database.prepare(
-      `SELECT DISTINCT offset FROM session_inflight WHERE ${IN_BROADCAST_LOG}`,
+      `SELECT offset FROM session_inflight WHERE ${IN_BROADCAST_LOG} UNION ` +
+        payloadsInFlightSql("CAST(payload AS TEXT)"),
     );
   }
 

@@ -24,7 +24,8 @@ import {
   messageColumns,
   type MessageRow,
   packRows,
-  PAYLOAD_COLUMN,
+  PAGE_PAYLOAD_SQLITE,
+  payloadLength,
   RECORD_FLAGS_SQL,
   type RecordPack,
   TOPIC_COLUMN,
@@ -61,6 +62,7 @@ export class SqliteReads {
   #commit: StatementSync;
   #floor: StatementSync;
   #records: MessageRows;
+  #wholeRecords: StatementSync;
   #segments: SqliteSegments;
   #position: StatementSync;
   #lowestPositions: StatementSync;
@@ -85,8 +87,13 @@ export class SqliteReads {
     this.#commit = database.prepare("COMMIT");
     this.#floor = database.prepare("SELECT floor, next FROM channels WHERE name = ?");
     const rows = (sql: string) => arraysOf(database, sql);
-    const record = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
-    this.#records = new MessageRows(database, "records", record);
+    const record = (payload?: string) =>
+      messageColumns(RECORD_FLAGS_SQL, "client", "only_for", payload);
+    this.#records = new MessageRows(database, "records", record(PAGE_PAYLOAD_SQLITE));
+    this.#wholeRecords = rows(
+      `SELECT offset, ${record()} FROM records WHERE channel = ? ` +
+        "AND offset IN (SELECT value FROM json_each(?))",
+    );
     this.#segments = new SqliteSegments(database);
     this.#position = database.prepare(
       "SELECT offset, expiry, last_seen, beyond FROM positions WHERE channel = ? AND reader = ?",
@@ -159,6 +166,13 @@ export class SqliteReads {
         return readIngested(this.database, read.read);
       case "window":
         return this.#inTransaction(() => this.#readWindow(read));
+      case "records":
+        return packRows(
+          this.#wholeRecords.all(
+            this.channels[read.store],
+            JSON.stringify(read.offsets),
+          ) as unknown as MessageRow[],
+        );
       case "matching":
         return this.#inTransaction(() => this.#readMatching(read));
       case "firstAtOrAfter":
@@ -258,7 +272,7 @@ export class SqliteReads {
     const taken: Row[] = [];
     let bytes = 0;
     for (const row of rows) {
-      bytes += row[PAYLOAD_COLUMN].byteLength;
+      bytes += payloadLength(row);
       if (taken.length > 0 && bytes > maxBytes) break;
       taken.push(row);
     }
@@ -277,7 +291,7 @@ export class SqliteReads {
           for (
             const row of this.#records.read(channel, at, Math.min(at + step, end), step, maxBytes)
           ) {
-            if (!visit(row, row[0], row[TOPIC_COLUMN], row[PAYLOAD_COLUMN].byteLength)) return;
+            if (!visit(row, row[0], row[TOPIC_COLUMN], payloadLength(row))) return;
           }
         }
       },

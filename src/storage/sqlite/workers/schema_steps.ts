@@ -68,4 +68,10 @@ export const SCHEMA_STEPS: readonly Step[] = [{
     },
     { what: "whose a session is", statements: ["ALTER TABLE sessions ADD COLUMN login TEXT"] },
   ],
+}, {
+  to: 22,
+  changes: [
+    // The tables do not change for this. An older broker would misread the new kinds of records.
+    { what: "payloads that sessions share", statements: [] },
+  ],
 }];

@@ -7,16 +7,11 @@ import {
   messageColumns,
   type MessageRow,
   packRows,
-  PAYLOAD_COLUMN,
+  PAGE_PAYLOAD_SQLITE,
+  payloadLength,
   TOPIC_COLUMN,
 } from "../../database/packing.ts";
 import { arraysOf } from "./connection.ts";
-
-/**
- * The maximum total payload size that one read of latest values returns. A larger result is read in
- * several steps.
- */
-const SCAN_BYTES = 1024 * 1024;
 
 /**
  * SQLite refuses very long GLOB patterns, so a filter longer than this is matched only in
@@ -54,11 +49,12 @@ export class ValueReads {
 
   constructor(database: DatabaseSync) {
     this.#nth = database.prepare(`SELECT topic ${IN_RANGE} ORDER BY topic LIMIT 1 OFFSET ?`);
+    const columns = messageColumns(FLAGS_SQL, "client", "NULL", PAGE_PAYLOAD_SQLITE);
     // The pattern is bound inside an expression, because SQLite would otherwise prepare the
     // statement again for each pattern.
     this.#matching = arraysOf(
       database,
-      `SELECT offset, ${messageColumns(FLAGS_SQL)} ${IN_RANGE} AND topic GLOB (? || '') ` +
+      `SELECT offset, ${columns} ${IN_RANGE} AND topic GLOB (? || '') ` +
         "AND offset >= ? AND length(payload) >= ? ORDER BY topic",
     );
     this.#due = database.prepare(
@@ -68,7 +64,7 @@ export class ValueReads {
   }
 
   matching(channel: string, read: Extract<Read, { op: "values" }>): ValuesAnswer {
-    const { filter, from, deletions, max } = read;
+    const { filter, from, deletions, max, maxBytes } = read;
     const pattern = patternOf(filter);
     const found: MessageRow[] = [];
     let bytes = 0;
@@ -77,8 +73,8 @@ export class ValueReads {
       for (const row of rows as unknown as Iterable<MessageRow>) {
         const topic = row[TOPIC_COLUMN];
         if (!matches(filter, topic)) continue;
-        bytes += row[PAYLOAD_COLUMN].byteLength;
-        if (found.length > 0 && bytes > SCAN_BYTES) return topic;
+        bytes += payloadLength(row);
+        if (found.length > 0 && bytes > maxBytes) return topic;
         if (found.push(row) >= max) return after(topic);
       }
     });

@@ -1,0 +1,60 @@
+/**
+ * Defines how the broadcast log stores a payload once for several sessions.
+ *
+ * A persistent session gets a record of its own for each retained message that it subscribes to.
+ * If the payload is large, the log holds two kinds of records:
+ *
+ * ```
+ * Record           groupCopy   onlyFor         qos      payload
+ * shared payload   true        "-"             0        the payload
+ * reference        true        the client id   1 or 2   the offset of the shared payload, in digits
+ * ```
+ *
+ * No other record has both `groupCopy` and `onlyFor`. The records are ordinary in all other ways,
+ * so snapshots, migrations and `max_bytes` need not know them.
+ */
+import { BROADCAST_LOG } from "./contract.ts";
+import { IN_BROADCAST_LOG } from "./in_flight.ts";
+import type { Message, Offset } from "./record.ts";
+
+/** Returns the record that stores the payload of `message` for all sessions. */
+export function sharedPayloadOf(message: Message): Message {
+  return { ...message, groupCopy: true, onlyFor: "-", qos: 0 };
+}
+
+/** Returns the record that stands for `copy`, whose payload is stored at `offset`. */
+export function referenceOf(copy: Message, offset: Offset): Message {
+  return { ...copy, groupCopy: true, payload: new TextEncoder().encode(String(offset)) };
+}
+
+/** Returns whether a record is a shared payload or a reference. */
+export function isPayloadPart({ groupCopy, onlyFor }: Message): boolean {
+  return groupCopy && onlyFor !== "";
+}
+
+export function isSharedPayload(message: Message): boolean {
+  return isPayloadPart(message) && message.qos === 0;
+}
+
+/** Returns the offset of the payload that a reference names, or undefined for any other record. */
+export function payloadOffsetOf(message: Message): Offset | undefined {
+  if (!isPayloadPart(message) || message.qos === 0) return undefined;
+  return Number(new TextDecoder().decode(message.payload));
+}
+
+/** Returns the message that a reference stands for. */
+export function withPayload(reference: Message, payload: Uint8Array): Message {
+  return { ...reference, groupCopy: false, payload };
+}
+
+/**
+ * Returns an SQL query for the offsets of the shared payloads whose references are in flight. A
+ * full provider must keep these payloads, as it keeps the messages that are in flight.
+ * @param digits the SQL expression that reads the column `payload` as text
+ */
+export function payloadsInFlightSql(digits: string): string {
+  return `SELECT coalesce((SELECT CAST(${digits} AS bigint) FROM records r
+      WHERE r.channel = '${BROADCAST_LOG}' AND r."offset" = session_inflight."offset"
+      AND r.group_copy = 1 AND r.only_for <> '' AND r.qos > 0), 0) AS "offset"
+    FROM session_inflight WHERE ${IN_BROADCAST_LOG}`;
+}
