@@ -69,7 +69,7 @@ export function countAmqp(host: MeasuredHost): void {
   memory.add({
     name: "amqp_cache",
     measure: (report) =>
-      host.queues.forEach(({ contents }, name) => report(contents.cachedBytes, "queue", name)),
+      host.queues.forEach(({ contents }, name) => report(contents.ownBytes(true), "queue", name)),
     drop() {
       for (const { contents, ready, consumerCount } of host.queues.values()) {
         // Consumers would only read the same messages from storage again.

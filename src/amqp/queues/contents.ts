@@ -1,8 +1,7 @@
 import type { AmqpStore } from "../../storage/amqp.ts";
-import { type AmqpMessage, bodyBytes } from "../message.ts";
+import { type AmqpMessage, bodyBytes, WORTH_SHARING_BYTES } from "../message.ts";
 import type { QueueEntry } from "./entry.ts";
 import { OBJECT_BYTES, type Residence } from "./residence.ts";
-import { memory } from "../../platform/memory/account.ts";
 
 /**
  * The size of the in-memory message cache for one queue, in bytes. It is large enough to supply a
@@ -25,11 +24,17 @@ export function fitsBatch(messages: number, bytes: number): boolean {
   return messages === 1 || messages <= BATCH_MESSAGES && bytes <= BATCH_BYTES;
 }
 
+function sizeOf(message: AmqpMessage): number {
+  return message.propertyBytes + bodyBytes(message) + OBJECT_BYTES;
+}
+
 /** Tracks which messages of one queue are in memory, and loads the others from the store. */
 export class Contents {
   #bytes = 0;
   /** The total size of the messages that exist only in memory. */
   unstoredBytes = 0;
+  /** The entries in memory whose body is large enough to be shared with other queues. */
+  #large: Set<QueueEntry> | undefined;
 
   constructor(
     private readonly queue: number,
@@ -39,6 +44,20 @@ export class Contents {
   /** The total size of the messages that are in memory and also in storage. */
   get cachedBytes(): number {
     return this.#bytes - this.unstoredBytes;
+  }
+
+  /**
+   * Returns the memory that the stored or the unstored messages of this queue take. Queues that
+   * share a body each count an equal part of it.
+   */
+  ownBytes(stored: boolean): number {
+    let bytes = stored ? this.cachedBytes : this.unstoredBytes;
+    for (const { message, durable } of this.#large ?? []) {
+      if (durable === stored) {
+        bytes += this.host.residence.partOf(message!, stored) - sizeOf(message!);
+      }
+    }
+    return bytes;
   }
 
   /** Evicts the contents of those of `entries` that are in storage. */
@@ -60,8 +79,13 @@ export class Contents {
     entry.message = undefined;
   }
 
-  #count({ message, durable }: QueueEntry, sign: 1 | -1): void {
-    const bytes = sign * (message!.propertyBytes + bodyBytes(message!) + OBJECT_BYTES);
+  #count(entry: QueueEntry, sign: 1 | -1): void {
+    const { message, durable } = entry;
+    if (entry.bytes >= WORTH_SHARING_BYTES) {
+      if (sign > 0) (this.#large ??= new Set()).add(entry);
+      else this.#large!.delete(entry);
+    }
+    const bytes = sign * sizeOf(message!);
     this.#bytes += bytes;
     this.host.residence.count(message!, durable, sign);
     if (!durable) this.unstoredBytes += bytes;
@@ -73,7 +97,7 @@ export class Contents {
    */
   isSpare({ durable }: QueueEntry): boolean {
     return durable &&
-      (memory.short || this.#bytes > RESIDENT_BYTES_PER_QUEUE ||
+      (this.#bytes > RESIDENT_BYTES_PER_QUEUE ||
         this.host.residence.full);
   }
 
@@ -89,12 +113,6 @@ export class Contents {
       batch.push(entry);
     }
     return batch;
-  }
-
-  /** Frees the contents of those `entries` that can be read from storage again. */
-  dropCache(entries: Iterable<QueueEntry>): void {
-    if (this.#bytes === this.unstoredBytes) return;
-    for (const entry of entries) if (entry.durable) this.release(entry);
   }
 
   /**

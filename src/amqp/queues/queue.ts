@@ -223,7 +223,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   /** Whether a consumer would take a new message at once, so that the message needs no memory. */
   get #passesOn(): boolean {
     return memory.short && !memory.full && this.#ready.count === 0 &&
-      this.memoryBytes < SMALL_OWNER_BYTES && this.#ring.someCapacity();
+      this.#ring.someCapacity() &&
+      this.#entryBytes + this.contents.unstoredBytes < SMALL_OWNER_BYTES;
   }
 
   /** Whether memory is near its limit and this queue is among the largest users. */
@@ -233,8 +234,12 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   /** The estimated memory of the queue's messages in bytes, without cached stored contents. */
   get memoryBytes(): number {
+    return this.contents.ownBytes(false) + this.#entryBytes;
+  }
+
+  get #entryBytes(): number {
     const entries = this.#ready.count + this.#pending.count + this.unackedCount + this.dying.count;
-    return this.contents.unstoredBytes + entries * AMQP_BYTES.entry;
+    return entries * AMQP_BYTES.entry;
   }
 
   /** Whether the queue can accept one more message without dropping another. */

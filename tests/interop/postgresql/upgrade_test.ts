@@ -12,6 +12,18 @@ for (const schema of RELEASED_SCHEMAS.slice(1)) {
     await using server = await Server.start();
     const file = `../../../fixtures/stored/schema-${schema}/postgresql.sql.gz`;
     await restore(server, gunzipSync(Deno.readFileSync(new URL(file, import.meta.url))));
+    // A check and a migration read the old schema as it is.
+    for (
+      const args of [["--check-storage", server.url], [
+        "--postgresql-to-sqlite",
+        server.url,
+        `${server.folder}/moved.db`,
+      ]]
+    ) {
+      const { code, stdout, stderr } = await runToEnd(args);
+      assert.equal(code, 0, stdout + stderr);
+    }
+    assert.deepEqual([...await server.sql("saguin", "SELECT version FROM meta")], [[1]]);
     const contents = new Contents("killed", { schema, postgresql: storedIn(server) });
     await using broker = await BrokerProcess.start(contents.configuration);
     await contents.find(broker);
