@@ -55,7 +55,7 @@ overBoth(
     await waiting.expectPublish("events/0");
     assert.ok(readAhead.bytes > 0);
     await eraseTopics(
-      [...house.broker.channels.values()],
+      house.broker.channels,
       providerOf(house).latest(RETAINED),
       "events/30",
     );
