@@ -24,6 +24,11 @@ export interface ReadPoolOptions {
   /** Starts another read worker and opens its connection. */
   another(): Promise<Link<ReadRequest>>;
   readonly writer: Link<ReadRequest>;
+  /**
+   * The number of reads that must have waited for a busy worker before a further worker is started.
+   * By default, the first read that waits starts one.
+   */
+  readonly waitsBeforeAnother?: number;
   /** Called if a read worker fails to start. The running workers continue. */
   notStarted?(error: unknown): void;
 }
@@ -40,6 +45,8 @@ export class ReadPool {
   #idle: Link<ReadRequest>[] = [];
   #started = 0;
   #starting = false;
+  /** The number of reads that have found no idle worker. */
+  #waits = 0;
   #paused = false;
   #closed: StorageFailure | undefined;
   #running = 0;
@@ -73,6 +80,7 @@ export class ReadPool {
       if (this.#closed !== undefined) return reject(this.#closed);
       const queued = { read, resolve: resolve as (value: unknown) => void, reject };
       if (toWriter) return this.#ask(this.options.writer, queued, () => {});
+      if (this.#idle.length === 0) this.#waits++;
       this.#waiting.push(queued);
       this.#next();
     });
@@ -114,6 +122,7 @@ export class ReadPool {
 
   #startAnother(): void {
     if (this.#starting || this.#started >= this.options.most) return;
+    if (this.#started > 0 && this.#waits < (this.options.waitsBeforeAnother ?? 0)) return;
     this.#starting = true;
     this.options.another().then((reader) => {
       this.#starting = false;
@@ -142,6 +151,8 @@ export class ReadPool {
     worker.ask<WorkerReply>({ ask: "read", read }, [], (answer, death) => {
       this.#running--;
       if (death === undefined) freed();
+      // A worker that has ended must be replaced at the next read.
+      else this.#waits = Infinity;
       if (death !== undefined || !("value" in answer)) this.failures++;
       if (death !== undefined) {
         const text = `storage ${this.options.place}: a read worker ended: ${death.message}`;

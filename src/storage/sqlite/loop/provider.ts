@@ -41,6 +41,12 @@ const ENTRIES_WITH_INDEXES = 2048;
  */
 const QUERY_WORKERS = 2;
 
+/**
+ * A further read worker is started only after this number of reads have had to wait. One short
+ * burst of reads would be over before the worker is ready, and the worker would keep its memory.
+ */
+const WAITS_BEFORE_ANOTHER = 1_000;
+
 export interface SqliteProviderOptions extends FileAccess {
   readonly name: string;
   /** The absolute path of the database. The lock file is in the same folder. */
@@ -232,7 +238,12 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       notStarted: (error: unknown) =>
         log.warn("cannot start another read worker", { provider, error: errorText(error) }),
     };
-    const reads = new ReadPool({ ...reading, most: options.readConnections, reader });
+    const reads = new ReadPool({
+      ...reading,
+      most: options.readConnections,
+      reader,
+      waitsBeforeAnother: WAITS_BEFORE_ANOTHER,
+    });
     const queryPool = new ReadPool({ ...reading, most: QUERY_WORKERS, reader: undefined });
     const resetLog = (answered: (answer: WorkerReply | undefined) => void) => {
       reads.pause();
