@@ -1,6 +1,6 @@
 /**
  * How much memory and disk one large message or one backlog adds when many receivers wait for it.
- * The receivers are slow: they take the first packet or nothing, and acknowledge nothing.
+ * The receivers are slow: all of them are receiving at the same time, and none acknowledges.
  *
  *     deno run -A bench/copies.ts
  */
@@ -8,7 +8,7 @@ import { parseArgs } from "node:util";
 import * as amqp from "../tests/amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../tests/amqp/support/client.ts";
 import { BrokerProcess, configurationText } from "../tests/support/broker_process.ts";
-import { published, subscribed } from "../tests/support/clients.ts";
+import { published } from "../tests/support/clients.ts";
 import { freePort } from "../tests/support/ports.ts";
 import { WireClient } from "../tests/support/wire.ts";
 import { residentBytes, table, whole } from "./support/measure.ts";
@@ -16,11 +16,13 @@ import { residentBytes, table, whole } from "./support/measure.ts";
 const HELP = `bench/copies.ts [options]
   --executable FILE  another broker, such as a release
   --url URL          a PostgreSQL server in place of SQLite
+  --only TEXT        only the loads whose name contains the text
   --smoke            one load with few receivers, to see that everything runs`;
 
 const { values } = parseArgs({
   options: {
     executable: { type: "string" },
+    only: { type: "string", default: "" },
     url: { type: "string" },
     smoke: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
@@ -33,6 +35,7 @@ if (values.help) {
 
 const MB = 1_000_000;
 const FIRMWARE_BYTES = 4 * MB;
+const FIRST_BYTES = 1_000;
 const PERSISTENT_SESSION = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
 interface Place {
@@ -64,15 +67,30 @@ function firmware(kind: string, topic: string, options = {}): Load {
       using publisher = await WireClient.connected(port);
       await published(publisher, topic, "x".repeat(FIRMWARE_BYTES), { retain: true });
     },
-    run: ({ port, open }, receivers) =>
-      each(receivers, async (n) => {
-        const device = open.use(
-          await WireClient.connected(port, { clientId: `d${n}`, ...options }),
-        );
-        await subscribed(device, topic);
-        await device.expect("publish", 120_000);
-      }),
+    async run({ port, open }, receivers) {
+      const sockets: Deno.Conn[] = [];
+      await each(receivers, async (n) => {
+        const socket = sockets[n] = await Deno.connect({ hostname: "127.0.0.1", port });
+        const device = open.use(WireClient.over(socket));
+        await device.connect({ clientId: `d${n}`, ...options });
+        await device.expectConnack();
+        await device.subscribe({ subscriptions: [{ filter: topic, qos: 1 }] });
+        await discard(socket, FIRST_BYTES);
+      });
+      // Every device is now in the middle of its download.
+      await each(receivers, (n) => discard(sockets[n], FIRMWARE_BYTES - FIRST_BYTES));
+    },
   };
+}
+
+const scratch = new Uint8Array(64 * 1024);
+
+async function discard(socket: Deno.Conn, bytes: number): Promise<void> {
+  while (bytes > 0) {
+    const read = await socket.read(scratch.subarray(0, Math.min(bytes, scratch.length)));
+    if (read === null) throw new Error("the broker closed a connection");
+    bytes -= read;
+  }
 }
 
 function backlog(kind: string, filterOf: (n: number) => string[]): Load {
@@ -171,7 +189,11 @@ async function measure(load: Load, index: number): Promise<string[]> {
 }
 
 const rows: string[][] = [];
-for (const load of values.smoke ? LOADS.slice(0, 1) : LOADS) {
+for (
+  const load of values.smoke
+    ? LOADS.slice(0, 1)
+    : LOADS.filter(({ name }) => name.includes(values.only))
+) {
   console.error(`${load.name} ...`);
   rows.push(await measure(load, rows.length));
 }

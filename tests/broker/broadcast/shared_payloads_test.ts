@@ -36,7 +36,7 @@ async function resumed(house: House, device: string): Promise<void> {
 
 overBoth(
   "D17.16 sessions share a retained payload, which outlives its value and a restart",
-  {},
+  { snapshots: true },
   async (house) => {
     using publisher = await house.client();
     await publishedTwice(publisher, "firmware", FIRMWARE, { retain: true });
@@ -62,6 +62,7 @@ overBoth(
 );
 
 overBoth("D17.16 a full provider keeps the shared payload of a QoS 2 delivery in flight", {
+  snapshots: true,
   providerKeys: "max_bytes: 2MiB",
   limits: "max_message_size: 128KiB",
 }, async (house) => {
