@@ -220,7 +220,7 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   #caughtUp(): void {
-    this.#pages.clear();
+    this.#pages?.clear();
     this.#wakeOthers();
   }
 
