@@ -120,7 +120,7 @@ function translate(section: Section, broker: Section, name: string, move: Mosqui
     inflight_per_topic: inflight(broker),
     send_existing_values: true,
     send_retain: section.flag("bridge_outgoing_retain"),
-    ...notifications(section),
+    ...notifications(section, move),
     topics,
   };
 }
@@ -182,15 +182,15 @@ function inflight(broker: Section): number {
 }
 
 /** Returns the keys for the topics on which the bridge reports whether it is connected. */
-function notifications(section: Section) {
+function notifications(section: Section, move: MosquittoImport) {
   if (section.flag("notifications") === false) return { notification_topic: "none" };
   const topic = section.get("notification_topic")?.value;
   const localOnly = section.flag("notifications_local_only");
   if (topic === undefined) {
     if (!localOnly) {
-      section.note(
-        "notifications",
-        "are published on this broker only; write status_topic to tell the peer too",
+      move.note(
+        section.get("notifications") ?? section.head,
+        "reports the state of the link under $SYS on this broker only; write status_topic to tell the peer too",
       );
     }
     return {};

@@ -130,6 +130,7 @@ export class Listeners {
         `names no port and host: ${LEFT_OUT}; write them as 1883 192.0.2.1`,
       );
     }
+    if (this.#joinsOtherFamily(section, address)) return undefined;
     if (this.#addresses.some((other) => clash(other, parseAddress(address)))) {
       return move.note(
         section.head,
@@ -139,6 +140,26 @@ export class Listeners {
     this.#addresses.push(parseAddress(address));
     // mosquitto never serves IPv4 on an IPv6 socket.
     return /^[0:]+$/.test(host) && host.includes(":") ? { address, ipv6_only: true } : { address };
+  }
+
+  /**
+   * Merges a listener on all IPv4 addresses with one on all IPv6 addresses, if both have the same
+   * port and settings. saguin serves both families with one socket. Returns true after a merge.
+   */
+  #joinsOtherFamily(section: Section, address: string): boolean {
+    const { port } = parseAddress(address);
+    const pair = [`0.0.0.0:${port}`, `[::]:${port}`];
+    const settings = ({ lines }: Section) =>
+      lines.filter(({ key }) => !/^(socket_domain|port|bind_address)$/.test(key))
+        .map(({ key, value }) => `${key} ${value}`).join("\n");
+    const other = this.all.find(({ keys, section: earlier }) =>
+      [keys.address, address].sort().join() === pair.join() &&
+      settings(earlier) === settings(section)
+    );
+    if (other !== undefined) {
+      Object.assign(other.keys, { address: `:${port}`, ipv6_only: undefined });
+    }
+    return other !== undefined;
   }
 
   /** Returns the host to listen on. `written` is the host that mosquitto.conf names, if any. */

@@ -79,6 +79,9 @@ Deno.test("R10 where versions of mosquitto differ, the stricter reading is taken
   assert.equal(local.mqtt.listen.tcp[0].address, "127.0.0.1:1883");
   assert.match(local.said, /conf:3: password_file .* 2\.0\.20 on loopback/);
 
+  const pair = await moved("allow_anonymous true\nlistener 1 ::\nlistener 1\nsocket_domain ipv4");
+  assert.deepEqual(pair.mqtt.listen.tcp, [{ name: "tcp-1", address: ":1", allow_anonymous: true }]);
+
   const disputed = await moved(`per_listener_settings true
 listener 1
 allow_anonymous true

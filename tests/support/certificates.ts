@@ -83,6 +83,11 @@ export class Certified {
 
   /** A revocation list of an ECDSA authority, in PEM. */
   revoke(...certificates: readonly Certified[]): string {
+    return this.revokeUntil(undefined, ...certificates);
+  }
+
+  /** A revocation list that expires at `nextUpdate`. */
+  revokeUntil(nextUpdate: Date | undefined, ...certificates: readonly Certified[]): string {
     const algorithm = sequence(identifier(1, 2, 840, 10045, 4, 3, 2));
     const since = time(new Date(Date.now() - DAY_MS));
     const entries = certificates.map(({ cert }) =>
@@ -92,6 +97,7 @@ export class Certified {
       algorithm,
       this.name,
       since,
+      ...nextUpdate === undefined ? [] : [time(nextUpdate)],
       ...entries.length > 0 ? [sequence(...entries)] : [],
     );
     const signature = der(0x03, Uint8Array.of(0), sign("sha256", tbs, this.privateKey));
