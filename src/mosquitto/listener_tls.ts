@@ -43,6 +43,12 @@ export function translateTls(section: Section, name: string, move: MosquittoImpo
   const minVersion = version === "tlsv1.3" ? "1.3" : "1.2";
   const [certFile, keyFile] = [move.path(cert), move.path(key)];
   const crlFile = requireCertificate && list ? move.path(list) : undefined;
+  if (crlFile !== undefined && section.get("protocol")?.value.startsWith("websockets")) {
+    move.note(
+      section.head,
+      "has a crlfile, which mosquitto 2.0 ignores for WebSocket: the stricter reading refuses revoked certificates, and those whose CA has no list",
+    );
+  }
   const read = (path: string) =>
     move.files.has(path) ? new TextEncoder().encode(move.files.get(path)) : readNamedFile(path);
   const settings = {

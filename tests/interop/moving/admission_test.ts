@@ -302,7 +302,7 @@ Deno.test("R10 generated installations: saguin admits and permits nothing that m
       if (theirs[i].length > 0 && ours[i].length === 0 && !client.login.startsWith("twice:")) {
         assert.match(
           notes,
-          new RegExp(`conf:${line + 1}: .*(left out|admits nobody)`),
+          new RegExp(`conf:${line + 1}: .*(left out|admits nobody|stricter)`),
           ["refused without a note", ...about].join("\n\n"),
         );
       }
