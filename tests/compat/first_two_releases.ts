@@ -16,6 +16,16 @@ export const NOT_BLACK_BOX = {
 
 export const SHARED_EXCEPTIONS: readonly Exception[] = [
   {
+    file: "cli/named_files_test.ts",
+    reason: "a test that forbids additions",
+    detail: "--check-config warns of the anonymous listener on :1883, with the same exit code.",
+    replace: [[
+      'assert.deepEqual(piped, { code: 0, out: "/dev/stdin: ok\\n", err: "" });',
+      `assert.deepEqual([piped.code, piped.out], [0, "/dev/stdin: ok\\n"]);
+  assert.match(piped.err, /^warning: .* admits anonymous clients .*\\n$/);`,
+    ]],
+  },
+  {
     file: "storage/check/support.ts",
     reason: "a step that uses the release's own source",
     detail: "Today's --check-storage checks the files that today's executable wrote.",

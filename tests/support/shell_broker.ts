@@ -61,7 +61,7 @@ export class ShellBroker implements AsyncDisposable {
       await broker.prints(ready);
     } catch (error) {
       await broker.end("SIGKILL");
-      throw error;
+      throw new Error(`${command} did not start, and wrote:\n${broker.output}`, { cause: error });
     }
     return broker;
   }
