@@ -139,7 +139,11 @@ class Walker {
     }
     const written = key.kind.of === "path" ? pathOf(key.kind, node) : node.text;
     const quoted = node.supplied ? key.kind.of === "mode" : node.quoted;
-    const reading = read(key, { text: written, quoted });
+    // Messages print paths, so a password that is mistaken for the path of a file would be printed.
+    const reading =
+      key.kind.of === "path" && /(PASSWORD|SECRET|TOKEN)$/.test(node.place.variable ?? "")
+        ? { fault: "is a secret, and this key takes a path; write the path of a file" }
+        : read(key, { text: written, quoted });
     // A variable inside a URL may hold a password whose characters hide where the password ends.
     const shown = node.template !== undefined && (node.secret || key.shown)
       ? node.template

@@ -43,7 +43,7 @@ Deno.test("a file with only channels gets loopback listeners, a database beside 
   assert.equal(database(undefined), `${Deno.cwd()}/saguin-data/saguin.db`);
 });
 
-Deno.test("a complete file keeps :1883 and has no page, but not if it lacks any once required key", () => {
+Deno.test("02b 20.1 a complete file keeps :1883 and has no page, but not if it lacks any once required key", () => {
   assert.equal(addresses(LEAST), ":1883||");
   const required = [/ {2}id: b\n/, /.*default: disk\n/, /.*_period.*\n/, /.*_bytes.*\n/];
   for (const key of [...required, /type: sqlite, /, /, file_path: [^}]*/, /, snapshot_dir: none/]) {
@@ -70,7 +70,7 @@ Deno.test("a relative path starts at the file that has it, and at the working di
   assert.equal(database(text, moved, {}, others), `${Deno.cwd()}/y.db`);
 });
 
-Deno.test("flags outrank __ variables, which outrank the file, which outranks short names", () => {
+Deno.test("02b 20.2 flags outrank __ variables, which outrank the file, which outranks short names", () => {
   const text = broker("mqtt: {listen: {tcp: {address: 127.0.0.1:1}}}");
   const short = { SAGUIN_MQTT_PORT: "2", SAGUIN_BIND: "::1", SAGUIN_DATA: "/short" };
   const long = { ...short, SAGUIN_BROKER__MQTT__LISTEN__TCP__ADDRESS: "127.0.0.3:3" };
@@ -87,7 +87,7 @@ Deno.test("flags outrank __ variables, which outrank the file, which outranks sh
   assert.equal(database(text, short, { data: "/flag/" }), "/flag/b.db");
 });
 
-Deno.test("SAGUIN_BIND opens listeners only with a login or a choice of anonymous access", () => {
+Deno.test("02b 20.3 SAGUIN_BIND opens listeners only with a login or a choice of anonymous access", () => {
   const open = { SAGUIN_BIND: "0.0.0.0", SAGUIN_AMQP_PORT: "5672" };
   for (const text of [undefined, "channels:"]) {
     assert.match(refusal(text, open), /SAGUIN_BIND:\n.*no login; set SAGUIN_USER/);
@@ -196,6 +196,9 @@ Deno.test("no secret is in the output or in an error, and the output loads to th
     writeOut(given("broker: {id: '${env:SAGUIN_PASSWORD}'}", LOGIN).settings),
     /hunter2/,
   );
+
+  const misplaced = "broker: {mqtt: {password_file: '${env:SAGUIN_PASSWORD}'}}";
+  assert.doesNotMatch(refusal(misplaced, LOGIN), /hunter2|accepted/);
 
   const output = writeOut(given("", LOGIN).settings);
   const hash = (environment) => {
