@@ -194,6 +194,9 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
     const source = file === variables.SAGUIN_CONFIG ? "SAGUIN_CONFIG names this file.\n" : "";
     return { findings: loading.findings + source };
   }
+  if (loading.settings.emptyFile) {
+    on.stderr(`warning: ${plain(file)} is empty, so every key has its default\n`);
+  }
   const findings = new Findings();
   const { readFile } = on.options;
   const credentials = loadCredentials(loading.configuration, readFile, findings);

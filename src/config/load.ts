@@ -20,6 +20,8 @@ import { resolve } from "./resolve.ts";
 import type { Settings } from "./settings.ts";
 import { DEFAULT_LOAD_OPTIONS, type LoadOptions, unreadable, walk } from "./walk.ts";
 
+const [CR, LF] = [0x0d, 0x0a];
+
 export type Loading =
   | {
     readonly configuration: Configuration;
@@ -63,9 +65,14 @@ export function loadConfiguration(
   const entries = root.form === "map" ? root.entries : [];
   const prepared = prepare({ form: "map", place, entries }, overrides, options.readFile, findings);
   if (prepared === undefined) return { findings: findings.report(path) };
+  // After a lone carriage return, a comment goes on and hides keys. Defaults must not replace them.
+  if (!prepared.complete && bytes.some((byte, i) => byte === CR && (bytes[i + 1] ?? LF) !== LF)) {
+    findings.add(place, undefined, "ends a line with a carriage return alone; use Unix line ends");
+  }
   const settings = walk(prepared.root, findings, options);
   settings.overrides = overrides;
   settings.complete = prepared.complete;
+  settings.emptyFile = root.form === "empty" && path !== NO_FILE;
   checkLimits(settings, findings);
   checkStorage(settings, findings, options.emptyDatabaseBytes);
   checkChannels(settings, findings);

@@ -147,6 +147,8 @@ export class Settings extends Block {
   overrides = NO_OVERRIDES;
   /** True if the file has every key that the first releases required, and so keeps their defaults. */
   complete = true;
+  /** True if the file has no key at all, which may be the result of a failed copy. */
+  emptyFile = false;
 
   /**
    * Returns the setting at a full path, such as `broker.storage.default`. The path must not contain

@@ -137,6 +137,11 @@ Deno.test("a start that cannot is one sentence and exit code 1", async () => {
   }
 });
 
+Deno.test("an empty file is valid, with a warning", async () => {
+  const { code, stderr } = await run(["--check-config", "c.yaml"], "");
+  assert.deepEqual([code, stderr], [0, "warning: c.yaml is empty, so every key has its default\n"]);
+});
+
 Deno.test("a refused command line reads no file and exits 1", async () => {
   for (const argv of [["--check-config"], ["--route"], ["--nonsense"]]) {
     const outcome = await run(argv, BROKEN);

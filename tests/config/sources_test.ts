@@ -54,6 +54,12 @@ Deno.test("02b 20.1 a complete file keeps :1883 and has no page, but not if it l
   assert.match(addresses(LEAST.replace(required[0], ""), filled), /^127/);
 });
 
+Deno.test("keys that lone carriage returns hide in a comment are not replaced by defaults", () => {
+  const text = "# mine\rbroker:\r  mqtt: {password_file: /p}\r";
+  assert.match(refusal(text), /carriage return alone/);
+  assert.equal(refusal(text.replaceAll("\r", "\r\n")), "accepted");
+});
+
 Deno.test("several providers need a default, and each gets a file of its own", () => {
   const two = "broker: {storage: {providers: {a: {}, b: {}}}}";
   assert.match(refusal(two), /broker.storage.default is missing/);
@@ -197,6 +203,8 @@ Deno.test("no secret is in the output or in an error, and the output loads to th
     /hunter2/,
   );
 
+  const peer = { SAGUIN_BRIDGES__UP__PEER: "tcp://u:hunter2@127.0.0.1:1" };
+  assert.doesNotMatch(refusal("", peer), /hunter2|accepted/);
   const misplaced = "broker: {mqtt: {password_file: '${env:SAGUIN_PASSWORD}'}}";
   assert.doesNotMatch(refusal(misplaced, LOGIN), /hunter2|accepted/);
 

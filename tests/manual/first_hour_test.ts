@@ -59,7 +59,7 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
     /(\w+) +password (\w{24})/g,
   );
   assert.equal((await typed(init, shell)).code, 1, "a second --init replaces nothing");
-  edit(/^channels:\n/m, steps("Keep a topic's history")[0]);
+  edit(/^/, "");
   await using first = await ShellBroker.start(start, shell, /1 retained message/);
   await publish({ userName, password }, "hello", "world");
   await assert.rejects(publish({}, "hello", "anonymous"));
@@ -67,6 +67,7 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   assert.match(await (await fetch(`http://127.0.0.1:${page}/`, { headers })).text(), /<title>/);
 
   await type(steps("Add a user")[0], "her password\n");
+  edit(/^channels:\n/m, steps("Keep a topic's history")[0]);
   first.signal("SIGHUP");
   await first.prints(/msg="log level"/);
   const anna = { userName: "anna", password: "her password" };

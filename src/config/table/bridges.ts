@@ -1,6 +1,7 @@
 /** The configuration keys of bridges, which connect this broker to other brokers. */
 import { topicFault } from "../../topics/filter.ts";
 import { peerFault, proxyFault } from "../peer.ts";
+import { withoutPassword } from "../postgresql_url.ts";
 import type { Key } from "./key.ts";
 import { count, file, filter, flag, milliseconds, seconds, size, text, word } from "./kinds.ts";
 
@@ -18,6 +19,8 @@ export const BRIDGE_KEYS = [
     field: false,
     kind: { of: "text", fault: peerFault },
     required: true,
+    // A valid address has no password, but users may try to write one.
+    shown: (text) => peerFault(text) === undefined ? text : withoutPassword(text),
     doc: "The remote broker's address as `scheme://host:port`. The scheme is `tcp`, `tls`, " +
       "`ws` or `wss`. With `ws` and `wss`, a URL path may follow the port.",
   },
