@@ -1,6 +1,6 @@
 /** Tells the memory account what AMQP holds, and refuses AMQP work near the limit. */
 import { memory, NO_MEMORY } from "../platform/memory/account.ts";
-import type { MemoryHolder } from "../platform/memory/holders.ts";
+import { type MemoryHolder, SMALL_OWNER_BYTES } from "../platform/memory/holders.ts";
 import { type AmqpRefusal, refuse, Reply } from "./reply.ts";
 import type { Contents } from "./queues/contents.ts";
 import type { QueueEntry } from "./queues/entry.ts";
@@ -35,6 +35,8 @@ export interface MeasuredConnection {
   readonly consumers: { readonly count: number };
   readonly partial: { readonly bytes: number };
   readonly outbound: { readonly buffered: number };
+  readonly memoryPace: { readonly reserving: boolean };
+  raise(refusal: AmqpRefusal, method: undefined): void;
 }
 
 /** The parts of a queue that take memory. */
@@ -81,7 +83,16 @@ export function countAmqp(host: MeasuredHost): void {
     name: AMQP_OBJECTS,
     measure: (report) => report(host.objectCount * AMQP_BYTES.object, "broker", AMQP_OBJECTS),
   });
-  memory.add(ofConnections(AMQP_UNFINISHED, ({ partial }) => partial.bytes));
+  memory.add({
+    ...ofConnections(AMQP_UNFINISHED, ({ partial }) => partial.bytes),
+    giveUp() {
+      for (const each of [...host.connections]) {
+        if (each.partial.bytes < SMALL_OWNER_BYTES || each.memoryPace.reserving) continue;
+        if (memory.admits(AMQP_UNFINISHED, 0, "client", each.name)) continue;
+        each.raise(NO_AMQP_MEMORY, undefined);
+      }
+    },
+  });
   memory.add(ofConnections(
     AMQP_CONNECTIONS,
     ({ channels, consumers, outbound }) =>

@@ -10,7 +10,6 @@ import type { AmqpStore } from "../storage/amqp.ts";
 import type { Provider } from "../storage/contract.ts";
 import { Alarm } from "./alarm.ts";
 import type { TuneOffer } from "./connection/tuning.ts";
-import type { AmqpRefusal } from "./reply.ts";
 import { ResponseTopics } from "./crossing/response_topics.ts";
 import { AmqpCounters } from "./counters.ts";
 import {
@@ -78,7 +77,6 @@ export interface OpenConnection extends MeasuredConnection {
   readonly clientProperties: FieldTable;
   /** True while a publish of this connection is blocked because storage is full or failing. */
   readonly blocked: boolean;
-  raise(refusal: AmqpRefusal, method: undefined): void;
 }
 
 /**

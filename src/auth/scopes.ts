@@ -37,6 +37,7 @@ export const SCOPED_ROUTES: readonly string[] = [
   "/v1/operations/consumers",
   "/v1/operations/groups",
   "/v1/operations/ingest",
+  "/v1/operations/memory",
   "/v1/operations/overview",
   "/v1/operations/position-lost",
   "/v1/operations/queues",

@@ -1,9 +1,13 @@
+import { memory } from "../platform/memory/account.ts";
+
 /**
  * The initial buffer size, which is all that an idle connection holds. The buffer grows after a
  * read fills it.
  */
 const SMALLEST_BYTES = 128;
 const LARGEST_BYTES = 64 * 1024;
+/** The size up to which a buffer grows while the broker is near its memory limit. */
+const LARGEST_WHILE_SHORT = 8 * 1024;
 
 /**
  * The minimum free space for a socket read. With less, a new buffer is allocated, because such a
@@ -45,7 +49,8 @@ export class InputBuffer {
     const size = this.#bytes.length;
     const filled = count === size - this.#at;
     this.#smallReads = count * 16 <= size ? this.#smallReads + 1 : 0;
-    if (filled && size < LARGEST_BYTES) this.#replace(Math.min(size * 4, LARGEST_BYTES));
+    const largest = memory.short ? LARGEST_WHILE_SHORT : LARGEST_BYTES;
+    if (filled && size < largest) this.#replace(Math.min(size * 4, largest));
     else if (this.#smallReads > SMALL_READS && size > SMALLEST_BYTES) this.#replace(size / 4);
     else if (held) {
       this.#at += count;

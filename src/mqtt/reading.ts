@@ -91,7 +91,7 @@ export class PacketInput {
    * Counts a large packet that has partly arrived against the memory limit. Closes the connection
    * if there is no memory for the rest of the packet.
    */
-  #countUnfinished(): void {
+  #countUnfinished(count: number): void {
     const { taker } = this;
     if (this.#decoder.carryBytes < SMALL_OWNER_BYTES) {
       this.#uncount?.();
@@ -102,9 +102,16 @@ export class PacketInput {
       this.#uncount = memory.add({
         name: UNFINISHED_PACKETS,
         measure: (report) => report(this.#decoder.carryBytes, "client", taker.name),
+        giveUp: () => this.#admitUnfinished(0),
       });
     }
-    if (!memory.admits(UNFINISHED_PACKETS, 0, "client", taker.name)) taker.end(OUT_OF_MEMORY);
+    this.#admitUnfinished(count);
+  }
+
+  #admitUnfinished(bytes: number): void {
+    const { taker } = this;
+    if (!taker.reading || memory.admits(UNFINISHED_PACKETS, bytes, "client", taker.name)) return;
+    taker.end(OUT_OF_MEMORY);
   }
 
   #ended(fault?: MalformedPacket): void {
@@ -124,6 +131,12 @@ export class PacketInput {
     const decoder = this.#decoder;
     try {
       counters.bytesReceived += count;
+      // The rest comes before decoding, which is the step that allocates memory.
+      const restMs = memory.restAfter(count);
+      if (restMs > 0) {
+        pacing.busy = pacing.rest(restMs);
+        await pacing.untilReady();
+      }
       let turn = clock.monotonic();
       keepAlive.heard(turn);
       let fault = decoder.decode(this.#input.filled(count), this.#onPacket);
@@ -140,12 +153,7 @@ export class PacketInput {
       }
       if (fault !== undefined) return this.#ended(fault);
       this.#input.used(count, decoder.holdsInput);
-      if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) this.#countUnfinished();
-      const restMs = memory.restAfter(count);
-      if (restMs > 0) {
-        pacing.busy = pacing.rest(restMs);
-        await pacing.untilReady();
-      }
+      if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) this.#countUnfinished(count);
       const mostUnread = limits.maxMessageSize + MOST_ANSWER_BYTES;
       if (output.buffered > mostUnread) {
         pacing.busy = untilTaken(taker, mostUnread);

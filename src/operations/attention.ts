@@ -10,6 +10,7 @@ import { visitAll } from "./lists/listing.ts";
 import { type BrokerStats } from "./stats.ts";
 import { isLosing, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
+import { memory } from "../platform/memory/account.ts";
 
 /**
  * A storage provider is reported as nearly full above this fraction of its size limit. This
@@ -57,6 +58,7 @@ export async function problems(dashboard: Dashboard): Promise<Problem[]> {
   const stats = await dashboard.stats();
   const all = [
     ...ofStorage(dashboard),
+    ...ofMemory(),
     ...dashboard.deps.problems?.() ?? [],
     ...ofBridges(bridges?.() ?? []),
     ...ofStats(stats),
@@ -106,6 +108,20 @@ function* ofStorage(dashboard: Dashboard): Iterable<Problem> {
       );
     }
   }
+}
+
+function* ofMemory(): Iterable<Problem> {
+  const state = memory.status()?.state;
+  if (state !== "slowing" && state !== "refusing" && state !== "full") return;
+  const effect = {
+    slowing: "publishers are slowed",
+    refusing: "its largest users are refused",
+    full: "all new work is refused",
+  }[state];
+  const largest = memory.holdings().holders.at(0)?.name.replaceAll("_", " ");
+  const cause = largest === undefined ? "" : `. The largest use is: ${largest}`;
+  const text = `Memory is near its limit, so ${effect}${cause}`;
+  yield (state === "slowing" ? warning : critical)("memory", "", text);
 }
 
 function* ofBridges(bridges: readonly BridgeRow[]): Iterable<Problem> {

@@ -28,6 +28,7 @@ import { groups } from "./v1/groups.ts";
 import { Dashboard, type DashboardDependencies } from "./dashboard.ts";
 import { pageAnswers, queueList } from "./lists/routes.ts";
 import { actionRoutes } from "./v1/actions.ts";
+import { memoryAnswer } from "./memory_use.ts";
 
 export interface RouteDependencies extends DashboardDependencies {
   /** Returns the settings that are in force. */
@@ -120,6 +121,7 @@ export function routesOf(
     listing("groups", () => jsonResponse(200, groups(broker))),
     ["/v1/operations/data", data],
     ["/v1/operations/ingest/", tables],
+    listing("memory", memoryAnswer),
     listing("overview", () => overview.answer()),
     listing("position-lost", () => positionLost(counters.positionLosses)),
     listing("queues/", (request, rest, _operator, caller) => {

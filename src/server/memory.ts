@@ -3,11 +3,15 @@ import { liveQueues } from "../broker/broadcast/live_queue.ts";
 import type { Broker } from "../broker/broker.ts";
 import { countSessions, MEMORY_STORAGE } from "../broker/memory_use.ts";
 import { errorText, type Log } from "../platform/log.ts";
-import { memory, MEMORY_STATES, type MemoryState } from "../platform/memory/account.ts";
+import { memory, MEMORY_STATES, type MemoryStatus } from "../platform/memory/account.ts";
+import type { Timer, Timers } from "../platform/timers.ts";
 import { availableMemory, processMemory } from "../platform/memory/process_memory.ts";
 
 /** The share of the available memory that the default limit leaves to the operating system. */
 const DEFAULT_MARGIN = 0.15;
+
+/** A shortage is logged as over when it has not returned for this long. */
+const RECOVERED_MS = 1_000;
 
 /** The number of holders, and of owners, that one log line names. */
 const NAMED_IN_LOG = 3;
@@ -37,18 +41,31 @@ export async function limitMemory(
     process: processMemory(spawn),
     clock,
     timers,
-    changed: (state, before) => logChange(log, state, before),
+    changed: stateLogger(log, timers),
     trimFailed: (error) =>
       log.warn("freed memory could not be returned to the system", { error: errorText(error) }),
   });
 }
 
-function logChange(log: Log, state: MemoryState, before: MemoryState): void {
-  const [level, levelBefore, slowing] = [state, before, "slowing" as const]
-    .map((each) => MEMORY_STATES.indexOf(each));
-  if (level < slowing && levelBefore >= slowing) log.warn("the broker has enough memory again");
-  if (level < slowing || level < levelBefore) return;
-  const { limit, resident, heap, heapLimit } = memory.status()!;
+/** Returns a function that logs each worse state once, and the end of the shortage. */
+function stateLogger(log: Log, timers: Timers): (status: MemoryStatus) => void {
+  const quiet = MEMORY_STATES.indexOf("short");
+  let worst = quiet;
+  let recovery: Timer | undefined;
+  return (status) => {
+    const level = MEMORY_STATES.indexOf(status.state);
+    recovery?.cancel();
+    if (level > worst) logShortage(log, status);
+    worst = Math.max(worst, level);
+    if (level > quiet || worst === quiet) return;
+    recovery = timers.after(RECOVERED_MS, () => {
+      worst = quiet;
+      log.warn("the broker has enough memory again");
+    });
+  };
+}
+
+function logShortage(log: Log, { state, limit, resident, heap, heapLimit }: MemoryStatus): void {
   const { holders, owners } = memory.holdings();
   log.warn("the broker is near its memory limit", {
     state,

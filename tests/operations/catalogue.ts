@@ -87,6 +87,9 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_runtime_timers_fired_total", "counter"],
   ["saguin_runtime_timers_late_seconds_total", "counter"],
   ["saguin_runtime_workers", "gauge", "provider"],
+  ["saguin_memory_limit_bytes", "gauge"],
+  ["saguin_memory_state", "gauge"],
+  ["saguin_memory_held_bytes", "gauge", "holder"],
 ];
 
 /** What follows where AMQP is configured. */
@@ -127,6 +130,7 @@ export const CERTIFICATE_CATALOGUE: readonly Metric[] = [
 
 /** Families that print nothing until their event has happened. */
 export const ON_EVENT: readonly string[] = [
+  "saguin_memory_held_bytes",
   "saguin_provider_estimated_memory_bytes",
   "saguin_wills_published_total",
   "saguin_connections_refused_total",

@@ -80,6 +80,7 @@ Deno.test("05 9 a scripted day: every metric, its type, its labels, and nothing 
       "queue_expired_total",
       "provider_max_bytes",
       "runtime_event_loop_lag_seconds",
+      "memory_state",
       "qos2_held",
       "queue_inflight",
       "session_queue_messages",

@@ -153,6 +153,7 @@ Deno.test("05 1, 05 3 every route only reads: another method is 405, and HEAD is
     "acl",
     "config",
     "consumers",
+    "memory",
     "overview",
     "position-lost",
     "queues/jobs",

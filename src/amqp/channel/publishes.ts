@@ -189,7 +189,7 @@ export class Publishes implements AmqpPublisher {
    * fails.
    */
   async commit(transaction: Transaction): Promise<AmqpRefusal | undefined> {
-    const reservation = transaction.reserveForCommit();
+    const reservation = transaction.reserveForCommit(this.channel.link.memoryPace);
     if (reservation === undefined) {
       transaction.end(false);
       return NO_AMQP_MEMORY;

@@ -3,6 +3,7 @@ import type { AcceptedPublish } from "../publishing/publishing.ts";
 import { QueueEntry } from "../queues/entry.ts";
 import { AmqpQueue } from "../queues/queue.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
+import type { MemoryPace } from "../connection/memory_pace.ts";
 import type { PartialBytes } from "./content.ts";
 import type { Deliveries, Settlement } from "./deliveries.ts";
 import { memory, type Reservation } from "../../platform/memory/account.ts";
@@ -39,12 +40,12 @@ export class Transaction {
   ) {}
 
   /** Reserves the memory that the commit needs. Returns undefined if there is no room. */
-  reserveForCommit(): Reservation | undefined {
+  reserveForCommit(pace: MemoryPace): Reservation | undefined {
     const onHeap = this.publishes.length * COMMIT_BYTES;
     const bytes = onHeap + COPIES_IN_COMMIT * this.#bytes;
     // A small commit is never refused, because it may hold the acknowledgements that free memory.
     if (bytes < SMALL_COMMIT_BYTES) return NOTHING_RESERVED;
-    return memory.reserve(AMQP_UNFINISHED, bytes, "client", this.client, onHeap);
+    return pace.reserveNow(bytes, onHeap);
   }
 
   publish(accepted: AcceptedPublish, mandatory: boolean): AmqpRefusal | undefined {

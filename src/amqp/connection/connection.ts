@@ -183,9 +183,9 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.#heartbeats?.heard();
   }
 
-  countRead(bytes: number): void {
+  countRead(bytes: number): Promise<void> | undefined {
     this.host.counters.bytesReceived += bytes;
-    this.memoryPace.read(bytes);
+    return this.memoryPace.read(bytes);
   }
 
   resting(): void {
@@ -220,7 +220,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   beforeNextRead(): Promise<void> | undefined {
     const room = this.outbound.untilRoom();
     this.#waitsForRoom = room !== undefined;
-    if (room === undefined && this.memoryPace.mustWait()) return this.#intake.paused();
+    if (room === undefined && this.memoryPace.waits) return this.#intake.paused();
     return room ?? this.#intake.untilRoom(this.publishing, this.host.provider);
   }
 

@@ -14,8 +14,11 @@ export interface FrameConsumer extends FrameSink {
    * broker resumes reading after a pause.
    */
   heard(): void;
-  /** Adds the size of one socket read to the statistics of received bytes. */
-  countRead(bytes: number): void;
+  /**
+   * Counts the bytes of one socket read. Returns a promise if decoding must wait because memory is
+   * short.
+   */
+  countRead(bytes: number): Promise<void> | undefined;
   /** Called when reading pauses, so that the heartbeat timeout can be suspended. */
   resting(): void;
   /**
@@ -75,7 +78,12 @@ export class Inbound {
       const { bytes } = buffer;
       const count = await this.link.read(bytes);
       if (count === null || reading.ended) return;
-      reading.countRead(count);
+      const rest = reading.countRead(count);
+      if (rest !== undefined) {
+        reading.resting();
+        await rest;
+        if (reading.ended) return;
+      }
       reading.heard();
       if (this.#deaf) {
         if (endsWithCloseOk(bytes, count)) reading.closeOk();

@@ -9,7 +9,7 @@ const CHECK_MS = 100;
  * How many checks a large message waits for memory before it is refused. It waits longer while
  * other large messages are on their way, because they give their memory back.
  */
-const MOST_CHECKS = { alone: 20, behindOthers: 600 };
+const MOST_CHECKS = { alone: 30, behindOthers: 600 };
 
 /** How many copies of a message can exist between the socket and the database. */
 const COPIES = 4;
@@ -39,8 +39,7 @@ export interface PacedConnection {
  * - A publisher gets connection.blocked while it feeds one of the largest queues.
  */
 export class MemoryPace {
-  #restMs = 0;
-  #restTimer: Timer | undefined;
+  #rest: { readonly timer: Timer; end(): void } | undefined;
   #checkTimer: Timer | undefined;
   /** The large queue that this connection has published to. It is "" if all memory is full. */
   #feeds: string | undefined;
@@ -48,24 +47,23 @@ export class MemoryPace {
   readonly #waiting = new Set<LargeContent>();
   readonly #reservations = new Set<Reservation>();
   #checks = 0;
+  #checksAlone = 0;
 
   constructor(private readonly connection: PacedConnection, private readonly timers: Timers) {}
 
-  /** Counts the bytes of one socket read. */
-  read(bytes: number): void {
-    this.#restMs = memory.restAfter(bytes);
+  /**
+   * Counts the bytes of one socket read. Returns a promise if the connection must rest before it
+   * decodes them.
+   */
+  read(bytes: number): Promise<void> | undefined {
+    const restMs = memory.restAfter(bytes);
+    if (restMs === 0) return undefined;
+    return new Promise((end) => this.#rest = { end, timer: this.timers.after(restMs, end) });
   }
 
-  /** Whether the connection must wait before its next socket read. */
-  mustWait(): boolean {
-    if (this.#restMs > 0) {
-      this.#restTimer = this.timers.after(this.#restMs, () => {
-        this.#restTimer = undefined;
-        this.connection.wake();
-      });
-      this.#restMs = 0;
-    }
-    return this.#restTimer !== undefined || this.#waiting.size > 0;
+  /** Whether reading must pause because a large message waits for memory. */
+  get waits(): boolean {
+    return this.#waiting.size > 0;
   }
 
   /** Whether the connection's publishes add to a shortage of memory. */
@@ -94,23 +92,37 @@ export class MemoryPace {
 
   #reserveFor(content: LargeContent): boolean {
     const bytes = content.bytes * COPIES;
-    if (!memory.hasRoom(bytes, 0)) return false;
-    const reservation = memory.reserve(AMQP_UNFINISHED, bytes, "client", this.connection.name, 0);
-    if (reservation === undefined) return false;
+    // Waiting is no refusal, so the room is checked before it is asked for.
+    if (memory.hasRoom(bytes, 0)) content.reservation = this.reserveNow(bytes, 0);
+    return content.reservation !== undefined;
+  }
+
+  /**
+   * Reserves memory for work of this connection. Returns undefined if there is no room.
+   * @param onHeap how many of the bytes are JavaScript objects
+   */
+  reserveNow(bytes: number, onHeap: number): Reservation | undefined {
+    const { name } = this.connection;
+    const reservation = memory.reserve(AMQP_UNFINISHED, bytes, "client", name, onHeap);
+    if (reservation === undefined) return undefined;
     this.#reservations.add(reservation);
-    content.reservation = {
+    return {
       release: () => {
         this.#reservations.delete(reservation);
         reservation.release();
       },
     };
-    return true;
+  }
+
+  /** Whether memory is reserved for a large message or a commit of this connection. */
+  get reserving(): boolean {
+    return this.#reservations.size > 0;
   }
 
   #block(): void {
     if (this.#checkTimer !== undefined) return;
     this.connection.tell(NO_MEMORY);
-    this.#checks = 0;
+    this.#checks = this.#checksAlone = 0;
     this.#checkLater();
   }
 
@@ -126,10 +138,11 @@ export class MemoryPace {
     if (queue !== undefined && !memory.full && !memory.isLarge(AMQP_MESSAGES, "queue", queue)) {
       this.#feeds = undefined;
     }
-    if (this.#waiting.size === 0) this.#checks = 0;
-    else {
-      this.#checks += memory.reserving ? 1 : MOST_CHECKS.behindOthers / MOST_CHECKS.alone;
-      if (this.#checks > MOST_CHECKS.behindOthers) return this.connection.refuse();
+    const { waits } = this;
+    this.#checks = waits ? this.#checks + 1 : 0;
+    this.#checksAlone = waits && !memory.reserving ? this.#checksAlone + 1 : 0;
+    if (this.#checks > MOST_CHECKS.behindOthers || this.#checksAlone > MOST_CHECKS.alone) {
+      return this.connection.refuse();
     }
     if (this.#feeds !== undefined || this.#waiting.size > 0) this.#checkLater();
     else {
@@ -141,9 +154,10 @@ export class MemoryPace {
 
   /** Stops all waits and gives reserved memory back. Call it when the connection closes. */
   stop(): void {
-    this.#restTimer?.cancel();
+    this.#rest?.timer.cancel();
+    this.#rest?.end();
     this.#checkTimer?.cancel();
-    this.#restTimer = this.#feeds = undefined;
+    this.#feeds = undefined;
     this.#waiting.clear();
     for (const reservation of this.#reservations) reservation.release();
   }

@@ -1,3 +1,5 @@
+import { memory } from "../../platform/memory/account.ts";
+
 /**
  * The initial size of a connection's read buffer. It is small so that idle connections use little
  * memory. The buffer grows when a read fills it.
@@ -9,6 +11,8 @@ const SMALLEST_BYTES = 512;
  * second.
  */
 const LARGEST_BYTES = 16 * 1024;
+/** Near the memory limit, a buffer of this size grows no further. */
+const LARGEST_WHILE_SHORT = 8 * 1024;
 
 /**
  * The read buffer shrinks after this many small reads in a row. A read is small if it fills at most
@@ -27,7 +31,7 @@ export class ReadBuffer {
   used(count: number): void {
     const size = this.bytes.length;
     this.#smallReads = count * 16 <= size ? this.#smallReads + 1 : 0;
-    if (count === size && size < LARGEST_BYTES) {
+    if (count === size && size < (memory.short ? LARGEST_WHILE_SHORT : LARGEST_BYTES)) {
       this.bytes = new Uint8Array(Math.min(size * 4, LARGEST_BYTES));
     } else if (this.#smallReads > SMALL_READS && size > SMALLEST_BYTES) {
       this.bytes = new Uint8Array(Math.max(size / 4, SMALLEST_BYTES));

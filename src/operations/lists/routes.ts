@@ -19,6 +19,8 @@ import { recentRows } from "../v1/refused.ts";
 import { readerRows, sessionRows } from "./clients.ts";
 import { list, type Shape, wholeNumber } from "./listing.ts";
 import { deadLettersOf, jobsOf, listMessages } from "./messages.ts";
+import { holderRows } from "../memory_use.ts";
+import { memory } from "../../platform/memory/account.ts";
 
 type PageHandlers = Record<string, HttpRoute["answer"]>;
 
@@ -59,6 +61,7 @@ export function pageAnswers(
         problems: await problems(dashboard),
         counters,
         gauges,
+        memory: memoryUse(),
         took_ms: Math.round(clock.monotonic() - began),
       });
     },
@@ -103,6 +106,11 @@ export function queueList(
   }
   const messages = which === "jobs" ? jobsOf(queue, clock) : deadLettersOf(queue);
   return listMessages(messages, request.query, gate.look(request, caller), clock);
+}
+
+function memoryUse() {
+  const status = memory.status();
+  return status && { state: status.state, resident: status.resident, limit: status.limit };
 }
 
 function lists(dashboard: Dashboard): PageHandlers {
@@ -154,6 +162,16 @@ function lists(dashboard: Dashboard): PageHandlers {
       texts: ["provider", "type"],
       figures: ["bytes", "disk_free", "commits", "waiting", "unflushed_seconds", "errors"],
       order: ["provider"],
+    }),
+    "overview/memory": of(() => holderRows(), {
+      texts: ["holder"],
+      figures: ["bytes", "refused"],
+      order: ["-bytes", "holder"],
+    }),
+    "memory/owners": of(() => memory.holdings().owners.map((owner) => ({ ...owner })), {
+      texts: ["name", "kind", "holder"],
+      figures: ["bytes"],
+      order: ["-bytes", "name"],
     }),
     "sessions/list": of(() => sessionRows(broker), {
       texts: ["client_id", "user", "state", "remote", "listener"],

@@ -9,6 +9,7 @@ import { RUNTIME_FAMILIES } from "./runtime.ts";
 import { BROKER_FAMILIES, SESSION_FAMILIES } from "./session_families.ts";
 import { TRAFFIC_FAMILIES } from "./traffic_families.ts";
 import { GROUP_FAMILIES } from "./group_families.ts";
+import { MEMORY_FAMILIES } from "../memory_use.ts";
 
 /**
  * The metrics that are computed from the broker's state. The plain event counters are defined
@@ -27,6 +28,7 @@ const COMPUTED: readonly Family<Scrape>[] = [
     samples: ({ runtime }, add) => family.samples(runtime, add),
   })),
   WORKERS_FAMILY,
+  ...MEMORY_FAMILIES,
 ];
 
 /**

@@ -12,6 +12,7 @@ import state from "./state.js" with { type: "text" };
 import dialogs from "./dialogs.js" with { type: "text" };
 import table from "./table.js" with { type: "text" };
 import plots from "./plots.js" with { type: "text" };
+import memory from "./views/memory.js" with { type: "text" };
 import overview from "./views/overview.js" with { type: "text" };
 import clients from "./views/clients.js" with { type: "text" };
 import channels from "./views/channels.js" with { type: "text" };
@@ -34,6 +35,7 @@ const script = [
   dialogs,
   table,
   plots,
+  memory,
   overview,
   clients,
   channels,

@@ -4,8 +4,8 @@
  * The account measures the process to learn how full it is, so no allocation can escape the limit.
  * The holders only estimate their sizes. Their estimates decide whose work is refused first.
  *
- *     fill   0 ......... 0.70 ....... 0.80 ........ 0.85 .......... 0.95 ....... 1
- *     state    normal       short        slowing       refusing         full
+ *     fill   0 ......... 0.70 ....... 0.80 ........ 0.85 ............. 1
+ *     state    normal       short        slowing       refusing           full
  *
  * - `short`: caches are dropped, and garbage is collected
  * - `slowing`: connections that send much are read more slowly
@@ -23,14 +23,14 @@ export const MEMORY_STATES = ["normal", "short", "slowing", "refusing", "full"] 
 export type MemoryState = typeof MEMORY_STATES[number];
 
 /** The fill at which each state begins, in the order of `MEMORY_STATES`. */
-const BEGINS_AT = [0, 0.7, 0.8, 0.85, 0.95];
+const BEGINS_AT = [0, 0.7, 0.8, 0.85, 1];
 const [NORMAL, SHORT, SLOWING, REFUSING, FULL] = BEGINS_AT.keys();
 
 /** A state ends only this far below its beginning, so that the state does not flap. */
 const HYSTERESIS = 0.02;
 
 /** While memory is reserved, the state `full` begins later by at most this share of the limit. */
-const MOST_RESERVED_PEAK = 0.07;
+const MOST_RESERVED_PEAK = 0.04;
 
 /** From this fill on, every owner that holds a noticeable amount counts as a large user. */
 const ALL_ARE_LARGE_AT = 0.9;
@@ -44,8 +44,12 @@ const MEASURE_EVERY_BYTES = 512 * 1024;
 /** The interval of measurements while memory grows or is short. An idle broker has no timer. */
 const MEASURE_EVERY_MS = 250;
 
-/** In the state `slowing`, one connection needs this long to send as many bytes as the limit. */
-const SLOW_FILL_MS = 50_000;
+/** While reading is slowed, all connections together need this long to send the limit's bytes. */
+const SLOW_FILL_MS = 20_000;
+
+/** Smaller reads are never slowed, so that acknowledgements and modest publishers go on. */
+const SMALL_READ_BYTES = 4 * 1024;
+const LONGEST_REST_MS = 2_000;
 
 /** The reason that clients get when the broker refuses work for lack of memory. */
 export const NO_MEMORY = "the broker is near its memory limit (broker.limits.memory)";
@@ -63,7 +67,7 @@ export interface MemoryAccountOptions {
   readonly clock: Pick<Clock, "monotonic">;
   readonly timers: Timers;
   /** Called after the state has changed. */
-  changed(state: MemoryState, before: MemoryState): void;
+  changed(status: MemoryStatus): void;
   /** Called if freed memory could not be returned to the operating system. */
   trimFailed(error: unknown): void;
 }
@@ -89,6 +93,8 @@ export class MemoryAccount {
   #chooseAt = 0;
   /** The most bytes that the holders have counted since the last cleanup. */
   #counted = 0;
+  /** The monotonic time at which the slowed connections have all finished their rests. */
+  #readAgainAt = 0;
   readonly #reserved = { bytes: 0, onHeap: 0 };
 
   /** Starts to enforce a limit. Resolves when the state reflects the memory that is in use. */
@@ -171,8 +177,8 @@ export class MemoryAccount {
     this.grew(bytes);
     const reserved = this.#reserved;
     const fits = () => gauge.fillWith(reserved.bytes + bytes, reserved.onHeap + onHeap) <= 1;
-    // No cleanup can make room for work that is larger than the limit.
-    return fits() || bytes < gauge.limit && gauge.cleanSoon() && fits();
+    // No cleanup can make room if the reservations alone would exceed the limit.
+    return fits() || reserved.bytes + bytes < gauge.limit && gauge.cleanSoon() && fits();
   }
 
   /** Whether any memory is reserved. Reserved memory is expected to become free soon. */
@@ -182,12 +188,19 @@ export class MemoryAccount {
 
   /**
    * Counts bytes that were read from a connection. Returns the time in milliseconds that the
-   * connection must wait before its next read. Small reads never wait.
+   * connection must wait before it handles them. Small reads never wait.
    */
   restAfter(bytes: number): number {
     this.grew(bytes);
-    if (this.#level < SLOWING) return 0;
-    return Math.floor(bytes / this.#gauge!.capacity * SLOW_FILL_MS);
+    const gauge = this.#gauge;
+    if (bytes < SMALL_READ_BYTES || gauge === undefined) return 0;
+    // Garbage counts here too. Otherwise fast input would pass every state during one cleanup.
+    if (this.#level < SLOWING && gauge.fillWith(0, 0) < BEGINS_AT[SLOWING]) return 0;
+    const now = this.#options!.clock.monotonic();
+    const ownMs = bytes / gauge.capacity * SLOW_FILL_MS;
+    const restMs = Math.min(Math.max(0, this.#readAgainAt - now) + ownMs, LONGEST_REST_MS);
+    this.#readAgainAt = now + restMs;
+    return Math.floor(restMs);
   }
 
   /** Whether memory is near the limit. A cache must not grow while memory is short. */
@@ -206,7 +219,12 @@ export class MemoryAccount {
     if (gauge === undefined) return undefined;
     gauge.measure();
     this.#judge();
-    return { ...gauge.reading, limit: gauge.limit, state: MEMORY_STATES[this.#level] };
+    return this.#status;
+  }
+
+  get #status(): MemoryStatus {
+    const { reading, limit } = this.#gauge!;
+    return { ...reading, limit, state: MEMORY_STATES[this.#level] };
   }
 
   /** Asks every holder how much memory it holds, and for whom. */
@@ -239,20 +257,20 @@ export class MemoryAccount {
 
   /** Derives the state from the fill, and keeps the choice of the largest users up to date. */
   #judge(): void {
-    const { fill, limit } = this.#gauge!;
+    const { pressure: fill, limit } = this.#gauge!;
     // Reserved work ends soon. Its peak is no reason to refuse every other client.
     const peak = Math.min(this.#reserved.bytes / limit, MOST_RESERVED_PEAK);
     const before = this.#level;
     this.#level = BEGINS_AT.findLastIndex((begins, level) =>
       fill >= begins - (level <= before ? HYSTERESIS : 0) + (level === FULL ? peak : 0)
     );
+    if (this.#level > before) this.#chooseAt = 0;
     if (this.#level < SLOWING) this.#largest = undefined;
     else {
       this.#chooseLargest();
       this.#measureLater();
     }
-    if (this.#level === before) return;
-    this.#options!.changed(MEMORY_STATES[this.#level], MEMORY_STATES[before]);
+    if (this.#level !== before) this.#options!.changed(this.#status);
   }
 
   #chooseLargest(): void {
@@ -262,12 +280,14 @@ export class MemoryAccount {
     if (this.#largest !== undefined && began < this.#chooseAt) return;
     const holdings = measureHoldings(this.#holders.values().filter(({ drop }) => !drop));
     // The fuller the process is, the more owners count as large: first half, and finally all.
-    const progress = (gauge.fill - BEGINS_AT[REFUSING]) / (ALL_ARE_LARGE_AT - BEGINS_AT[REFUSING]);
+    const progress = (gauge.pressure - BEGINS_AT[REFUSING]) /
+      (ALL_ARE_LARGE_AT - BEGINS_AT[REFUSING]);
     const share = 0.5 + Math.max(0, progress) / 2;
     const leastBytes = LEAST_CAUSE * gauge.capacity;
     this.#largest = new LargestUsers(holdings, share, leastBytes);
     // Asking the holders may take a twentieth of the time at most.
     this.#chooseAt = began + Math.max(MEASURE_EVERY_MS / 5, 20 * (clock.monotonic() - began));
+    if (this.#level >= REFUSING) { for (const holder of [...this.#holders]) holder.giveUp?.(); }
     const counted = holdings.holders.reduce((sum, { bytes }) => sum + bytes, 0);
     // Memory that the holders have given up is garbage until a cleanup runs.
     if (counted < this.#counted - 2 * leastBytes) gauge.cleanSoon();

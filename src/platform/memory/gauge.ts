@@ -7,6 +7,9 @@ import type { MemoryReading, ProcessMemory } from "./process_memory.ts";
  */
 const USABLE_HEAP = 0.75;
 
+/** The most garbage that a measurement is assumed to contain, as a part of the fill. */
+const ASSUMED_GARBAGE = 0.05;
+
 /** A cleanup runs again when the fill has grown by this much since the last cleanup. */
 const GROWTH_PER_CLEANUP = 0.04;
 
@@ -25,7 +28,7 @@ const RETRY_MS = { first: 1_000, last: 30_000 };
  */
 export class MemoryGauge {
   /** The fill without garbage, as far as that is known. */
-  fill = 0;
+  #fill = 0;
   reading: MemoryReading;
   /** The cleanup that is running, if any. The promise never rejects. */
   cleaning: Promise<void> | undefined;
@@ -52,6 +55,14 @@ export class MemoryGauge {
     return Math.min(this.limit, this.reading.heapLimit * USABLE_HEAP);
   }
 
+  /**
+   * The fill that decisions are based on. Input can be faster than a cleanup, so only a small part
+   * of the last measurement is assumed to be garbage.
+   */
+  get pressure(): number {
+    return Math.max(this.#fill, this.fillWith(0, 0) - ASSUMED_GARBAGE);
+  }
+
   /** Returns the fill of the last measurement with more bytes, of which `onHeap` are in the heap. */
   fillWith(bytes: number, onHeap: number): number {
     const { resident, heap, heapLimit } = this.reading;
@@ -61,12 +72,11 @@ export class MemoryGauge {
   /** Measures the process, and starts a cleanup if one is due. */
   measure(): void {
     const now = this.#read();
-    if (now < this.cleanFrom || now < this.fill) this.fill = now;
+    if (now < this.cleanFrom || now < this.#fill) this.#fill = now;
     if (now < this.cleanFrom) return;
-    // Input can outrun a cleanup. Above the limit there is no time to wait for the result.
-    if (this.cleaning) return void (now > 1 && (this.fill = now));
+    if (this.cleaning) return;
     const sinceMs = this.clock.monotonic() - this.#cleanedAt;
-    if (now >= this.fill + GROWTH_PER_CLEANUP) {
+    if (now >= this.#fill + GROWTH_PER_CLEANUP) {
       this.#retryMs = RETRY_MS.first;
       if (now >= 1) this.#clean();
       else this.cleanSoon();
@@ -96,11 +106,11 @@ export class MemoryGauge {
     this.#pauseMs = this.clock.monotonic() - began;
     // The heap is exact now. Resident memory is exact only after the freed memory is released.
     this.#read();
-    this.fill = Math.max(this.fill, this.fillWith(-Infinity, 0));
+    this.#fill = Math.max(this.#fill, this.fillWith(-Infinity, 0));
     const done = (failure?: unknown) => {
       this.cleaning = undefined;
       this.#cleanedAt = this.clock.monotonic();
-      this.fill = this.#read();
+      this.#fill = this.#read();
       this.events.cleaned(failure);
     };
     this.cleaning = this.process.trim().then(() => done(), done);

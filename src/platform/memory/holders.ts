@@ -28,6 +28,11 @@ export interface MemoryHolder {
   measure(report: ReportBytes): void;
   /** Frees everything that can be read or computed again. Only a cache has this method. */
   drop?(): void;
+  /**
+   * Ends the unfinished and unacknowledged work of the owners that hold the most memory. The account
+   * calls this method regularly while it refuses work, so that a stalled client keeps no memory.
+   */
+  giveUp?(): void;
 }
 
 /** The memory that is held for one client, queue or other owner. */

@@ -3,6 +3,7 @@ import { cutLinks } from "./faults/cut_links.ts";
 import { fullDisk } from "./faults/full_disk.ts";
 import { kill } from "./faults/kill.ts";
 import { maxBytes } from "./faults/max_bytes.ts";
+import { memoryLimit } from "./faults/memory_limit.ts";
 import { migration } from "./faults/migration.ts";
 import { reload } from "./faults/reload.ts";
 import { sessionQueueBytes } from "./faults/session_queue_bytes.ts";
@@ -45,6 +46,7 @@ export const FAULTS: readonly Fault[] = [
   migration,
   snapshots,
   cutLinks,
+  memoryLimit,
 ];
 
 export function planOf(seed: number): Plan {

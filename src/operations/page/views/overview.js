@@ -3,6 +3,7 @@ import { bytes, duration, exact } from "../figures.js";
 import { plotSection, statusFeed } from "../plots.js";
 import { state, withQuery } from "../state.js";
 import { badge, figure, listSection, words } from "../table.js";
+import { memorySections } from "./memory.js";
 
 /**
  * Returns the view in which a problem can be fixed, and the query that selects the affected item.
@@ -104,7 +105,11 @@ const PROVIDERS = {
 };
 
 export function storageView() {
-  return [listSection(PROVIDERS), plotSection(["stored", "disk_free", "memory"])];
+  return [
+    listSection(PROVIDERS),
+    plotSection(["stored", "disk_free", "memory"]),
+    ...memorySections(),
+  ];
 }
 
 export function waited(seconds) {

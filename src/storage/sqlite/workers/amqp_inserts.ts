@@ -1,8 +1,9 @@
-import type { DatabaseSync, SQLInputValue } from "node:sqlite";
+import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import type { AmqpCopy } from "../../amqp.ts";
 import { ALONE_BYTES, prepareAll, type Statements } from "./connection.ts";
 
 const ROWS_AT_ONCE = 16;
+const LARGE_BYTES = 4 * 1024 * 1024;
 
 const INTO = "INSERT INTO amqp_msg (queue_id, exchange, rkey, seq, props, body";
 
@@ -33,8 +34,16 @@ export class AmqpInserts {
   readonly #sql: Statements<typeof SQL>;
   #run: AmqpCopy[] = [];
 
-  constructor(database: DatabaseSync) {
+  constructor(private readonly database: DatabaseSync) {
     this.#sql = prepareAll(database, SQL);
+  }
+
+  /**
+   * Returns a statement that inserts the body of a message. A statement keeps a copy of its last
+   * values, so a large message gets its own statement, which the garbage collector frees.
+   */
+  #forBody(name: keyof typeof SQL, { content }: AmqpCopy): StatementSync {
+    return content.length > LARGE_BYTES ? this.database.prepare(SQL[name]) : this.#sql[name];
   }
 
   /**
@@ -45,7 +54,13 @@ export class AmqpInserts {
     const { queue, exchange, routingKey: key, priority, ttlMs = null, enqueuedAt } = copy;
     if (copy.bodyId !== undefined) this.#insertShared(copy, copy.bodyId);
     else if (priority !== 0 || ttlMs !== null) {
-      this.#sql.any.run(...withOwn([exchange, key], copy), priority, ttlMs, enqueuedAt, queue);
+      this.#forBody("any", copy).run(
+        ...withOwn([exchange, key], copy),
+        priority,
+        ttlMs,
+        enqueuedAt,
+        queue,
+      );
     } else if (copy.content.length > ALONE_BYTES) this.#insertPlain(copy);
     else {
       const first = this.#run[0] ?? copy;
@@ -84,11 +99,16 @@ export class AmqpInserts {
       bodyId,
       queue,
     );
-    if (content.length > propertyBytes) this.#sql.body.run(bodyId, content.subarray(propertyBytes));
+    if (content.length > propertyBytes) {
+      this.#forBody("body", copy).run(bodyId, content.subarray(propertyBytes));
+    }
   }
 
   #insertPlain(copy: AmqpCopy): void {
-    this.#sql.plain.run(...withOwn([copy.exchange, copy.routingKey], copy), copy.queue);
+    this.#forBody("plain", copy).run(
+      ...withOwn([copy.exchange, copy.routingKey], copy),
+      copy.queue,
+    );
   }
 }
 

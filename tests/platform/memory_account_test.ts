@@ -1,0 +1,142 @@
+/** The memory account on a process whose memory the test sets. */
+import assert from "node:assert/strict";
+import * as fc from "fast-check";
+import { MemoryAccount } from "../../src/platform/memory/account.ts";
+
+const MIB = 1024 * 1024;
+const LIMIT = 1000 * MIB;
+
+async function accountOf(heapLimit = 4000 * MIB) {
+  const use = { live: 100 * MIB, garbage: 0, heap: 0 };
+  const queues = new Map<string, number>();
+  const timers = new Set<() => void>();
+  let now = 0;
+  const account = new MemoryAccount();
+  account.add({
+    name: "queues",
+    measure: (report) => queues.forEach((bytes, name) => report(bytes, "queue", name)),
+  });
+  await account.enforce({
+    limit: LIMIT,
+    clock: { monotonic: () => now },
+    timers: {
+      after: (_, fire) => (timers.add(fire), { cancel: () => timers.delete(fire) }),
+      stop() {},
+    },
+    process: {
+      read: () => ({ resident: use.live + use.garbage, heap: use.heap, heapLimit }),
+      collect() {},
+      trim: () => Promise.resolve().then(() => void (use.garbage = 0)),
+    },
+    changed() {},
+    trimFailed: assert.ifError,
+  });
+  /** Lets a minute pass, in which the account measures and finishes a cleanup. */
+  const later = async () => {
+    now += 60_000;
+    for (const fire of [...timers]) if (timers.delete(fire)) fire();
+    account.status();
+    await new Promise((resolve) => setTimeout(resolve));
+    return account.status()!.state;
+  };
+  const admits = (queue: string) => account.admits("queues", 1, "queue", queue);
+  return { account, use, queues, timers, later, admits };
+}
+
+Deno.test("L1 garbage and caches are freed before anybody is refused", async () => {
+  const { account, use, queues, later, admits } = await accountOf();
+  queues.set("large", 50 * MIB);
+  account.add({ name: "cache", measure() {}, drop: () => use.live = 100 * MIB });
+  Object.assign(use, { live: 780 * MIB, garbage: 110 * MIB });
+  account.grew(MIB);
+  assert.ok(admits("large"), "the cleanup is still running");
+  assert.equal(await later(), "normal");
+});
+
+Deno.test("L2 the states follow each other, and the large owner is refused before the small", async () => {
+  const { account, use, queues, later, admits } = await accountOf();
+  queues.set("large", 500 * MIB).set("small", MIB).set("tiny", 100);
+  const seen = [];
+  for (const mebibytes of [600, 750, 820, 860, 920, 1000, 990, 300]) {
+    use.live = mebibytes * MIB;
+    const state = await later();
+    const slowed = account.restAfter(65_536) > 0;
+    seen.push([state, slowed, ["large", "small", "tiny"].filter(admits).join()]);
+    assert.equal(account.restAfter(1_000), 0);
+    assert.ok(account.admitsReceiver("connections", 1, "client", "reader"));
+  }
+  assert.deepEqual(seen, [
+    ["normal", false, "large,small,tiny"],
+    ["short", false, "large,small,tiny"],
+    ["slowing", true, "large,small,tiny"],
+    ["refusing", true, "small,tiny"],
+    ["refusing", true, "tiny"],
+    ["full", true, ""],
+    ["full", true, ""],
+    ["normal", false, "large,small,tiny"],
+  ]);
+});
+
+Deno.test("L2 no owner is refused while a larger one is admitted", async () => {
+  const sizes = fc.array(fc.integer({ min: MIB, max: 200 * MIB }), { minLength: 10 });
+  const property = fc.asyncProperty(sizes, fc.integer({ min: 851, max: 999 }), async (all, at) => {
+    const { use, queues, later, admits } = await accountOf();
+    [...new Set(all)].forEach((bytes) => queues.set(`${bytes}`, bytes));
+    queues.set(`${300 * MIB}`, 300 * MIB);
+    use.live = at * MIB;
+    await later();
+    const admitted = [...queues.values()].sort((a, b) => b - a).map((bytes) => admits(`${bytes}`));
+    assert.equal(admitted[0], false);
+    assert.deepEqual(admitted, admitted.toSorted());
+  });
+  await fc.assert(property, { seed: 27, numRuns: 50 });
+});
+
+for (const bytes of [30_000, 400_000]) {
+  Deno.test(`L3 many sessions of ${bytes} bytes are refused together, and a small queue is not`, async () => {
+    const { account, use, queues, later, admits } = await accountOf();
+    queues.set("modest", 100_000);
+    account.add({
+      name: "sessions",
+      measure(report) {
+        for (let n = 0; n < 600 * MIB / bytes; n++) report(bytes, "client", `device-${n}`);
+      },
+    });
+    use.live = 860 * MIB;
+    await later();
+    assert.equal(account.admits("sessions", 1, "client", "new"), false);
+    assert.ok(admits("modest"));
+    assert.deepEqual([...account.refused], [["sessions", 1]]);
+  });
+}
+
+Deno.test("L4 a full heap refuses work although resident memory is far below the limit", async () => {
+  const { account, use, later } = await accountOf(200 * MIB);
+  assert.equal(account.hasRoom(160 * MIB), false);
+  assert.ok(account.hasRoom(160 * MIB, 0));
+  use.heap = 150 * MIB;
+  assert.equal(await later(), "full");
+});
+
+Deno.test("L5 two reservations do not get the same room", async () => {
+  const { account } = await accountOf();
+  const reserve = () => account.reserve("answers", 500 * MIB, "client", "a");
+  const first = reserve()!;
+  assert.equal(account.holdings().owners[0].name, "a");
+  assert.equal(reserve(), undefined);
+  first.release();
+  first.release();
+  assert.ok(reserve());
+  assert.equal(reserve(), undefined);
+});
+
+Deno.test("L6 the timer runs only while memory is short or grows", async () => {
+  const { use, timers, later } = await accountOf();
+  assert.equal(timers.size, 0);
+  use.live = 900 * MIB;
+  await later();
+  assert.equal(timers.size, 1);
+  use.live = 200 * MIB;
+  await later();
+  assert.equal(timers.size, 0);
+});
