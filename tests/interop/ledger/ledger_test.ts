@@ -23,6 +23,7 @@ const SEEDS = [
   1885,
   353,
   2387,
+  110979,
 ];
 const MINUTES_IN_CI = 2;
 

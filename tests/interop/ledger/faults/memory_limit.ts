@@ -31,7 +31,7 @@ async function fillMemory(run: Run, clientId: string, limit: number): Promise<vo
 }
 
 export const memoryLimit: Fault = {
-  name: "memory limit",
+  name: "low memory",
   async strike(run) {
     const { ledger } = run;
     const limitMib = Math.ceil(run.broker.residentBytes() / MIB) + ROOM_MIB;
