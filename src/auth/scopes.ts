@@ -16,6 +16,7 @@ export const ACTION_NAMES = [
   "disconnect-amqp",
   "retry-amqp",
   "purge-amqp",
+  "seek-bridge",
   "retry-parked",
   "skip-parked",
   "trace",

@@ -25,7 +25,7 @@ import type { BridgeLane } from "./outbound/lane.ts";
 import { BridgeOutbox } from "./outbound/outbox.ts";
 import { RuleHistory } from "./outbound/history.ts";
 import { OutboundRule } from "./outbound/rule.ts";
-import { openSources } from "./outbound/sources.ts";
+import { type AddedAt, openSources } from "./outbound/sources.ts";
 import { BridgeContext } from "./context.ts";
 import { Retry } from "./retry.ts";
 
@@ -109,10 +109,10 @@ export class Bridge implements ConnectionEvents {
   }
 
   /**
-   * Loads the bridge's stored state and read positions. Call it before anything is published.
+   * Loads the bridge's stored state and read positions.
    * @throws StorageFailure
    */
-  async open(): Promise<void> {
+  async open(addedAt: AddedAt): Promise<void> {
     // Restored sessions may subscribe to the topic under `$SYS`, so it must exist before them.
     if (isSystem(this.deps.settings.notificationTopic ?? "")) this.#notification.show("0");
     await this.home.addStores([{ channel: BRIDGE_NOTES, kind: "latest" }]);
@@ -124,7 +124,7 @@ export class Bridge implements ConnectionEvents {
       if (settings.direction === "in") continue;
       const rule = new OutboundRule(settings, this.rules, this.deps, this.broker.publisher.relays);
       this.rules.push(rule);
-      await openSources(rule, this.broker, history, this.outbox);
+      await openSources(rule, this.broker, history, this.outbox, addedAt);
     }
     await history.save();
     await this.healer.load();
@@ -153,6 +153,19 @@ export class Bridge implements ConnectionEvents {
     this.deps.whyDown ??= "the bridge is being reloaded";
     for (const rule of this.rules) rule.close();
     await this.deps.context.drain.flush("answering");
+  }
+
+  /** Continues the counters of the bridge that this bridge replaces after a reload. */
+  continueCounts({ deps: old, connections }: Bridge): void {
+    const { deps } = this;
+    deps.sent += old.sent;
+    deps.received += old.received;
+    deps.loopsSkipped += old.loopsSkipped;
+    this.connections = connections;
+    for (const kind of ["unsent", "unstored"] as const) {
+      const counts: Record<string, number> = deps[kind];
+      for (const [cause, count] of Object.entries(old[kind])) counts[cause] += count;
+    }
   }
 
   /** Deletes the retained state of the link, because the configuration no longer has its topic. */

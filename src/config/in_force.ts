@@ -53,6 +53,7 @@ export function settingsInForce(
   takeFirstPasswordFiles(broker, written);
   takeChannels(next, running.configuration, now, room);
   takeIngest(next, running.configuration, now, room);
+  next.lists.set("bridges", [...now.settings.list("bridges")]);
   return next;
 }
 
@@ -125,13 +126,9 @@ function takeChannels(
   const leaving = running.channels.filter(({ name, type, filter }) =>
     wanted.get(name)?.type !== type || wanted.get(name)?.filter !== filter
   ).flatMap(({ filters }) => filters);
-  // A bridge chooses the channels that it reads when it opens, and would miss a new one.
-  const forwarded = running.bridges.flatMap(({ rules }) => rules)
-    .filter(({ direction }) => direction !== "in").map(({ filter }) => filter);
-  const blocked = [...leaving, ...forwarded];
   const canStart = (channel: ChannelConfiguration): boolean =>
     !known.has(channel.name) && room.isOpen(channel.storage) &&
-    !channel.filters.some((filter) => blocked.some((other) => intersects(filter, other))) &&
+    !channel.filters.some((filter) => leaving.some((other) => intersects(filter, other))) &&
     (channel.type !== "queue" ||
       !room.hasAmqpQueue(channel.name) && canStart(wanted.get(channel.deadLetter)!));
   for (const block of next.list("channels")) {

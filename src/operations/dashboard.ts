@@ -13,7 +13,7 @@ import { History, type HistorySample } from "./history/history.ts";
 import { type BrokerStats, StatsCollector } from "./stats.ts";
 import { channelRow, owed, providerRow } from "./v1/overview.ts";
 import type { Problem } from "./attention.ts";
-import type { AmqpView, BridgeRow, ParkedView } from "./views.ts";
+import type { AmqpView, BridgeRow, ParkedView, SeekableBridge } from "./views.ts";
 import { TopicsRoute } from "./topics/route.ts";
 
 const FRESH_MS = 1_000;
@@ -30,7 +30,9 @@ export interface DashboardDependencies {
   /** Access to the AMQP queues, connections and counters. Undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
   /** Returns the status of each bridge to another broker. Undefined if no bridge is configured. */
-  readonly bridges?: () => readonly BridgeRow[];
+  readonly bridges?: () => readonly BridgeRow[] | undefined;
+  /** Returns the positions of a bridge, or undefined if no bridge has the name. */
+  readonly seekable?: (bridge: string) => SeekableBridge | undefined;
   /** Returns the parked topics of a bridge, or undefined if no bridge has the name. */
   readonly parked?: (bridge: string) => ParkedView | undefined;
   /** Returns the problems that other parts of the process have found, such as a failed backup. */

@@ -2,6 +2,7 @@
  * The interfaces through which the HTTP API and the web page read the state of AMQP, bridges and
  * queues, without importing their code.
  */
+import type { AppendStore } from "../storage/contract.ts";
 import type { CounterTable, CounterValues } from "../broker/counter_table.ts";
 
 /**
@@ -118,6 +119,21 @@ export interface ParkedView {
    * @throws StorageFailure
    */
   skip(topic: string, all: boolean): Promise<number | "unknown" | "trying">;
+}
+
+/** The parts of a bridge that an operator needs to send records and values again. */
+export interface SeekableBridge {
+  /** The filters of the outbound rules. */
+  readonly filters: readonly string[];
+  /** The position of each outbound rule in each `append` channel that the rule reads. */
+  readonly positions: readonly {
+    readonly filter: string;
+    readonly log: AppendStore;
+    /** @throws StorageFailure */
+    seek(offset: number): Promise<void>;
+  }[];
+  /** Sends the retained messages and `latest` values that the peer may lack. */
+  refill(): void;
 }
 
 export interface BridgeRow {

@@ -1,12 +1,20 @@
-/** Starts and stops the bridges of a running broker, and provides their metrics. */
+/** Starts, reloads and stops the bridges of a running broker, and provides their metrics. */
+import { isDeepStrictEqual } from "node:util";
 import { Bridge } from "../bridge/bridge.ts";
 import { parkedView } from "../bridge/outbound/parked_view.ts";
 import { type BridgeReport, report } from "../bridge/report.ts";
 import type { Broker } from "../broker/broker.ts";
+import { ChannelSource } from "../bridge/outbound/channel_source.ts";
+import type { Channel } from "../broker/channels/channel.ts";
+import type { BridgeConfiguration } from "../config/bridges.ts";
+import { errorText } from "../platform/log.ts";
+import { Serial } from "../platform/serial.ts";
+import { StorageFailure } from "../storage/contract.ts";
+import type { Offset } from "../storage/record.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
 import type { Scrape } from "../operations/metrics/family.ts";
-import type { ParkedView } from "../operations/views.ts";
+import type { ParkedView, SeekableBridge } from "../operations/views.ts";
 
 type BridgeMetric = readonly [
   name: string,
@@ -41,10 +49,24 @@ const METRICS: readonly BridgeMetric[] = [
   ["parked_records", "Records that wait on parked topics.", (b) => b.parked_records],
 ];
 
-export class BridgeService {
-  readonly #bridges: Bridge[] = [];
+/** The delay in ms before the next attempt to open a bridge after a reload has failed to. */
+const REOPEN_MS = 5_000;
 
-  constructor(private readonly configuration: Configuration) {}
+export class BridgeService {
+  #bridges: Bridge[] = [];
+  #wanted: readonly BridgeConfiguration[];
+  #broker!: Broker;
+  /** For each channel that a reload has added, the offset of its first record since then. */
+  readonly #addedAt = new Map<Channel, Offset>();
+  /** The channels that existed when each bridge was opened. */
+  readonly #channelsOf = new WeakMap<Bridge, ReadonlySet<Channel>>();
+  #known = new Set<Channel>();
+  readonly #changes = new Serial();
+  #stopped = false;
+
+  constructor(private readonly configuration: Configuration) {
+    this.#wanted = configuration.bridges;
+  }
 
   /**
    * Opens the bridges. Call it before the broker restores MQTT sessions: restoring a session can
@@ -52,13 +74,9 @@ export class BridgeService {
    * @throws StorageFailure
    */
   async join(broker: Broker): Promise<void> {
-    const home = broker.providers.get(this.configuration.session.storage)!;
-    for (const settings of this.configuration.bridges) {
-      const bridge = new Bridge(settings, broker, home);
-      await bridge.open();
-      broker.publisher.copying.push(...bridge.copying);
-      this.#bridges.push(bridge);
-    }
+    this.#broker = broker;
+    this.#known = new Set(broker.channels);
+    for (const settings of this.#wanted) this.#swap(undefined, await this.#open(settings));
   }
 
   start(): void {
@@ -66,7 +84,129 @@ export class BridgeService {
   }
 
   async stop(): Promise<void> {
+    this.#stopped = true;
+    await this.#changes.ended();
     await Promise.all(this.#bridges.map((bridge) => bridge.stop()));
+  }
+
+  /** Takes the bridges of a reloaded configuration. Call it right after the channels are added. */
+  want(bridges: readonly BridgeConfiguration[]): void {
+    this.#wanted = bridges;
+    for (const channel of this.#broker.channels) {
+      if (!this.#known.has(channel)) this.#addedAt.set(channel, channel.store.next());
+    }
+    this.#known = new Set(this.#broker.channels);
+  }
+
+  /** Returns true if a bridge with exactly these settings is configured. */
+  runs(settings: BridgeConfiguration): boolean {
+    return this.#wanted.some((each) => isDeepStrictEqual(each, settings));
+  }
+
+  /** Removes, replaces and adds bridges until the wanted ones run. The promise never rejects. */
+  update(): Promise<void> {
+    return this.#changes.run(async () => {
+      const { log, timers } = this.#broker.context;
+      const wanted = new Map(this.#wanted.map((settings) => [settings.name, settings]));
+      const outdated = this.#bridges.filter((bridge) =>
+        !this.#runsAs(bridge, wanted.get(bridge.deps.settings.name))
+      );
+      if (this.#stopped) return;
+      await Promise.all(outdated.map((bridge) => this.#retire(bridge, wanted)));
+      let failed = false;
+      for (const [name, settings] of wanted) {
+        const old = this.#named(name);
+        if (this.#stopped || (old !== undefined && !outdated.includes(old))) continue;
+        try {
+          const bridge = await this.#open(settings);
+          this.#swap(old, bridge);
+          bridge.start();
+          log.info(old ? "a reload changed a bridge" : "a reload added a bridge", { bridge: name });
+        } catch (error) {
+          failed = true;
+          const fields = { bridge: name, error: errorText(error) };
+          log.error("a reloaded bridge cannot read its storage and tries again", fields);
+        }
+      }
+      if (failed) timers.after(REOPEN_MS, () => void this.update());
+    });
+  }
+
+  /** Returns true if `bridge` runs with `settings`, and reads all channels that its rules match. */
+  #runsAs(bridge: Bridge, settings: BridgeConfiguration | undefined): boolean {
+    if (bridge.deps.stopped || !isDeepStrictEqual(bridge.deps.settings, settings)) return false;
+    const known = this.#channelsOf.get(bridge)!;
+    return bridge.rules.every(({ filter }) =>
+      this.#broker.routes.touched(filter).every((channel) => known.has(channel))
+    );
+  }
+
+  /** Stops a bridge. A changed bridge still fills its outage buffers until it is replaced. */
+  async #retire(bridge: Bridge, wanted: ReadonlyMap<string, BridgeConfiguration>): Promise<void> {
+    const { name, notificationTopic } = bridge.deps.settings;
+    await bridge.stop();
+    await bridge.close();
+    if (wanted.get(name)?.notificationTopic !== notificationTopic) bridge.withdrawNotification();
+    if (wanted.has(name)) return;
+    this.#swap(bridge, undefined);
+    this.#broker.context.log.info("a reload removed a bridge", { bridge: name });
+  }
+
+  async #open(settings: BridgeConfiguration): Promise<Bridge> {
+    const broker = this.#broker;
+    const home = broker.providers.get(this.configuration.session.storage)!;
+    const bridge = new Bridge(settings, broker, home);
+    const old = this.#named(settings.name);
+    const known = old && this.#channelsOf.get(old);
+    this.#channelsOf.set(bridge, new Set(broker.channels));
+    broker.publisher.relays.active = true;
+    try {
+      await bridge.open((channel) =>
+        known?.has(channel) === false ? this.#addedAt.get(channel) : undefined
+      );
+    } catch (error) {
+      await bridge.close();
+      throw error;
+    }
+    return bridge;
+  }
+
+  /** Lets `bridge` take the place of `old` in one step, so that no publish falls between them. */
+  #swap(old: Bridge | undefined, bridge: Bridge | undefined): void {
+    const { copying } = this.#broker.publisher;
+    for (const each of old?.copying ?? []) copying.splice(copying.indexOf(each), 1);
+    copying.push(...bridge?.copying ?? []);
+    if (old !== undefined) bridge?.continueCounts(old);
+    const order = this.#wanted.map(({ name }) => name);
+    const placeOf = ({ deps }: Bridge) => order.indexOf(deps.settings.name);
+    this.#bridges = [...this.#bridges.filter((each) => each !== old), ...bridge ? [bridge] : []]
+      .sort((a, b) => placeOf(a) - placeOf(b));
+  }
+
+  #named(name: string): Bridge | undefined {
+    return this.#bridges.find(({ deps }) => deps.settings.name === name);
+  }
+
+  /** Returns the positions of the bridge `name` that an operator can move, if the bridge exists. */
+  seekable(name: string): SeekableBridge | undefined {
+    const bridge = this.#named(name);
+    return bridge && {
+      filters: bridge.rules.map(({ filter }) => filter),
+      positions: bridge.rules.flatMap(({ filter, sources }) =>
+        sources.filter((source) => source instanceof ChannelSource).map(({ channel, reader }) => ({
+          filter,
+          log: channel.store,
+          seek: (offset: Offset) =>
+            this.#changes.run(async () => {
+              if (bridge.deps.stopped) {
+                throw new StorageFailure("failed", "the bridge was reloaded");
+              }
+              await reader.seek(offset);
+            }),
+        }))
+      ),
+      refill: () => bridge.healer.refill(),
+    };
   }
 
   reports(): BridgeReport[] {
@@ -75,7 +215,7 @@ export class BridgeService {
 
   /** Returns the parked topics of the bridge `name`, or undefined if there is no such bridge. */
   parked(name: string): ParkedView | undefined {
-    const bridge = this.#bridges.find(({ deps }) => deps.settings.name === name);
+    const bridge = this.#named(name);
     return bridge && parkedView(bridge.outbox.parking);
   }
 

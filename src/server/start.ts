@@ -22,6 +22,7 @@ import { warnOfFewDescriptors } from "./descriptors.ts";
 import { HealthSocket } from "./health_socket.ts";
 import { MadeFolders } from "./folders.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
+import { reloadBridges } from "./reload_bridges.ts";
 import { standBy } from "./standby.ts";
 import { OwnershipLost } from "../storage/contract.ts";
 import { Identities } from "./identities.ts";
@@ -93,7 +94,7 @@ export async function startBroker(
   let ingest = configuration.ingest === undefined
     ? undefined
     : new (await import("./ingest.ts")).IngestService(configuration.ingest, configuration.storage);
-  const bridges = configuration.bridges.length === 0
+  let bridges = configuration.bridges.length === 0
     ? undefined
     : new (await import("./bridges.ts")).BridgeService(configuration);
   const backedUp = [...providersInUse(configuration)].flatMap((name) => {
@@ -122,6 +123,7 @@ export async function startBroker(
     // The channels are applied before the permissions, which may name them.
     reloadChannels(() => broker),
     reloadIngest(() => broker, () => ingest, (service) => ingest = service),
+    reloadBridges(() => broker, () => bridges, (service) => bridges = service),
     (_now, next) => identities.reread(next, () => broker.withdrawals.review()),
     ...amqp === undefined ? [] : [() => amqp.reread()],
     () => ({ apply() {}, report: () => certificates.warn() }),
@@ -202,7 +204,8 @@ export async function startBroker(
         ),
       problems: () => [...certificates.problems(), ...backups?.problems() ?? []],
       parked: (name: string) => bridges?.parked(name),
-      bridges: bridges && (() => bridges.reports()),
+      seekable: (name: string) => bridges?.seekable(name),
+      bridges: () => bridges?.reports(),
       ingest: () => ingest?.tables,
       amqp: amqp?.view,
       api: amqp?.api,

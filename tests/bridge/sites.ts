@@ -1,5 +1,6 @@
 /** Brokers with bridges as real processes, and clients that publish and listen at them. */
 import type { BridgeReport } from "../../src/bridge/report.ts";
+import { cheapHash } from "../auth/cheap_hash.ts";
 import {
   type BrokerOptions,
   BrokerProcess,
@@ -7,8 +8,8 @@ import {
   temporaryPlace,
 } from "../support/broker_process.ts";
 import { published, publishedTwice, subscribed } from "../support/clients.ts";
-import { configuration, type Files, write } from "../support/guarded.ts";
-import { ask } from "../support/http.ts";
+import { configuration, type Files, SECRET, write } from "../support/guarded.ts";
+import { ask, basic } from "../support/http.ts";
 import type { PublishOptions } from "../support/mqtt_bytes.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
@@ -16,7 +17,11 @@ import { type Received, WireClient } from "../support/wire.ts";
 
 export const CHANNELS = "log: {type: append}\nstate: {type: latest}\norders: {type: append}";
 
+const OPERATOR = basic("operator", SECRET);
+
 export interface Plan extends BrokerOptions, Files {
+  /** Enables the actions of the operations listener, which then needs a login. */
+  readonly actions?: boolean;
   readonly bridges?: Readonly<Record<string, object>>;
 }
 
@@ -55,8 +60,28 @@ export class Site implements AsyncDisposable {
     await this.broker.startAgain();
   }
 
+  /** Writes another plan, sends SIGHUP and waits for the end of the reload. */
+  async reload(plan: Plan): Promise<void> {
+    const reloads = () => this.broker.lines.filter((line) => /msg="reloaded;/.test(line)).length;
+    const before = reloads();
+    this.broker.configure(text(plan, this.operations));
+    this.broker.signal("SIGHUP");
+    await until("the reload", () => reloads() > before);
+  }
+
+  /** Runs an action of the operations listener, and returns the status of the answer. */
+  async act(name: string, body: object): Promise<number> {
+    const answer = await fetch(`http://127.0.0.1:${this.operations}/v1/actions/${name}`, {
+      method: "POST",
+      headers: { "content-type": "application/json", ...OPERATOR },
+      body: JSON.stringify(body),
+    });
+    await answer.body?.cancel();
+    return answer.status;
+  }
+
   async get(path: string): Promise<string> {
-    return (await ask({ hostname: "127.0.0.1", port: this.operations }, path)).body;
+    return (await ask({ hostname: "127.0.0.1", port: this.operations }, path, OPERATOR)).body;
   }
 
   /** The report of a bridge, once it is as `wanted`. */
@@ -87,8 +112,11 @@ export class Site implements AsyncDisposable {
 }
 
 function text(plan: Plan, port: number): (place: Place) => string {
-  const broker = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`;
   return (place) => {
+    const operators = `${place.directory}/operators`;
+    Deno.writeTextFileSync(operators, `operator:${cheapHash(SECRET)}\n`, { mode: 0o600 });
+    const actions = plan.actions ? `, actions: true, password_file: ${operators}` : "";
+    const broker = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}${actions}}`;
     write(place, plan);
     return configuration(place, plan, { provider: "sqlite", channels: CHANNELS, broker, ...plan }) +
       `bridges: ${JSON.stringify(plan.bridges ?? {})}\n`;

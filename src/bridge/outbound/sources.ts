@@ -4,6 +4,7 @@
  */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
+import type { Channel } from "../../broker/channels/channel.ts";
 import type { AppendStore } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import { covers } from "../../topics/filter.ts";
@@ -17,6 +18,9 @@ import { OrdinarySource } from "./ordinary_source.ts";
 import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
+/** Returns the first new offset of a channel that a reload has added while the bridge existed. */
+export type AddedAt = (channel: Channel) => Offset | undefined;
+
 /**
  * Creates the message sources of an outbound bridge rule. There is one for each message log
  * (`append` channel) and last-value store (`latest` channel) that matches the rule's filter. One
@@ -28,17 +32,19 @@ export async function openSources(
   broker: Broker,
   history: RuleHistory,
   outbox: BridgeOutbox,
+  addedAt: AddedAt,
 ): Promise<void> {
   const { routes } = broker;
   const { filter } = rule;
   for (const channel of routes.touched(filter)) {
     if (channel.kind === "append") {
-      const start = await history.startIn(channel.store, rule) ?? channel.start;
+      const start = await history.startIn(channel.store, rule) ??
+        Math.min(channel.start, addedAt(channel) ?? Infinity);
       const log = readable(rule, channel, start);
       const reader = await LogSource.open(rule, log, outbox.lane(filter, true));
       rule.sources.push(new ChannelSource(rule, channel, reader, takesAll(rule, broker, channel)));
     } else if (channel.kind === "latest") {
-      const start = await history.startInLatest(channel, rule);
+      const start = await history.startInLatest(channel, rule) ?? addedAt(channel);
       const source = await LatestSource.open(rule, channel, outbox.lane(filter, true), start);
       rule.latest.set(channel.name, source);
       rule.sources.push(source);

@@ -48,7 +48,7 @@ export function pageAnswers(
         ),
         payloads: gate.showsPayloads(caller),
         amqp: amqp !== undefined,
-        bridges: bridges !== undefined,
+        bridges: bridges?.() !== undefined,
         now_ms: toMilliseconds(clock.wall()),
       }),
     "overview/status": async () => {

@@ -15,6 +15,7 @@ import {
 import { deadLettersOf, jobsOf } from "../lists/messages.ts";
 import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
+import { seekBridge } from "./seek_bridge.ts";
 import { retryParked, skipParked } from "./parked.ts";
 import { startTrace, stopTrace } from "./traces.ts";
 
@@ -179,6 +180,16 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     ),
     "retry-amqp": onMessages((name) => amqpQueueNamed(deps, name).retry),
     "purge-amqp": onMessages((name) => amqpQueueNamed(deps, name).purge),
+    "seek-bridge": {
+      keys: ["bridge", "filter", "channel", "to"],
+      run(body, done) {
+        const [filter, channel] = ["filter", "channel"].map((key) =>
+          key in body ? textIn(body, key) : undefined
+        );
+        const to = typeof body.to === "number" ? String(body.to) : textIn(body, "to");
+        return seekBridge(deps, { bridge: textIn(body, "bridge"), filter, channel, to }, done);
+      },
+    },
     "retry-parked": {
       keys: ["bridge", "topic"],
       run(body, done) {
@@ -225,7 +236,7 @@ async function forgetReader(
       `the group has members, such as ${member?.session.clientId}; forget their sessions first`,
     );
   }
-  if (bridges?.().some(({ rules }) => rules.some((rule) => rule.reader === reader))) {
+  if (bridges?.()?.some(({ rules }) => rules.some((rule) => rule.reader === reader))) {
     throw new HttpError(409, "the bridge has this rule; remove it from the configuration first");
   }
   return await channel.store.dropPosition(reader, "departed");

@@ -25,7 +25,7 @@ export interface OverviewOptions {
   /** Access to the AMQP queues, connections and counters. Undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
   /** Returns the status of each bridge to another broker. Undefined if no bridge is configured. */
-  readonly bridges?: () => readonly object[];
+  readonly bridges?: () => readonly object[] | undefined;
 }
 
 export class Overview {

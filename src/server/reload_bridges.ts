@@ -1,0 +1,41 @@
+import type { Broker } from "../broker/broker.ts";
+import { readNamedFile } from "../platform/files.ts";
+import type { BridgeService } from "./bridges.ts";
+import type { Prepare } from "./reload.ts";
+
+/**
+ * Returns the part of a reload that adds, changes and removes bridges. Put it after the channels.
+ * @param service returns the running service. There is none until the first bridge is configured.
+ * @param created takes the service that a reload has created for the first bridge
+ */
+export function reloadBridges(
+  broker: () => Broker,
+  service: () => BridgeService | undefined,
+  created: (service: BridgeService) => void,
+): Prepare {
+  return async (_now, next) => {
+    let bridges = service();
+    if (next.bridges.length > 0) {
+      const { readSecrets } = await import("../bridge/client/secrets.ts");
+      // A running bridge reports its own unreadable files, which must not prevent the reload.
+      for (const bridge of next.bridges.filter((each) => !bridges?.runs(each))) {
+        readSecrets(bridge, readNamedFile, (file, says) => {
+          throw new Error(`bridge ${bridge.name}: ${file} ${says}`);
+        });
+      }
+      if (bridges === undefined) {
+        bridges = new (await import("./bridges.ts")).BridgeService({ ...next, bridges: [] });
+        await bridges.join(broker());
+      }
+    }
+    return {
+      apply: () => {
+        if (bridges === undefined) return;
+        created(bridges);
+        bridges.want(next.bridges);
+      },
+      enforce: () => bridges?.update(),
+      report: () => {},
+    };
+  };
+}

@@ -1,0 +1,154 @@
+/** Values that heal, rules that change, and the defaults for ordinary topics. */
+import assert from "node:assert/strict";
+import { deflateRawSync } from "node:zlib";
+import { replaces } from "../../src/bridge/heal/versions.ts";
+import { published } from "../support/clients.ts";
+import { WireClient } from "../support/wire.ts";
+import { backUp, healed, restore, retained, storedAt } from "./disks.ts";
+import { BadLink, ScriptedPeer } from "./peers.ts";
+import { Ear, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+
+Deno.test("D18.20 only a recorded deletion deletes, and under both the newer value wins", () => {
+  const value = (hash: string, ms: number, bridged = false) => ({ hash, ms, bridged });
+  assert.equal(replaces(undefined, value("a", 1, true), false), false);
+  assert.equal(replaces(value("", 2), value("a", 1), true), true);
+  assert.equal(replaces(value("", 1), value("a", 2, true), false), false);
+  assert.equal(replaces(value("a", 1), value("", 2, true), false), false);
+  assert.equal(replaces(value("a", 1), value("b", 2, true), true), false);
+  assert.equal(replaces(value("a", 1), value("b", 2, true), false), true);
+  assert.equal(replaces(value("a", 1), value("b", 2), false), false);
+});
+
+Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive no badge", async () => {
+  await using centre = await Site.start({ actions: true });
+  using link = new BadLink(centre);
+  const rules = [rule("both", "{state,kept}/#"), rule("in", "orders/#", { topic: "run/$#" })];
+  await using gateway = await Site.start({ bridges: { up: to(link, rules) } });
+  await gateway.bridge();
+  using device = await Ear.at(gateway, "run/#");
+  const many = numbered(100, (n) => `state/many/${n}=${n}`);
+  await publish(centre, ...many, retained("kept/badge=valid"), "state/badge=valid");
+  const backup = await backUp(centre);
+  await publish(centre, "orders/a=1", "orders/a=2");
+  await device.upTo(["run/a=2"]);
+
+  link.open = false;
+  link.cut();
+  await publish(gateway, "state/a=older", retained("kept/a=older"));
+  await publish(centre, "state/a=newer", retained("kept/a=newer"));
+  await publish(centre, "state/b=older", retained("kept/b=older"));
+  await publish(gateway, "state/b=newer", retained("kept/b=newer"));
+  await publish(centre, retained("kept/badge="), "state/badge=", "orders/a=3");
+  assert.equal(await centre.act("forget-session", { client_id: "gateway" }), 200);
+  const expected = [...many, "state/a=newer", "state/b=newer", "kept/a=newer", "kept/b=newer"].sort();
+  const converged = async () => {
+    link.open = true;
+    await healed(gateway);
+    for (const site of [gateway, centre]) {
+      const values = [...await storedAt(site, "state"), ...await storedAt(site, "kept")];
+      assert.deepEqual(values.sort(), expected);
+    }
+  };
+  await converged();
+  link.open = false;
+  await restore(centre, backup);
+  await converged();
+  assert.ok((await gateway.bridge()).healed.out < 20, "only the values that differ are copied");
+  await publish(centre, "orders/a=4");
+  assert.deepEqual(await device.upTo(["run/a=4"]), ["run/a=1", "run/a=2", "run/a=3", "run/a=4"]);
+
+  using client = await WireClient.connected(centre.port, { clientId: "curious" });
+  const question = { id: 1, partBytes: 100, ask: "sums", set: { filter: "#", buckets: 2 ** 30 } };
+  for (const payload of ["no zlib", deflateRawSync("null"), deflateRawSync(JSON.stringify(question))]) {
+    await client.publish({ topic: "$saguin/bridge/values", payload, qos: 1, packetId: 1 });
+    assert.equal((await client.expect("puback")).reasonCode, 0x83);
+  }
+});
+
+Deno.test("D18.21 another broker that lost the session gets the values, and repeats no job", async () => {
+  using peer = new ScriptedPeer();
+  peer.connack = { sessionPresent: false };
+  const rules = [rule("out", "{state,kept,log}/#"), rule("in", "orders/#")];
+  await using site = await Site.start({ bridges: { up: to(peer, rules) } });
+  await site.bridge();
+  const values = ["state/a=1", "kept/a=1", "kept/b="];
+  await publish(site, ...[...values, "log/a=1"].map(retained), "kept/event=1");
+  peer.deliver(1, "orders/a", "once", { retain: true });
+  await healed(site);
+  const before = (await peer.got("publish", 5)).length;
+  peer.cut();
+  await peer.got("subscribe", 2);
+  peer.deliver(2, "orders/a", "once", { retain: true });
+  peer.deliver(3, "orders/a", "next", { retain: true });
+  await peer.got("puback", 3);
+  await healed(site);
+  assert.deepEqual(peer.all("publish").slice(before).map(lineOf).sort(), values.sort());
+  assert.deepEqual(await storedAt(site, "orders"), ["orders/a=once", "orders/a=next"]);
+});
+
+Deno.test("D18.22 D18.23 a reload adds, widens and removes bridges, and a rule can be moved", async () => {
+  using far = new ScriptedPeer();
+  using source = new ScriptedPeer();
+  far.open = false;
+  const channels = "log: {type: append, start: tail}\nstate: {type: latest}";
+  const plan = (bridges = {}) => ({ actions: true, channels, bridges });
+  await using site = await Site.start(plan());
+  const narrow = to(far, [rule("out", "{log,state,plain}/a/#")]);
+  await site.reload(plan({ up: narrow }));
+  using lamp = await Ear.at(site, "$SYS/broker/connection/gateway/state");
+  assert.equal(lineOf(await lamp.next()).at(-1), "0");
+  const waiting = ["log", "state", "plain"].flatMap((root) => numbered(3, (n) => `${root}/a/${n}=x`));
+  const alarms = numbered(600, (n) => `log/a/many=${n}`);
+  await publish(site, ...waiting, ...alarms, ...numbered(300, () => "log/other=x"));
+  await site.bridge(({ lag_records }) => lag_records === waiting.length + alarms.length);
+
+  const wide = [rule("out", "{log,state}/#"), rule("out", "plain/#", { relay: true })];
+  const fetch = to(source, [rule("in", "{plain,state}/#")], { notification_topic: "plain/fetch" });
+  await site.reload(plan({ up: to(far, wide), fetch }));
+  await publish(site, "plain/a/0=later");
+  await site.bridge(undefined, "fetch");
+  source.deliver(1, "state/far", "stays here");
+  source.deliver(2, "plain/far", "relayed");
+  far.open = true;
+  const heard = await far.upTo([...waiting, ...alarms, "plain/far=relayed", "plain/fetch=1"]);
+  assert.deepEqual(heard.filter((line) => line.startsWith("plain/a/0")), ["plain/a/0=x", "plain/a/0=later"]);
+  assert.ok(!heard.includes("state/far=stays here"));
+  await lamp.upTo(["$SYS/broker/connection/gateway/state=1"]);
+
+  await healed(site);
+  const seek = (more: object) => site.act("seek-bridge", { bridge: "up", ...more });
+  const wrong = [{ to: "soon" }, { to: 0, filter: "x" }, { to: 0, channel: "state" }, { to: 9_999 }];
+  assert.deepEqual(await Promise.all(wrong.map(seek)), [400, 404, 404, 409]);
+  await publish(site, "log/last=1");
+  await far.upTo(["log/last=1"]);
+  far.packets.length = 0;
+  assert.equal(await seek({ filter: "log/#", to: 904 }), 200);
+  assert.deepEqual((await far.upTo(["log/last=1"])).filter((line) => line.startsWith("log")), ["log/last=1"]);
+  assert.equal(await seek({ to: "1h" }), 200);
+  await far.upTo(alarms);
+
+  await site.reload({ ...plan(), channels: "log: {type: append, start: tail, retention_bytes: 1KiB}\nstate: {type: latest}" });
+  assert.deepEqual(JSON.parse(await site.get("/v1/operations/bridges")), { bridges: [] });
+  await publish(site, ...numbered(4, () => `log/a=${"x".repeat(900)}`));
+  await site.said(/retention removed records/);
+  assert.doesNotMatch(await site.get("/v1/operations/overview/status"), /reader_passed/);
+  await far.got("disconnect", 1);
+});
+
+Deno.test("D18.9 the default outage buffer never makes the broker refuse a publish", async () => {
+  using peer = new ScriptedPeer();
+  peer.open = false;
+  await using site = await Site.start({
+    provider: "memory",
+    providerKeys: "max_bytes: 4MiB",
+    limits: "max_message_size: 128KiB",
+    bridges: { up: to(peer, [rule("out", "plain/#")]) },
+  });
+  await site.bridge(({ state }) => state === "down");
+  using client = await WireClient.connected(site.port, { clientId: "plant" });
+  for (let n = 0; n < 60; n++) await published(client, `plain/${n}`, "x".repeat(100_000));
+  await published(client, "log/a", "x".repeat(100_000));
+  const { lag_records, unsent } = await site.bridge(() => true);
+  assert.ok(lag_records > 10);
+  assert.equal(lag_records + unsent.broadcast_refused, 60);
+});
