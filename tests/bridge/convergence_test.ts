@@ -86,7 +86,9 @@ Deno.test("D18.20 after cuts, kills, wipes, restores and rule edits, both sides 
     await healed(gateway);
     const [near, far] = await Promise.all([gateway, centre].map(async (site) => {
       const lines: string[] = [];
-      for (const root of ["state", "kept", "log", "orders"]) lines.push(...await storedAt(site, root));
+      for (const root of ["state", "kept", "log", "orders"]) {
+        lines.push(...await storedAt(site, root));
+      }
       return lines;
     }));
     for (const [topic, writes] of values) {
@@ -107,7 +109,12 @@ Deno.test("D18.20 after cuts, kills, wipes, restores and rule edits, both sides 
     const records = near.filter((line) => line.startsWith("log/out/"));
     assert.deepEqual(records.filter((line) => !far.includes(line)), []);
     const owed = messages.filter(({ lost }) => !lost);
-    assert.deepEqual(owed.filter(({ line, at }) => !(at === centre ? near : far).includes(line)).map(({ line }) => line), []);
+    assert.deepEqual(
+      owed.filter(({ line, at }) => !(at === centre ? near : far).includes(line)).map(({ line }) =>
+        line
+      ),
+      [],
+    );
     const orders = near.filter((line) => line.startsWith("orders/"));
     assert.deepEqual(orders, [...new Set(orders)]);
   }

@@ -5,7 +5,9 @@ export type Backup = ReadonlyMap<string, Uint8Array>;
 export const EMPTY_DISK: Backup = new Map();
 
 function filesOf({ broker: { directory } }: Site): string[] {
-  return [...Deno.readDirSync(directory)].filter(({ name }) => /^broker\.db(-wal|-shm)?$/.test(name))
+  return [...Deno.readDirSync(directory)].filter(({ name }) =>
+    /^broker\.db(-wal|-shm)?$/.test(name)
+  )
     .map(({ name }) => `${directory}/${name}`);
 }
 

@@ -8,6 +8,10 @@ import { backUp, healed, restore, retained, storedAt } from "./disks.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
 import { Ear, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
 
+function each(direction: string, ...filters: string[]) {
+  return filters.map((filter) => rule(direction, filter));
+}
+
 Deno.test("D18.20 only a recorded deletion deletes, and under both the newer value wins", () => {
   const value = (hash: string, ms: number, bridged = false) => ({ hash, ms, bridged });
   assert.equal(replaces(undefined, value("a", 1, true), false), false);
@@ -40,7 +44,8 @@ Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive
   await publish(gateway, "state/b=newer", retained("kept/b=newer"));
   await publish(centre, retained("kept/badge="), "state/badge=", "orders/a=3");
   assert.equal(await centre.act("forget-session", { client_id: "gateway" }), 200);
-  const expected = [...many, "state/a=newer", "state/b=newer", "kept/a=newer", "kept/b=newer"].sort();
+  const expected = [...many, "state/a=newer", "state/b=newer", "kept/a=newer", "kept/b=newer"]
+    .sort();
   const converged = async () => {
     link.open = true;
     await healed(gateway);
@@ -59,7 +64,9 @@ Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive
 
   using client = await WireClient.connected(centre.port, { clientId: "curious" });
   const question = { id: 1, partBytes: 100, ask: "sums", set: { filter: "#", buckets: 2 ** 30 } };
-  for (const payload of ["no zlib", deflateRawSync("null"), deflateRawSync(JSON.stringify(question))]) {
+  for (
+    const payload of ["no zlib", deflateRawSync("null"), deflateRawSync(JSON.stringify(question))]
+  ) {
     await client.publish({ topic: "$saguin/bridge/values", payload, qos: 1, packetId: 1 });
     assert.equal((await client.expect("puback")).reasonCode, 0x83);
   }
@@ -68,7 +75,7 @@ Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive
 Deno.test("D18.21 another broker that lost the session gets the values, and repeats no job", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { sessionPresent: false };
-  const rules = [rule("out", "{state,kept,log}/#"), rule("in", "orders/#")];
+  const rules = [...each("out", "state/#", "kept/#", "log/#"), rule("in", "orders/#")];
   await using site = await Site.start({ bridges: { up: to(peer, rules) } });
   await site.bridge();
   const values = ["state/a=1", "kept/a=1", "kept/b="];
@@ -93,17 +100,19 @@ Deno.test("D18.22 D18.23 a reload adds, widens and removes bridges, and a rule c
   const channels = "log: {type: append, start: tail}\nstate: {type: latest}";
   const plan = (bridges = {}) => ({ actions: true, channels, bridges });
   await using site = await Site.start(plan());
-  const narrow = to(far, [rule("out", "{log,state,plain}/a/#")]);
+  const narrow = to(far, each("out", "log/a/#", "state/a/#", "plain/a/#"));
   await site.reload(plan({ up: narrow }));
   using lamp = await Ear.at(site, "$SYS/broker/connection/gateway/state");
   assert.equal(lineOf(await lamp.next()).at(-1), "0");
-  const waiting = ["log", "state", "plain"].flatMap((root) => numbered(3, (n) => `${root}/a/${n}=x`));
+  const waiting = ["log", "state", "plain"].flatMap((root) =>
+    numbered(3, (n) => `${root}/a/${n}=x`)
+  );
   const alarms = numbered(600, (n) => `log/a/many=${n}`);
   await publish(site, ...waiting, ...alarms, ...numbered(300, () => "log/other=x"));
   await site.bridge(({ lag_records }) => lag_records === waiting.length + alarms.length);
 
-  const wide = [rule("out", "{log,state}/#"), rule("out", "plain/#", { relay: true })];
-  const fetch = to(source, [rule("in", "{plain,state}/#")], { notification_topic: "plain/fetch" });
+  const wide = [...each("out", "log/#", "state/#"), rule("out", "plain/#", { relay: true })];
+  const fetch = to(source, each("in", "plain/#", "state/#"), { notification_topic: "plain/fetch" });
   await site.reload(plan({ up: to(far, wide), fetch }));
   await publish(site, "plain/a/0=later");
   await site.bridge(undefined, "fetch");
@@ -111,23 +120,33 @@ Deno.test("D18.22 D18.23 a reload adds, widens and removes bridges, and a rule c
   source.deliver(2, "plain/far", "relayed");
   far.open = true;
   const heard = await far.upTo([...waiting, ...alarms, "plain/far=relayed", "plain/fetch=1"]);
-  assert.deepEqual(heard.filter((line) => line.startsWith("plain/a/0")), ["plain/a/0=x", "plain/a/0=later"]);
+  assert.deepEqual(heard.filter((line) => line.startsWith("plain/a/0")), [
+    "plain/a/0=x",
+    "plain/a/0=later",
+  ]);
   assert.ok(!heard.includes("state/far=stays here"));
   await lamp.upTo(["$SYS/broker/connection/gateway/state=1"]);
 
   await healed(site);
   const seek = (more: object) => site.act("seek-bridge", { bridge: "up", ...more });
-  const wrong = [{ to: "soon" }, { to: 0, filter: "x" }, { to: 0, channel: "state" }, { to: 9_999 }];
+  const wrong = [{ to: "soon" }, { to: 0, filter: "x" }, { to: 0, channel: "state" }, {
+    to: 9_999,
+  }];
   assert.deepEqual(await Promise.all(wrong.map(seek)), [400, 404, 404, 409]);
   await publish(site, "log/last=1");
   await far.upTo(["log/last=1"]);
   far.packets.length = 0;
   assert.equal(await seek({ filter: "log/#", to: 904 }), 200);
-  assert.deepEqual((await far.upTo(["log/last=1"])).filter((line) => line.startsWith("log")), ["log/last=1"]);
+  assert.deepEqual((await far.upTo(["log/last=1"])).filter((line) => line.startsWith("log")), [
+    "log/last=1",
+  ]);
   assert.equal(await seek({ to: "1h" }), 200);
   await far.upTo(alarms);
 
-  await site.reload({ ...plan(), channels: "log: {type: append, start: tail, retention_bytes: 1KiB}\nstate: {type: latest}" });
+  await site.reload({
+    ...plan(),
+    channels: "log: {type: append, start: tail, retention_bytes: 1KiB}\nstate: {type: latest}",
+  });
   assert.deepEqual(JSON.parse(await site.get("/v1/operations/bridges")), { bridges: [] });
   await publish(site, ...numbered(4, () => `log/a=${"x".repeat(900)}`));
   await site.said(/retention removed records/);

@@ -14,6 +14,8 @@ import { localVersion, peerVersion, replaces } from "./versions.ts";
 const CROSSING_MS = 1_000;
 /** The maximum number of topics in each of the two lists of this file. */
 const MOST_TOPICS = 65_536;
+/** Two clocks that differ by at most this many ms count as correct. */
+const AGREEING_MS = 2_000;
 const UUID_V7 = /^([0-9a-f]{8})-([0-9a-f]{4})-7/;
 
 /**
@@ -98,7 +100,10 @@ export class Conflicts {
     }
     for (const { topic, version } of await peer.look(unsent)) {
       const mine = version && await this.broker.values.get(topic);
-      if (version === undefined || mine === undefined || version.bridged) continue;
+      if (version === undefined || mine === undefined) continue;
+      // The peer has a later value of this very broker if this broker was restored from a backup.
+      // A wrong clock gives the same picture, so the clocks must agree.
+      if (version.bridged && Math.abs(peer.aheadMs) > AGREEING_MS) continue;
       const held = localVersion(name, mine, peer.aheadMs);
       if (!held.bridged && replaces(peerVersion(version, peer.aheadMs), held, true)) {
         this.#lose(mine);

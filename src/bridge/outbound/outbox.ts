@@ -463,7 +463,8 @@ export class BridgeOutbox {
   #write(flight: Flight, dup: boolean): void {
     const { connection, terms } = this.#link!;
     const { packetId, qos, lane, parcel, parcel: { message } } = flight;
-    if (this.deps.hasLost(message)) {
+    // The peer may hold the identifier of a repeated QoS 2 message, so that exchange must end.
+    if (!(dup && qos === 2) && this.deps.hasLost(message)) {
       this.#flights.delete(packetId);
       this.deps.unsent.superseded++;
       return lane.finish(parcel);
