@@ -8,6 +8,8 @@ import { ChannelSource } from "../bridge/outbound/channel_source.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 import type { BridgeConfiguration } from "../config/bridges.ts";
 import { errorText } from "../platform/log.ts";
+import { memory } from "../platform/memory/account.ts";
+import { BRIDGE_QUEUES } from "../bridge/outbound/live_source.ts";
 import { Serial } from "../platform/serial.ts";
 import { StorageFailure } from "../storage/contract.ts";
 import type { Offset } from "../storage/record.ts";
@@ -76,6 +78,15 @@ export class BridgeService {
   async join(broker: Broker): Promise<void> {
     this.#broker = broker;
     this.#known = new Set(broker.channels);
+    memory.add({
+      name: BRIDGE_QUEUES,
+      measure: (report) => {
+        for (const { deps, rules, inbox, healer } of this.#bridges) {
+          const holders = [inbox, healer.copier, ...rules.flatMap(({ sources }) => sources)];
+          report(holders.reduce((sum, { bytes }) => sum + bytes, 0), "bridge", deps.settings.name);
+        }
+      },
+    });
     for (const settings of this.#wanted) this.#swap(undefined, await this.#open(settings));
   }
 

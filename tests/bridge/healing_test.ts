@@ -26,7 +26,10 @@ Deno.test("D18.20 only a recorded deletion deletes, and under both the newer val
 Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive no badge", async () => {
   await using centre = await Site.start({ actions: true });
   using link = new BadLink(centre);
-  const rules = [rule("both", "{state,kept}/#"), rule("in", "orders/#", { topic: "run/$#" })];
+  const rules = [
+    rule("both", "{state,kept}/#"),
+    ...["a", "b"].map((pump) => rule("in", `orders/${pump}`, { topic: `run/${pump}` })),
+  ];
   await using gateway = await Site.start({ bridges: { up: to(link, rules) } });
   await gateway.bridge();
   using device = await Ear.at(gateway, "run/#");
@@ -42,7 +45,7 @@ Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive
   await publish(centre, "state/a=newer", retained("kept/a=newer"));
   await publish(centre, "state/b=older", retained("kept/b=older"));
   await publish(gateway, "state/b=newer", retained("kept/b=newer"));
-  await publish(centre, retained("kept/badge="), "state/badge=", "orders/a=3");
+  await publish(centre, retained("kept/badge="), "state/badge=", "orders/b=3");
   assert.equal(await centre.act("forget-session", { client_id: "gateway" }), 200);
   const expected = [...many, "state/a=newer", "state/b=newer", "kept/a=newer", "kept/b=newer"]
     .sort();
@@ -60,7 +63,7 @@ Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive
   await converged();
   assert.ok((await gateway.bridge()).healed.out < 20, "only the values that differ are copied");
   await publish(centre, "orders/a=4");
-  assert.deepEqual(await device.upTo(["run/a=4"]), ["run/a=1", "run/a=2", "run/a=3", "run/a=4"]);
+  assert.deepEqual(await device.upTo(["run/a=4"]), ["run/a=1", "run/a=2", "run/b=3", "run/a=4"]);
 
   using client = await WireClient.connected(centre.port, { clientId: "curious" });
   const question = { id: 1, partBytes: 100, ask: "sums", set: { filter: "#", buckets: 2 ** 30 } };

@@ -15,6 +15,11 @@ const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
     "",
   ]],
 }, {
+  file: "bridge/pairs_test.ts",
+  reason: "a corrected wrong result",
+  detail: "An acknowledged message on an ordinary topic is lost in an outage only with keep: none.",
+  replace: [[`    rule("out", "#"),\n  ];`, `    rule("out", "#", { keep: "none" }),\n  ];`]],
+}, {
   file: "bridge/inbound_test.ts",
   reason: "a corrected wrong result",
   detail: "An oversized inbound message is discarded and counted, and no longer stops the bridge.",

@@ -57,14 +57,14 @@ export function connectPacket(
 }
 
 /**
- * Builds a SUBSCRIBE packet for one filter.
+ * Builds a SUBSCRIBE packet.
  * @param again asks for the retained messages even if the subscription exists. Only a saguin peer
  *   can also send deletions.
  */
 export function subscribePacket(
   level: 4 | 5,
   id: number,
-  filter: string,
+  filters: readonly string[],
   qos: number,
   again?: "values" | "with deletions",
 ): Uint8Array {
@@ -73,7 +73,8 @@ export function subscribePacket(
   const asks = again === "with deletions"
     ? [PropertyId.UserProperty, ...["saguin-deletions", "true"].flatMap(field)]
     : [];
-  const body = [...twoBytes(id), ...properties(level, asks), ...field(filter), options];
+  const subscriptions = filters.flatMap((filter) => [...field(filter), options]);
+  const body = [...twoBytes(id), ...properties(level, asks), ...subscriptions];
   return packet(PacketType.Subscribe << 4 | 2, body);
 }
 

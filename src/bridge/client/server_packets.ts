@@ -13,11 +13,10 @@ import { NO_PROPERTIES, type QoS } from "../../storage/record.ts";
 export interface PeerAcknowledgement {
   readonly type: number;
   readonly packetId: number;
-  /**
-   * The reason code. For a SUBACK it is the first code, because the bridge subscribes to one filter
-   * per packet.
-   */
+  /** The reason code. For a SUBACK it is the code of the first filter. */
   readonly code: number;
+  /** For a SUBACK, the reason codes of the further filters. */
+  readonly moreCodes?: readonly number[];
   readonly sessionPresent: boolean;
   readonly properties: Readonly<PacketProperties>;
 }
@@ -200,6 +199,10 @@ export class ServerPackets {
     const ofFilters = type === PacketType.Suback || type === PacketType.Unsuback;
     const ahead = ofFilters ? this.#properties(section) : undefined;
     const code = reader.at < reader.end ? reader.byte() : 0;
+    if (type === PacketType.Suback) {
+      const moreCodes = Array.from({ length: reader.end - reader.at }, () => reader.byte());
+      return { type, packetId, code, moreCodes, sessionPresent, properties: ahead! };
+    }
     return { type, packetId, code, sessionPresent, properties: ahead ?? this.#properties(section) };
   }
 

@@ -4,6 +4,7 @@ import type { Refusal } from "../../broker/refusals/reason.ts";
 import { publishedHeaders } from "../../broker/session/delivery.ts";
 import type { CopiedValue } from "../../broker/values/comparison.ts";
 import { fromMilliseconds } from "../../platform/clock.ts";
+import { memory } from "../../platform/memory/account.ts";
 import { type Message, ownedMessage } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
 import { cameOver, type OutboundRule } from "../outbound/rule.ts";
@@ -30,7 +31,12 @@ export class ValueCopier {
     return this.#values > 0;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get hasRoom(): boolean {
+    if (memory.short) return this.#values === 0;
     return this.#values < MOST_VALUES && this.#bytes < MOST_BYTES;
   }
 

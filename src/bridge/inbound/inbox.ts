@@ -127,6 +127,10 @@ export class Inbox {
     }
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get lag(): number {
     return this.#entries.length;
   }

@@ -1,6 +1,7 @@
 import { PacketType } from "../../mqtt/packet.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { utf8Length } from "../../storage/record.ts";
 import { covers, matches } from "../../topics/filter.ts";
 import { subscribePacket, unsubscribePacket } from "../client/client_packets.ts";
 import type { PeerConnection, Terms } from "../client/connection.ts";
@@ -37,7 +38,7 @@ export class PeerSubscriptions {
    */
   #settled = new Set<string>();
   /** The filters of unanswered SUBSCRIBE and UNSUBSCRIBE packets, by packet identifier. */
-  readonly #asked = new Map<number, string>();
+  readonly #asked = new Map<number, readonly string[]>();
   #link:
     | { readonly connection: PeerConnection; readonly qos: number; readonly relays: boolean }
     | undefined;
@@ -114,10 +115,10 @@ export class PeerSubscriptions {
     this.#refreshing = true;
     let packetId = LAST_PUBLISH_ID;
     for (const filter of filters.slice(0, 0xffff - packetId)) {
-      this.#asked.set(++packetId, filter);
+      this.#asked.set(++packetId, [filter]);
       this.#await(filter);
       const again = relays ? "with deletions" : "values";
-      connection.send(subscribePacket(connection.level, packetId, filter, qos, again));
+      connection.send(subscribePacket(connection.level, packetId, [filter], qos, again));
     }
     return true;
   }
@@ -159,9 +160,19 @@ export class PeerSubscriptions {
   }
 
   answered(answer: PeerAcknowledgement): void {
-    const filter = this.#asked.get(answer.packetId);
-    if (filter === undefined) return;
+    const filters = this.#asked.get(answer.packetId);
+    if (filters === undefined) return;
     this.#asked.delete(answer.packetId);
+    const codes = [answer.code, ...answer.moreCodes ?? []];
+    filters.forEach((filter, at) =>
+      this.#settle(filter, { ...answer, code: codes[at] ?? answer.code })
+    );
+    if (this.asking) return;
+    this.#save();
+    this.#ask();
+  }
+
+  #settle(filter: string, answer: PeerAcknowledgement): void {
     if (answer.type === PacketType.Unsuback) this.#held.delete(filter);
     else if (answer.code < 0x80) {
       this.#held.add(filter);
@@ -175,9 +186,6 @@ export class PeerSubscriptions {
       this.refused.set(filter, reason);
       this.retry.failed();
     }
-    if (this.asking) return;
-    this.#save();
-    this.#ask();
   }
 
   /**
@@ -187,7 +195,7 @@ export class PeerSubscriptions {
    */
   #ask(): void {
     if (this.#link === undefined || this.asking) return;
-    const { connection, connection: { level }, qos } = this.#link;
+    const { connection, connection: { level }, qos, relays } = this.#link;
     // Skip filters that a wider one covers, because some brokers deliver a message once for each
     // matching subscription.
     const wanted = this.#filters.filter((filter) =>
@@ -201,15 +209,26 @@ export class PeerSubscriptions {
     const missing = wanted.filter((filter) => !this.#settled.has(filter));
     const stale = [...this.#held].filter((filter) => !wanted.includes(filter));
     let packetId = LAST_PUBLISH_ID;
-    for (const filter of missing.length > 0 ? missing : stale) {
+    // A saguin session has one position in each channel. If its filters arrived one by one, the
+    // position would move past the records of the later filters.
+    const bytes = missing.reduce((sum, filter) => sum + utf8Length(filter) + 3, 0);
+    const together = relays && missing.length > 0 &&
+      bytes < connection.packets.maximumPacketSize / 2;
+    const packets = together
+      ? [missing]
+      : (missing.length > 0 ? missing : stale).map((filter) => [filter]);
+    for (const filters of packets) {
       if (++packetId > 0xffff) break;
-      this.#asked.set(packetId, filter);
-      if (missing.length === 0) connection.send(unsubscribePacket(level, packetId, filter));
-      else {
+      this.#asked.set(packetId, filters);
+      if (missing.length === 0) {
+        connection.send(unsubscribePacket(level, packetId, filters[0]));
+        continue;
+      }
+      for (const filter of filters) {
         this.#settled.add(filter);
         if (!this.#held.has(filter)) this.#await(filter);
-        connection.send(subscribePacket(level, packetId, filter, qos));
       }
+      connection.send(subscribePacket(level, packetId, filters, qos));
     }
   }
 

@@ -24,12 +24,16 @@ export class ChannelSource implements BridgeSource {
     rule.closers.push(() => {
       unwatch();
       channel.bridgeReaders.delete(rule.reader);
-      reader.tick();
+      reader.close();
     });
   }
 
   get lag(): number {
     return this.reader.lag - (this.#others?.count ?? 0);
+  }
+
+  get bytes(): number {
+    return this.reader.bytes;
   }
 
   get since(): Nanoseconds | undefined {

@@ -76,7 +76,7 @@ export class KeptSource implements BridgeSource {
         rule.deps.notSent("keep_full", topic, "a parked topic waited too long", count),
     }, lane);
     buffer.readers.push(reader);
-    rule.closers.push(() => reader.tick());
+    rule.closers.push(() => reader.close());
     return new KeptSource(rule, buffer, provider, store, tail, reader, lane);
   }
 
@@ -87,6 +87,10 @@ export class KeptSource implements BridgeSource {
   /** True if the peer has got, or refused, every message of the buffer. */
   get drained(): boolean {
     return this.reader.position >= this.store.next();
+  }
+
+  get bytes(): number {
+    return this.reader.bytes;
   }
 
   get since(): Nanoseconds | undefined {

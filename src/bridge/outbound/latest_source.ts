@@ -101,6 +101,10 @@ export class LatestSource implements BridgeSource {
     for (const [topic, change] of found) this.#waiting.set(topic, change);
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get lag(): number {
     return this.#waiting.size + this.#sending.size;
   }

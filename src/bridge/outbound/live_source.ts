@@ -1,6 +1,7 @@
 import type { Copies } from "../../broker/publishing/copies.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { Fifo } from "../../platform/fifo.ts";
+import { memory } from "../../platform/memory/account.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
 import type { BridgeLane } from "./lane.ts";
@@ -12,6 +13,9 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
  */
 const QUEUE_BYTES = 32 * 1024 * 1024;
 const OVERHEAD_BYTES = 400;
+const PASSING_BYTES = 256 * 1024;
+/** The name under which the memory account counts the messages that bridges hold. */
+export const BRIDGE_QUEUES = "bridge_queues";
 
 interface QueuedBroadcast {
   readonly message: Message;
@@ -43,6 +47,10 @@ export class LiveSource implements BridgeSource {
     readonly lane: BridgeLane,
   ) {}
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get lag(): number {
     return this.#waiting.size;
   }
@@ -64,6 +72,14 @@ export class LiveSource implements BridgeSource {
     if (this.#bytes >= QUEUE_BYTES) {
       const reason = "the link is too slow, and the rule has no keep";
       return void deps.notSent("live_queue_full", published.topic, reason);
+    }
+    const size = recordSize(published) + OVERHEAD_BYTES;
+    // A link that keeps up holds almost nothing, so its messages pass even when memory is short.
+    if (
+      this.#bytes > PASSING_BYTES &&
+      !memory.admits(BRIDGE_QUEUES, size, "bridge", deps.settings.name)
+    ) {
+      return void deps.notSent("live_queue_full", published.topic, "the broker is short of memory");
     }
     const message = this.rule.addressed(ownedMessage(published));
     if (message === undefined) return undefined;

@@ -181,6 +181,17 @@ export class LogSource implements BridgeSource {
     if (this.position !== this.stored) this.#position.touch();
   }
 
+  /** Frees the records that were read ahead, and marks the position for the next write. */
+  close(): void {
+    this.#cursor.drop();
+    this.#position.touch();
+  }
+
+  /** The payload bytes of the records that are in memory. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get #wantsMore(): boolean {
     return this.#read.length < READ_AHEAD && this.#bytes < BYTES_IN_HAND;
   }

@@ -39,6 +39,10 @@ export class OrdinarySource implements BridgeSource {
     return this.buffers.reduce((sum, { lag }) => sum + lag, this.live.lag);
   }
 
+  get bytes(): number {
+    return this.buffers.reduce((sum, { bytes }) => sum + bytes, this.live.bytes);
+  }
+
   get since(): Nanoseconds | undefined {
     return earliest([this.live, ...this.buffers].map(({ since }) => since));
   }

@@ -25,6 +25,8 @@ export interface BridgeSource {
   readonly lane: BridgeLane;
   /** An upper estimate of the number of messages that wait to be sent. */
   readonly lag: number;
+  /** The size in bytes of the messages that the source holds in memory. */
+  readonly bytes: number;
   /** When the oldest waiting message was published. */
   readonly since: Nanoseconds | undefined;
   /** Called every second, so that the bridge retries any storage read or write that has failed. */
