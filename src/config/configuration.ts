@@ -210,6 +210,8 @@ export interface IngestRoute {
    * JSON.
    */
   readonly payload?: "text" | "binary" | "cbor" | "sparkplug";
+  /** Set if a bridged message's row gets the time at which the first broker received it. */
+  readonly receivedAt?: "origin";
 }
 
 export interface IngestTableConfiguration extends IngestTable {

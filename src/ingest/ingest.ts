@@ -1,5 +1,6 @@
 import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol } from "../broker/publishing/copies.ts";
+import { atFirstReceipt } from "../broker/publishing/origin_times.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { IngestRow, IngestStore } from "../storage/ingest.ts";
@@ -22,6 +23,8 @@ interface TableRoute {
   readonly order: number;
   readonly table: number;
   readonly decode: PayloadDecoder | undefined;
+  /** True if a row's time is the time at which the first broker received the message. */
+  readonly originTime: boolean;
 }
 
 const encoder = new TextEncoder();
@@ -66,9 +69,10 @@ export class Ingest implements Copying {
 
   async #routesOf({ routes }: IngestConfiguration): Promise<SubscriptionTree<TableRoute, number>> {
     const tree = new SubscriptionTree<TableRoute, number>();
-    for (const [order, { filter, payload, table: name }] of routes.entries()) {
+    for (const [order, { filter, payload, receivedAt, table: name }] of routes.entries()) {
       const table = this.store.tables.findIndex((each) => each.name === name);
-      tree.add(filter, order, { order, table, decode: await this.#decoders.of(payload, table) });
+      const decode = await this.#decoders.of(payload, table);
+      tree.add(filter, order, { order, table, decode, originTime: receivedAt === "origin" });
     }
     return tree;
   }
@@ -153,12 +157,13 @@ class IngestedCopies implements Copies {
     private readonly tables: readonly TableCounts[],
   ) {}
 
-  enter({ table, decode }: TableRoute): void {
+  enter({ table, decode, originTime }: TableRoute): void {
     const { store } = this;
     if (this.rows.some((row) => row.table === table)) return;
+    const timed = originTime ? atFirstReceipt(this.message) : this.message;
     const message = decode === undefined
-      ? this.message
-      : { ...this.message, payload: encoder.encode(this.#decoded(table, decode)) };
+      ? timed
+      : { ...timed, payload: encoder.encode(this.#decoded(table, decode)) };
     this.rows.push({ kind: "ingest", store, table, message, offset: 0 });
     this.bytes += recordSize(message);
   }

@@ -1,8 +1,9 @@
 import type { Broker } from "../broker/broker.ts";
 import type { CloseReason, Delivery } from "../broker/session/link.ts";
 import { featuresHeader, featuresIn, NO_FEATURES } from "../broker/publishing/features.ts";
+import { forAnotherBroker } from "../broker/publishing/origin_times.ts";
+import { greets, labelled } from "../broker/publishing/relays.ts";
 import { placeLabel } from "../broker/values/places.ts";
-import { greets } from "../broker/publishing/relays.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/refusals/reason.ts";
 import { refusedConnection } from "../broker/refusals/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
@@ -10,6 +11,8 @@ import type { DisconnectCause } from "../broker/lifecycle/sessions.ts";
 import { packetTrace } from "../broker/trace.ts";
 import { errorText } from "../platform/log.ts";
 import { OrderedAnswers } from "./answers.ts";
+import { BatchReader } from "./batches/reader.ts";
+import { BatchWriter } from "./batches/writer.ts";
 import { acceptance, shortened } from "./connack.ts";
 import { type MalformedPacket, OversizePacket } from "./codec/fault.ts";
 import type { ByteLink } from "../listeners/byte_link.ts";
@@ -85,6 +88,8 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   #relays = false;
   /** The extensions that this broker has agreed with the bridge of another saguin broker. */
   features = NO_FEATURES;
+  batches: BatchReader | undefined;
+  #batch: BatchWriter | undefined;
   #session: Session | undefined;
   readonly #broker: Broker;
   readonly output: OutputQueue;
@@ -287,6 +292,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     relays.active ||= this.#relays;
     if (this.#relays) this.features = featuresIn(packet.userProperties);
     if (this.features.has("values")) void this.#broker.values.deletions.start();
+    if (this.features.has("batch")) {
+      this.batches = new BatchReader(false, limits.maxMessageSize);
+      this.#batch = new BatchWriter(this.output.packets, () => this.output.schedule());
+    }
     const agreed = this.features.size === 0 ? [] : [featuresHeader(this.features)];
     const connack = {
       ...acceptance(packet, claim, assignedClientId, limits, receiveMaximum, rules),
@@ -465,10 +474,14 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
 
   deliver(delivery: Delivery, packetId: number, dup: boolean): boolean {
     if (this.#state !== "connected") return true;
-    const place = this.#relays && this.features.has("values") &&
-      placeLabel(this.#broker.routes, delivery);
-    if (this.#relays) delivery = this.#broker.publisher.relays.labelled(delivery);
-    if (place) delivery = { ...delivery, labels: [...delivery.labels, place] };
+    if (this.#relays) {
+      const labels = this.#broker.publisher.relays.labels(delivery.message, this.features);
+      const place = this.features.has("values") && placeLabel(this.#broker.routes, delivery);
+      delivery = forAnotherBroker(delivery, true);
+      if (place) delivery = { ...delivery, labels: [...delivery.labels, place] };
+      if (this.#batch?.add(delivery, labels, packetId, dup)) return true;
+      delivery = labelled(delivery, labels);
+    }
     if (!this.output.packets.publish(delivery, packetId, dup)) return false;
     this.output.schedule();
     return true;

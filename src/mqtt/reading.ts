@@ -1,12 +1,14 @@
 import type { Context } from "../broker/context.ts";
 import type { ByteLink } from "../listeners/byte_link.ts";
+import { BATCH_TOPIC } from "./batches/format.ts";
+import type { BatchReader } from "./batches/reader.ts";
 import { Decoder } from "./codec/decoder.ts";
-import type { MalformedPacket } from "./codec/fault.ts";
+import { MalformedPacket } from "./codec/fault.ts";
 import { InputBuffer } from "./input_buffer.ts";
 import type { KeepAlive } from "./keep_alive.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type { Pacing } from "./pacing.ts";
-import type { InboundPacket } from "./packet.ts";
+import { type InboundPacket, PacketType } from "./packet.ts";
 import { memory } from "../platform/memory/account.ts";
 import { SMALL_OWNER_BYTES } from "../platform/memory/holders.ts";
 import { OUT_OF_MEMORY, UNFINISHED_PACKETS } from "../broker/memory_use.ts";
@@ -37,6 +39,8 @@ export interface PacketTaker {
   readonly pacing: Pacing;
   readonly keepAlive: KeepAlive;
   readonly output: OutputQueue;
+  /** Set if the client is the bridge of another saguin broker that may send batches. */
+  readonly batches: BatchReader | undefined;
   /**
    * Handles one packet. Returns false to pause decoding, so that the read loop can apply
    * backpressure or yield before the next packet.
@@ -84,7 +88,21 @@ export class PacketInput {
 
   #take(packet: InboundPacket): boolean {
     this.context.counters.packetsReceived++;
-    return this.taker.take(packet);
+    const { batches } = this.taker;
+    if (batches === undefined || packet.type !== PacketType.Publish) return this.taker.take(packet);
+    if (packet.topic !== BATCH_TOPIC || packet.qos > 0) return this.taker.take(packet);
+    batches.open(packet.payload);
+    return false;
+  }
+
+  /** Handles the records of a batch until one of them pauses decoding. Returns a decoding error. */
+  #takeRecords(batches: BatchReader): MalformedPacket | undefined {
+    try {
+      while (batches.pending && this.taker.take(batches.next()));
+    } catch (error) {
+      if (error instanceof MalformedPacket) return error;
+      throw error;
+    }
   }
 
   /**
@@ -149,7 +167,9 @@ export class PacketInput {
           turn = clock.monotonic();
         }
         if (!decoder.paused) break;
-        fault = decoder.resume(this.#onPacket);
+        fault = taker.batches?.pending
+          ? this.#takeRecords(taker.batches)
+          : decoder.resume(this.#onPacket);
       }
       if (fault !== undefined) return this.#ended(fault);
       this.#input.used(count, decoder.holdsInput);

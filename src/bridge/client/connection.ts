@@ -1,10 +1,13 @@
 import type { Context } from "../../broker/context.ts";
 import { type BridgeFeatures, featuresIn } from "../../broker/publishing/features.ts";
-import { greets } from "../../broker/publishing/relays.ts";
+import { greets, labelled, type RelayLabels } from "../../broker/publishing/relays.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
+import type { Delivery } from "../../broker/session/link.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import { SocketWriter } from "../../listeners/socket_writer.ts";
+import { BatchReader } from "../../mqtt/batches/reader.ts";
+import { BatchWriter } from "../../mqtt/batches/writer.ts";
 import { LARGEST_PACKET_BYTES, PacketWriter } from "../../mqtt/codec/encode.ts";
 import { MalformedPacket, ReturnCode } from "../../mqtt/codec/fault.ts";
 import { PacketType } from "../../mqtt/packet.ts";
@@ -13,6 +16,7 @@ import { readNamedFile } from "../../platform/files.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { Headers, Message, QoS } from "../../storage/record.ts";
+import { type PeerAlias, PeerAliases } from "./aliases.ts";
 import { connectPacket, PINGREQ } from "./client_packets.ts";
 import { dial } from "./dial.ts";
 import { ownCertificateFault, readSecrets } from "./secrets.ts";
@@ -105,6 +109,11 @@ export class PeerConnection {
   readonly packets = new PacketWriter();
   readonly #abort = new AbortController();
   #socket: SocketWriter | undefined;
+  readonly #input: ServerPackets;
+  #batch: BatchWriter | undefined;
+  #aliases = new PeerAliases(0);
+  /** The aliases that the peer has not confirmed, by the packet identifier that defines each. */
+  readonly #defining = new Map<number, PeerAlias>();
   /**
    * The error text to report if the peer disconnects before its CONNACK. It is set when the
    * bridge's own TLS certificate has expired, because that is the likely cause.
@@ -132,6 +141,7 @@ export class PeerConnection {
     readonly greeting = true,
   ) {
     this.packets.level = level;
+    this.#input = new ServerPackets(level, context.limits.maxMessageSize);
   }
 
   /** Connects and reads until the connection ends. The promise never rejects. */
@@ -186,7 +196,7 @@ export class PeerConnection {
   };
 
   async #read(link: ByteLink): Promise<void> {
-    const input = new ServerPackets(this.level, this.context.limits.maxMessageSize);
+    const input = this.#input;
     while (!this.#ended) {
       const count = await link.read(input.room());
       if (count === null) return;
@@ -209,7 +219,41 @@ export class PeerConnection {
     else if (!this.#open) this.#connack(packet);
     else if (packet.type === PacketType.Disconnect) {
       this.end({ reason: `the peer hung up${packet.code ? ": " + refusalText(packet) : ""}` });
-    } else if (packet.packetId !== 0) this.events.answered(packet);
+    } else if (packet.packetId !== 0) {
+      if (this.#defining.size > 0) this.#confirmAlias(packet);
+      this.events.answered(packet);
+    }
+  }
+
+  #confirmAlias({ type, packetId, code }: PeerAcknowledgement): void {
+    if (type !== PacketType.Puback && type !== PacketType.Pubrec) return;
+    const alias = this.#defining.get(packetId);
+    this.#defining.delete(packetId);
+    if (alias !== undefined && code < 0x80) alias.known = true;
+  }
+
+  /**
+   * Sends a message in the smallest form that the peer understands. Returns false if the message is
+   * larger than the peer's Maximum Packet Size.
+   * @param labels undefined if the message is sent without the broker's properties
+   */
+  publish(delivery: Delivery, labels: RelayLabels | undefined, id: number, dup: boolean): boolean {
+    if (labels !== undefined) {
+      if (this.#batch?.add(delivery, labels, id, dup)) return true;
+      delivery = labelled(delivery, labels);
+    }
+    const alias = this.#aliases.of(delivery.message.topic);
+    const short = alias?.known
+      ? { ...delivery, message: { ...delivery.message, topic: "" } }
+      : delivery;
+    this.#defining.delete(id);
+    if (alias !== undefined && this.packets.publish(short, id, dup, alias.number)) {
+      // Nothing confirms a publish at QoS 0.
+      if (delivery.qos === 0) alias.known = true;
+      else if (!alias.known) this.#defining.set(id, alias);
+    } else if (!this.packets.publish(delivery, id, dup)) return false;
+    this.flush();
+    return true;
   }
 
   #connack({ code: said, sessionPresent, properties }: PeerAcknowledgement): void {
@@ -235,13 +279,19 @@ export class PeerConnection {
     this.#timer?.cancel();
     this.#watch((properties.serverKeepAlive ?? 0) * 1_000 || bridge.keepAliveMs);
     this.packets.maximumPacketSize = properties.maximumPacketSize ?? LARGEST_PACKET_BYTES;
+    this.#aliases = new PeerAliases(properties.topicAliasMaximum ?? 0);
+    const features = featuresIn(properties.userProperties);
+    if (features.has("batch")) {
+      this.#input.batches = new BatchReader(true);
+      this.#batch = new BatchWriter(this.packets, () => this.flush());
+    }
     this.events.opened({
       sessionPresent,
       window: Math.min(properties.receiveMaximum ?? Infinity, bridge.receiveMaximum),
       maxQos: properties.maximumQoS ?? bridge.maxQos,
       retains: bridge.sendRetain && properties.retainAvailable !== 0,
       relays: greets(properties.userProperties),
-      features: featuresIn(properties.userProperties),
+      features,
     });
   }
 
@@ -252,7 +302,9 @@ export class PeerConnection {
   #watch(keepAliveMs: number): void {
     const now = this.context.clock.monotonic();
     const message = this.events.unanswered();
-    const sendingMs = (message?.payload.length ?? 0) / SLOWEST_BYTES_PER_MS;
+    if (message === undefined && this.#batch !== undefined) this.#batch.largest = 0;
+    const bytes = Math.max(message?.payload.length ?? 0, this.#batch?.largest ?? 0);
+    const sendingMs = bytes / SLOWEST_BYTES_PER_MS;
     const patienceMs = keepAliveMs + sendingMs;
     const timeoutMs = Math.min(this.bridge.publishTimeoutMs, 2 * keepAliveMs);
     if (this.#paused) this.#askedAt = undefined;
@@ -290,6 +342,7 @@ export class PeerConnection {
 
   /** Sends an encoded packet after all packets that are already in the output buffer. */
   send(packet: Uint8Array): void {
+    this.#batch?.flush();
     this.packets.output.share(packet);
     this.flush();
   }

@@ -1,5 +1,7 @@
 /** Decodes the MQTT packets that a server sends. */
 import { Reason, type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
+import { BATCH_TOPIC } from "../../mqtt/batches/format.ts";
+import type { BatchReader } from "../../mqtt/batches/reader.ts";
 import { MalformedPacket } from "../../mqtt/codec/fault.ts";
 import { PacketReader } from "../../mqtt/codec/primitives.ts";
 import { type PacketProperties, readProperties, Section } from "../../mqtt/codec/properties.ts";
@@ -58,6 +60,8 @@ const SECTIONS = new Map<number, number>([
  * decoded packets do not share memory with the buffer.
  */
 export class ServerPackets {
+  /** Set if the server is a saguin broker that may send batches. */
+  batches: BatchReader | undefined;
   readonly #reader: PacketReader = new PacketReader();
   #bytes = new Uint8Array(READ_BYTES);
   #start = 0;
@@ -101,6 +105,7 @@ export class ServerPackets {
    * @throws MalformedPacket
    */
   next(): PeerAcknowledgement | Incoming | undefined {
+    if (this.batches?.pending) return this.#record(this.batches);
     if (this.#oversized !== undefined) return this.#discard();
     if (!this.#hasHeader()) return undefined;
     const reader = this.#reader;
@@ -113,7 +118,7 @@ export class ServerPackets {
     }
     reader.end = reader.variableByteInteger() + reader.at;
     this.#wanted = reader.end - this.#start;
-    if (this.#wanted > this.largest + LABEL_BYTES) {
+    if (this.#wanted > Math.max(this.largest + LABEL_BYTES, READ_BYTES)) {
       if (first >> 4 === PacketType.Publish) return this.#beginOversized(first);
       reader.fail(Reason.PacketTooLarge, `a packet has ${this.#wanted} bytes`);
     }
@@ -121,7 +126,18 @@ export class ServerPackets {
     this.#start = reader.end;
     this.#wanted = 0;
     this.#opened = true;
-    return first >> 4 === PacketType.Publish ? this.#publish(first) : this.#answer(first >> 4);
+    if (first >> 4 !== PacketType.Publish) return this.#answer(first >> 4);
+    const packet = this.#publish(first);
+    if (this.batches === undefined || packet.topic !== BATCH_TOPIC || packet.qos > 0) return packet;
+    this.batches.open(packet.payload);
+    return this.#record(this.batches);
+  }
+
+  #record(batches: BatchReader): Incoming {
+    const packet = batches.next();
+    const { length } = packet.payload;
+    const fault = length > this.largest ? this.#tooLarge(length) : batches.fault;
+    return { ...packet, payload: packet.payload.slice(), fault };
   }
 
   /** Reads the topic and packet identifier of an oversized PUBLISH, once they have arrived. */

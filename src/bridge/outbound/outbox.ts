@@ -1,3 +1,4 @@
+import { forAnotherBroker } from "../../broker/publishing/origin_times.ts";
 import type { Relays } from "../../broker/publishing/relays.ts";
 import type { SequenceNumbers } from "../../broker/publishing/succession.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
@@ -32,6 +33,8 @@ const TURN = 16;
  * busy bridge from delaying local clients.
  */
 const BURST = 20;
+/** The same number for a peer that takes batches. A larger batch compresses better. */
+const BATCH_BURST = 128;
 
 /**
  * The number of disconnects after which a bridge treats a message as refused. A disconnect counts
@@ -105,6 +108,7 @@ export class BridgeOutbox {
   #lastTurn = 0;
   #planned = false;
   #burst = 0;
+  #longestBurst = BURST;
   #saidNoRetain = false;
   readonly parking: Parking;
   readonly advice: SpeedAdvice;
@@ -165,6 +169,7 @@ export class BridgeOutbox {
   opened(connection: PeerConnection, terms: Terms): void {
     this.#link = { connection, terms };
     const { deps, deps: { settings, context } } = this;
+    this.#longestBurst = terms.features.has("batch") ? BATCH_BURST : BURST;
     deps.chained = terms.relays && settings.inflightPerTopic === 1;
     // A peer with MQTT 3.1.1 cannot refuse one message and accept the next.
     const ordered = connection.level === 4 && !settings.inflightWritten;
@@ -371,7 +376,7 @@ export class BridgeOutbox {
   };
 
   get #hasRoom(): boolean {
-    if (this.#burst >= BURST || this.deps.holding) return false;
+    if (this.#burst >= this.#longestBurst || this.deps.holding) return false;
     if (this.#link === undefined || this.#link.connection.congested) return false;
     const window = Math.min(this.#link.terms.window, LAST_PUBLISH_ID - QOS_2_IDS, this.#careful);
     return this.#flights.size - this.#again.length < window && (this.#rate?.allows() ?? true);
@@ -482,12 +487,13 @@ export class BridgeOutbox {
       labels: NO_HEADERS,
       expiry: channelExpiry(message, this.deps.context.clock),
     };
-    const labelled = bare ? delivery : this.relays.labelled(delivery, this.#turnOf(flight));
-    if (!connection.packets.publish(labelled, packetId, dup)) {
+    const labels = bare
+      ? undefined
+      : this.relays.labels(message, terms.features, this.#turnOf(flight));
+    if (!connection.publish(forAnotherBroker(delivery, terms.relays), labels, packetId, dup)) {
       const most = connection.packets.maximumPacketSize;
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);
     }
-    connection.flush();
     this.#rate?.sent();
     if (qos === 1) this.#order?.sent(flight);
     if (qos > 0 && this.#burst++ === 0) setImmediate(this.#rested);

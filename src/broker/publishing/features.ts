@@ -9,11 +9,12 @@ const FEATURES_HEADER = "bridge-features";
 
 /**
  * The extensions that this broker knows.
+ * - `batch`: messages travel in compressed batches with compact properties.
  * - `received`: each message carries the time at which the first broker received it.
  * - `values`: the bridge may compare its values with the broker's, and each delivery from a channel
  *   carries its place in the channel.
  */
-const KNOWN_FEATURES = ["values", "received"] as const;
+const KNOWN_FEATURES = ["batch", "values", "received"] as const;
 
 export type BridgeFeature = (typeof KNOWN_FEATURES)[number];
 export type BridgeFeatures = ReadonlySet<BridgeFeature>;

@@ -1,6 +1,8 @@
 /** Carries the times of a message from the broker that first received it to other brokers. */
-import { adjustForClockStep, toMilliseconds } from "../../platform/clock.ts";
-import type { Headers, Message } from "../../storage/record.ts";
+import { adjustForClockStep, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/clock.ts";
+import { type Headers, type Message, NO_HEADERS } from "../../storage/record.ts";
+import { EXPIRES_HEADER } from "../session/delivery.ts";
+import type { Delivery } from "../session/link.ts";
 
 /** The User Property with the Unix time in ms at which the first broker received the message. */
 export const RECEIVED_HEADER = "saguin-received";
@@ -18,4 +20,48 @@ export function timeIn(headers: Headers, name: string): number | undefined {
 export function firstReceivedMs(message: Message): number {
   return (message.bridge === "" ? undefined : timeIn(message.headers, RECEIVED_HEADER)) ??
     toMilliseconds(adjustForClockStep(message.timestamp));
+}
+
+/**
+ * Returns a copy of a message whose timestamp is the time at which the first broker received it. A
+ * time in the future is not used, because it comes from a clock that is ahead.
+ */
+export function atFirstReceipt(message: Message): Message {
+  const earlierMs = toMilliseconds(message.timestamp) - firstReceivedMs(message);
+  if (message.bridge === "" || earlierMs <= 0) return message;
+  // The subtraction keeps the digits below a millisecond, which count the steps of the clock.
+  return { ...message, timestamp: message.timestamp - BigInt(earlierMs) * NANOSECONDS_PER_MS };
+}
+
+/**
+ * Returns `delivery` without the broker's labels, as it must be sent to another broker. A channel
+ * also forwards expired messages. Such a message gets `saguin-expires`, so that it cannot look valid.
+ * @param saguin true if the receiver is a saguin. It then also gets a Message Expiry Interval of 0,
+ *   which an older saguin stores. mosquitto would take that value to mean no expiry.
+ */
+export function forAnotherBroker(delivery: Delivery, saguin: boolean): Delivery {
+  const { message, message: { properties: { messageExpiry } } } = delivery;
+  if (messageExpiry === undefined || delivery.expiry) {
+    return delivery.labels.length === 0 ? delivery : { ...delivery, labels: NO_HEADERS };
+  }
+  const expiresMs = toMilliseconds(adjustForClockStep(message.timestamp)) + messageExpiry * 1_000;
+  const labels: Headers = timeIn(message.headers, EXPIRES_HEADER) === undefined
+    ? [[EXPIRES_HEADER, String(expiresMs)]]
+    : NO_HEADERS;
+  return { ...delivery, labels, expiry: saguin ? 0 : undefined };
+}
+
+/** Returns a copy of a new message that keeps the times which the sending broker has reported. */
+export function withOriginTimes(
+  message: Message,
+  receivedMs: number | undefined,
+  expiredMs: number | undefined,
+): Message {
+  if (receivedMs === undefined && expiredMs === undefined) return message;
+  const headers = [...message.headers];
+  if (receivedMs !== undefined) headers.push([RECEIVED_HEADER, String(receivedMs)]);
+  if (expiredMs === undefined) return { ...message, headers };
+  // If the sender's clock is ahead, its time of expiry would still be in the future here.
+  headers.push([EXPIRES_HEADER, String(Math.min(expiredMs, toMilliseconds(message.timestamp)))]);
+  return { ...message, headers, properties: { ...message.properties, messageExpiry: 0 } };
 }

@@ -18,6 +18,7 @@ import type { Context } from "../context.ts";
 import { type Copies, type Copying, NO_COPIES, type Release, type Rights } from "./copies.ts";
 import { publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
 import { BroadcastPublication, ChannelPublication, GroupedPublication } from "./publications.ts";
+import { withOriginTimes } from "./origin_times.ts";
 import { arrivalOf, type Relays } from "./relays.ts";
 import { ValueWrites } from "./value_writes.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
@@ -202,7 +203,8 @@ export class Publisher implements Pipeline {
     headers: Headers,
     messageId: string,
   ): Message {
-    return {
+    const arrival = request.arrival ?? arrivalOf(request);
+    const message: Message = {
       messageId: messageId === "" && this.relays.active ? this.context.ids.messageId() : messageId,
       topic: request.topic,
       timestamp: this.#now(),
@@ -212,12 +214,14 @@ export class Publisher implements Pipeline {
         : storedProperties(request.properties),
       payload: request.payload,
       retain,
-      bridge: (request.arrival ?? arrivalOf(request))?.mark ?? "",
+      bridge: arrival?.mark ?? "",
       clientId,
       qos: request.qos,
       groupCopy: false,
       onlyFor: "",
     };
+    if (arrival === undefined) return message;
+    return withOriginTimes(message, arrival.receivedMs, arrival.expiredMs);
   }
 
   /**

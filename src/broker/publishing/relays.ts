@@ -19,9 +19,10 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Headers, Message, QoS } from "../../storage/record.ts";
 import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import type { Refusal } from "../refusals/reason.ts";
-import { ID_HEADER, publishedHeaders } from "../session/delivery.ts";
+import { EXPIRES_HEADER, ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
-import { RECEIVED_HEADER, timeIn } from "./origin_times.ts";
+import type { BridgeFeatures } from "./features.ts";
+import { firstReceivedMs, RECEIVED_HEADER, timeIn } from "./origin_times.ts";
 import { type SequenceNumbers, Succession } from "./succession.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
@@ -57,7 +58,9 @@ const REMEMBERED = 32_768;
 const LONGEST_ID = 128;
 
 type TopicAndPayload = Pick<Message, "topic" | "payload">;
-type Published = TopicAndPayload & { readonly properties: { readonly userProperties?: Headers } };
+type Published = TopicAndPayload & {
+  readonly properties: { readonly userProperties?: Headers; readonly messageExpiry?: number };
+};
 type Answer = (refusal: Refusal | undefined) => void;
 
 /** Describes a publish that came from another broker. */
@@ -77,6 +80,34 @@ export interface Arrival {
   readonly turn: SequenceNumbers | undefined;
   /** The Unix time in ms at which the first broker received the message, if the sender gave it. */
   readonly receivedMs: number | undefined;
+  /** The Unix time in ms at which the message expired, if it had expired before it was sent. */
+  readonly expiredMs: number | undefined;
+}
+
+/** The facts that a broker adds to a message that it sends to another broker. */
+export interface RelayLabels {
+  /** The message id. It is undefined if the message has none, or has it as a User Property. */
+  readonly id: string | undefined;
+  /** The QoS of the original publish. */
+  readonly qos: QoS;
+  readonly trail: string;
+  readonly turn: SequenceNumbers | undefined;
+  readonly receivedMs: number | undefined;
+}
+
+/** Returns the User Properties that stand for `labels` in a PUBLISH. */
+export function headersOf(labels: RelayLabels, content: TopicAndPayload): Headers {
+  const { id, qos, trail, turn, receivedMs } = labels;
+  const place = turn === undefined ? "" : `;${turn.own};${turn.after}`;
+  const headers: [string, string][] = id === undefined ? [] : [[ID_HEADER, id]];
+  headers.push([VIA_HEADER, `${digest(content)};${qos};${trail}${place}`]);
+  if (receivedMs !== undefined) headers.push([RECEIVED_HEADER, String(receivedMs)]);
+  return headers;
+}
+
+/** Returns a copy of `delivery` that has `labels` as User Properties before its own labels. */
+export function labelled(delivery: Delivery, labels: RelayLabels): Delivery {
+  return { ...delivery, labels: [...headersOf(labels, delivery.message), ...delivery.labels] };
 }
 
 export class Relays {
@@ -126,18 +157,18 @@ export class Relays {
   }
 
   /**
-   * Returns a copy of `delivery` for sending to another broker. Its User Properties carry the
-   * message id and the list of brokers that the message has passed through. They replace the usual
+   * Returns the labels with which a message is sent to another broker. They replace the usual
    * `saguin-*` properties.
+   * @param features the extensions that the other broker knows
    */
-  labelled(delivery: Delivery, turn?: SequenceNumbers): Delivery {
-    const { message } = delivery;
-    const trail = trailOf(message.bridge);
-    const longer = trail === "" ? this.#name : `${trail},${this.#name}`.slice(-LONGEST_TRAIL);
-    const place = turn === undefined ? "" : `;${turn.own};${turn.after}`;
-    const via = [VIA_HEADER, `${digest(message)};${message.qos};${longer}${place}`] as const;
-    const named = message.messageId === "" || message.headers.some(isId);
-    return { ...delivery, labels: named ? [via] : [[ID_HEADER, message.messageId], via] };
+  labels(message: Message, features: BridgeFeatures, turn?: SequenceNumbers): RelayLabels {
+    const { messageId, headers, timestamp, qos } = message;
+    const before = trailOf(message.bridge);
+    const trail = before === "" ? this.#name : `${before},${this.#name}`.slice(-LONGEST_TRAIL);
+    const id = messageId === "" || headers.some(isId) ? undefined : messageId;
+    const timed = features.has("received") && timestamp !== 0n &&
+      timeIn(headers, RECEIVED_HEADER) === undefined;
+    return { id, qos, trail, turn, receivedMs: timed ? firstReceivedMs(message) : undefined };
   }
 
   /**
@@ -244,6 +275,9 @@ export function arrivalOf(published: Published, bridge = ""): Arrival | undefine
     qos: sealed && Number(sealed[2]) as QoS,
     turn: bridge === "" && sealed?.[4] ? { own: +sealed[4], after: +sealed[5] } : undefined,
     receivedMs: sealed && timeIn(userProperties!, RECEIVED_HEADER),
+    expiredMs: sealed && !published.properties.messageExpiry
+      ? timeIn(userProperties!, EXPIRES_HEADER)
+      : undefined,
   };
 }
 

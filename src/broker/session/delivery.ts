@@ -10,6 +10,7 @@ import { type Headers, type Message, NO_HEADERS, type StoredRecord } from "../..
 
 export const RESERVED_PREFIX = "saguin-";
 export const ID_HEADER = "saguin-id";
+export const EXPIRES_HEADER = "saguin-expires";
 
 const NANOSECONDS_PER_SECOND = 1_000n * NANOSECONDS_PER_MS;
 
@@ -59,8 +60,10 @@ export function channelLabels(
     const receivedMs = toMilliseconds(adjustForClockStep(message.timestamp));
     labels.push(["saguin-timestamp", String(receivedMs)]);
     const interval = message.properties.messageExpiry;
-    if (interval !== undefined) {
-      labels.push(["saguin-expires", String(receivedMs + interval * 1_000)]);
+    // A message that had expired before it crossed a bridge has its time of expiry as a header.
+    const labelled = interval === 0 && message.headers.some(([name]) => name === EXPIRES_HEADER);
+    if (interval !== undefined && !labelled) {
+      labels.push([EXPIRES_HEADER, String(receivedMs + interval * 1_000)]);
     }
   }
   if (channel !== undefined) labels.push(["saguin-channel", channel]);

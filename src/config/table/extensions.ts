@@ -187,6 +187,14 @@ export const EXTENSION_KEYS = [
       "JSON document for the table.",
   },
   {
+    path: "ingest.routes.received_at",
+    kind: word("a broker", "here", "origin"),
+    default: "here",
+    doc: "Which broker's time of receipt the column `_received_at` holds. With `origin`, a " +
+      "message that came over a bridge from another saguin gets the time at which the first " +
+      "broker received it.",
+  },
+  {
     path: "ingest.routes.columns",
     kind: { of: "columns" },
     doc: "The JSON keys of the payload that become table columns, with their SQL types. Write " +

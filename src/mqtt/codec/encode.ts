@@ -64,6 +64,9 @@ export class PacketWriter {
   /** The connection that the packets are for, if they can be traced. */
   traced: TracedConnection | undefined = undefined;
 
+  /** If set, it is called before a packet is written, to write messages that must come first. */
+  beforePacket: (() => void) | undefined = undefined;
+
   readonly output: OutputBuffer;
 
   constructor(pages: PagePool = sharedPages) {
@@ -127,12 +130,13 @@ export class PacketWriter {
   }
 
   /**
-   * Writes a PUBLISH (MQTT 5, section 3.3), never with a Topic Alias. The User Properties that the
+   * Writes a PUBLISH (MQTT 5, section 3.3). The User Properties that the
    * broker adds come before those of the publisher. If `delivery.reply` is set, it replaces the
    * publisher's Response Topic and Correlation Data.
+   * @param alias the Topic Alias, or 0 for none
    */
-  publish(delivery: Delivery, packetId: number, dup: boolean): boolean {
-    const remaining = this.#publishRemaining(delivery);
+  publish(delivery: Delivery, packetId: number, dup: boolean, alias = 0): boolean {
+    const remaining = this.#publishRemaining(delivery, alias);
     const out = this.output;
     const { payload, topic } = delivery.message;
     const shared = payload.length >= SHARED_PAYLOAD_BYTES;
@@ -145,6 +149,10 @@ export class PacketWriter {
     if (this.level === 5) {
       writeVariableByteInteger(out, this.#propertiesSize);
       if (this.#propertiesSize > 0) writePublishProperties(out, delivery);
+      if (alias !== 0) {
+        out.uint8(PropertyId.TopicAlias);
+        out.uint16(alias);
+      }
     }
     if (shared) out.share(payload);
     else out.copy(payload);
@@ -277,6 +285,7 @@ export class PacketWriter {
   #begin(first: number, remaining: number, elsewhere = 0): boolean {
     const size = 1 + variableByteIntegerSize(remaining) + remaining;
     if (size > this.maximumPacketSize || remaining > LARGEST_VARIABLE_BYTE_INTEGER) return false;
+    this.beforePacket?.();
     this.uncounted++;
     this.output.reserve(size - elsewhere);
     this.output.uint8(first);
@@ -342,12 +351,12 @@ export class PacketWriter {
    */
   #propertiesSize = 0;
 
-  #publishRemaining(delivery: Delivery): number {
+  #publishRemaining(delivery: Delivery, alias = 0): number {
     const { message } = delivery;
     const size = textFieldSize(message.topic) + (delivery.qos === 0 ? 0 : 2) +
       message.payload.length;
     if (this.level === 4) return size;
-    this.#propertiesSize = publishPropertiesSize(delivery);
+    this.#propertiesSize = publishPropertiesSize(delivery) + (alias === 0 ? 0 : 3);
     return size + sectionSize(this.#propertiesSize);
   }
 }
@@ -377,7 +386,8 @@ function writeHeaders(out: OutputBuffer, headers: Headers): void {
 
 // --------------------------------------------------------------------------- PUBLISH (3.3.2.3)
 
-function publishPropertiesSize(delivery: Delivery): number {
+/** Returns the size in bytes of the properties of a PUBLISH, without their length prefix. */
+export function publishPropertiesSize(delivery: Delivery): number {
   const { message, identifiers } = delivery;
   const { properties } = message;
   const { responseTopic, correlationData } = delivery.reply ?? properties;
@@ -391,7 +401,8 @@ function publishPropertiesSize(delivery: Delivery): number {
   return size;
 }
 
-function writePublishProperties(out: OutputBuffer, delivery: Delivery): void {
+/** Writes the properties of a PUBLISH into reserved space, without their length prefix. */
+export function writePublishProperties(out: OutputBuffer, delivery: Delivery): void {
   const { message, identifiers } = delivery;
   const { properties } = message;
   const { responseTopic, correlationData } = delivery.reply ?? properties;
