@@ -1,6 +1,7 @@
 /**
  * A backlog leaves a gateway: to a local durable subscriber, over a bridge, and over mosquitto's
  * bridge. The same few lines take and acknowledge it in each case, but for the row to another saguin.
+ * A first table compares both bridges on slow and broken links; `--links` prints only that table.
  */
 import { parseArgs } from "node:util";
 import { ConnLink } from "../src/listeners/conn_link.ts";
@@ -9,6 +10,7 @@ import { encodeConnect, encodePublish, encodeSubscribe } from "../tests/support/
 import { freePort } from "../tests/support/ports.ts";
 import { sleep, within } from "../tests/support/wait.ts";
 import { WireClient } from "../tests/support/wire.ts";
+import { badLinkTable } from "./support/bad_links.ts";
 import { mosquittoWith } from "./support/brokers.ts";
 import { percentile } from "./support/amqp_load.ts";
 import { BenchClient } from "./support/client.ts";
@@ -23,7 +25,12 @@ import {
 } from "./support/measure.ts";
 
 const { values } = parseArgs({
-  options: { smoke: { type: "boolean" }, records: { type: "string" }, topics: { type: "string" } },
+  options: {
+    links: { type: "boolean" },
+    smoke: { type: "boolean" },
+    records: { type: "string" },
+    topics: { type: "string" },
+  },
 });
 const RECORDS = Number(values.records ?? (values.smoke ? 10_000 : 1_000_000));
 const TOPICS = Number(values.topics ?? 500);
@@ -225,6 +232,8 @@ async function mosquittoBridge(): Promise<void> {
   alone.push(["mosquitto's bridge", whole(rate), cost.toFixed(1), mebibytes(gateway)]);
 }
 
+console.log(await badLinkTable(values.smoke === true));
+if (values.links) Deno.exit();
 {
   await using site = await Site.start({
     bridges: { up: to({ port: freePort() }, [rule("out", "log/#")]) },

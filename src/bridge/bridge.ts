@@ -70,6 +70,8 @@ export class Bridge implements ConnectionEvents {
   readonly #screening: Screening;
   readonly #notification: Notification;
   #announcing = false;
+  /** Removes the bridge from the memory account. */
+  #uncount: (() => void) | undefined;
   /** True if the peer was a saguin broker at the last connection. */
   #peerIsSaguin = false;
   readonly #said = new Set<string>();
@@ -180,6 +182,7 @@ export class Bridge implements ConnectionEvents {
       this.deps.context.timers.after(TICK_MS, tick);
     };
     this.#notification.show("0");
+    this.#uncount = this.outbox.countMemory();
     tick();
     this.#connect();
   }
@@ -194,6 +197,7 @@ export class Bridge implements ConnectionEvents {
     const deadline = clock.monotonic() + GOODBYE_MS;
     const moment = () => new Promise<void>((resolve) => timers.after(5, resolve));
     deps.stopped = true;
+    this.#uncount?.();
     this.retry.reset();
     while (deps.connected && this.outbox.inFlight > 0 && clock.monotonic() < deadline) {
       await moment();

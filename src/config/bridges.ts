@@ -27,7 +27,9 @@ export interface BridgeConfiguration extends Fields<"bridges.*"> {
    */
   readonly level: 4 | 5 | undefined;
   readonly maxQos: 1 | 2;
-  /** True if the configuration has `inflight_per_topic`. The bridge then never exceeds it. */
+  /** The value of `inflight_per_topic`, or 1 if the key is not written. */
+  readonly inflightPerTopic: number;
+  /** True if the configuration has the key `inflight_per_topic`. */
   readonly inflightWritten: boolean;
   /** The local topic that shows whether the link is up, or undefined if there is no such topic. */
   readonly notificationTopic: string | undefined;
@@ -73,7 +75,8 @@ export function resolveBridge(bridge: Block): BridgeConfiguration {
     level: version === "auto" ? undefined : version === "5" ? 5 : 4,
     maxQos: bridge.number("max_qos") === 1 ? 1 : 2,
     notificationTopic: notificationTopicOf(bridge),
-    inflightWritten: bridge.settings.get("inflight_per_topic")!.written,
+    inflightPerTopic: bridge.number("inflight_per_topic") ?? 1,
+    inflightWritten: bridge.settings.has("inflight_per_topic"),
     rules: bridge.list("topics").flatMap((row) => resolveRules(bridge, row)),
   };
 }

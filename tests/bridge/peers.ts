@@ -53,17 +53,23 @@ abstract class Listener implements Disposable {
 
 /** A link on loopback that can be cut, and whose sockets can be paused, deafened or half-closed. */
 export class BadLink extends Listener {
-  constructor(private readonly target: { readonly port: number }) {
+  /** The bytes that have crossed in both directions. */
+  bytes = 0;
+
+  /** @param roundTripMs the delay that the link adds to a round trip */
+  constructor(private readonly target: { readonly port: number }, public roundTripMs = 0) {
     super();
   }
 
   protected serve(near: Socket): void {
     const far = this.hold(connect(this.target.port, "127.0.0.1"));
     for (const [from, into] of [[near, far], [far, near]]) {
-      from.on("data", (bytes) => into.writable && into.write(bytes)).on(
-        "close",
-        () => into.destroy(),
-      );
+      from.on("close", () => into.destroy()).on("data", (bytes) => {
+        const write = () => into.writable && into.write(bytes);
+        this.bytes += bytes.length;
+        if (this.roundTripMs === 0) write();
+        else setTimeout(write, this.roundTripMs / 2);
+      });
     }
   }
 }

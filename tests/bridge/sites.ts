@@ -23,6 +23,8 @@ export interface Plan extends BrokerOptions, Files {
   /** Enables the actions of the operations listener, which then needs a login. */
   readonly actions?: boolean;
   readonly bridges?: Readonly<Record<string, object>>;
+  /** Further top-level keys of the configuration. */
+  readonly more?: string;
 }
 
 interface Reachable {
@@ -119,7 +121,7 @@ function text(plan: Plan, port: number): (place: Place) => string {
     const broker = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}${actions}}`;
     write(place, plan);
     return configuration(place, plan, { provider: "sqlite", channels: CHANNELS, broker, ...plan }) +
-      `bridges: ${JSON.stringify(plan.bridges ?? {})}\n`;
+      `bridges: ${JSON.stringify(plan.bridges ?? {})}\n${plan.more ?? ""}`;
   };
 }
 

@@ -8,10 +8,11 @@
 import { createHash } from "node:crypto";
 import { BRIDGE_NOTES } from "../../config/bridges.ts";
 import { type Nanoseconds, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/clock.ts";
+import { memory } from "../../platform/memory/account.ts";
 import { Serial } from "../../platform/serial.ts";
 import { noted, noteRow, retainedText, storeRows } from "../../storage/notes.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
-import type { BridgeLane, Parcel } from "./lane.ts";
+import { BRIDGE_MEMORY, type BridgeLane, HOLD_BYTES, type Parcel } from "./lane.ts";
 import type { Readable } from "./log_source.ts";
 import type { HeldRecords, HoldState, PeerRefusal, TopicHold } from "./parking.ts";
 import type { OutboundRule } from "./rule.ts";
@@ -179,7 +180,7 @@ export class HeldTopics {
     accepted: readonly Offset[],
     refusal: PeerRefusal,
   ): boolean {
-    if (this.#topics.size >= MOST_HELD && !this.#topics.has(topic)) return false;
+    if (!this.#topics.has(topic) && !this.#hasRoom) return false;
     const { offset, timestamp } = unsent;
     const before = this.#topics.get(topic);
     if (before?.joined && before.records === 0) this.#remove(before);
@@ -196,6 +197,11 @@ export class HeldTopics {
     this.#urgent = true;
     this.#refused(held, refusal);
     return true;
+  }
+
+  get #hasRoom(): boolean {
+    return this.#topics.size < MOST_HELD &&
+      memory.admits(BRIDGE_MEMORY, HOLD_BYTES, "bridge", this.rule.deps.settings.name);
   }
 
   #refused(held: HeldTopic, refusal: PeerRefusal): void {

@@ -1,8 +1,13 @@
 import { Fifo } from "../../platform/fifo.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
-import type { Message } from "../../storage/record.ts";
+import { type Message, recordSize } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
 import type { HoldOwner, Parking, PeerRefusal, TopicHold } from "./parking.ts";
+
+/** The estimated memory that one held topic takes, in bytes. */
+export const HOLD_BYTES = 1_024;
+/** The name of the outgoing messages and held topics in the memory account. */
+export const BRIDGE_MEMORY = "bridge_messages";
 
 /** A message that a bridge has queued for sending to the other broker (the peer). */
 export interface Parcel {
@@ -110,6 +115,17 @@ export class BridgeLane implements HoldOwner {
 
   get chained(): boolean {
     return this.stored && this.deps.chained;
+  }
+
+  /** Returns the estimated memory that the queue's messages and held topics take, in bytes. */
+  bytes(): number {
+    let bytes = this.holds.size * HOLD_BYTES;
+    for (const { out, waiting } of this.#lines.values()) {
+      for (const queue of [out, waiting]) {
+        for (let at = 0, each; (each = queue?.at(at)); at++) bytes += recordSize(each.message);
+      }
+    }
+    return bytes;
   }
 
   /** Returns the number of messages that wait behind the in-flight messages of a topic. */

@@ -5,6 +5,7 @@ import { Reason } from "../../broker/refusals/reason.ts";
 import { channelExpiry, isExpired } from "../../broker/session/delivery.ts";
 import { PacketType } from "../../mqtt/packet.ts";
 import { Fifo } from "../../platform/fifo.ts";
+import { memory } from "../../platform/memory/account.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { type Message, NO_HEADERS, type QoS, recordSize } from "../../storage/record.ts";
 import type { ConnectionLoss, PeerConnection, Terms } from "../client/connection.ts";
@@ -12,7 +13,7 @@ import { type PeerAcknowledgement, refusalText } from "../client/server_packets.
 import type { BridgeContext } from "../context.ts";
 import { SpeedAdvice } from "./advice.ts";
 import { AnswerOrder, type OrderedPublish } from "./answer_order.ts";
-import { aheadOf, BridgeLane, type Parcel } from "./lane.ts";
+import { aheadOf, BRIDGE_MEMORY, BridgeLane, type Parcel } from "./lane.ts";
 import { Parking, type PeerRefusal } from "./parking.ts";
 import { PublishRate } from "./publish_rate.ts";
 
@@ -155,6 +156,17 @@ export class BridgeOutbox {
     });
     this.#lanes.add(made);
     return made;
+  }
+
+  /** Adds the outgoing messages to the memory account. The result removes them from it. */
+  countMemory(): () => void {
+    return memory.add({
+      name: BRIDGE_MEMORY,
+      measure: (report) => {
+        const bytes = this.#lanes.values().reduce((sum, lane) => sum + lane.bytes(), 0);
+        report(bytes, "bridge", this.deps.settings.name);
+      },
+    });
   }
 
   get inFlight(): number {

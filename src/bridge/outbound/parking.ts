@@ -95,8 +95,16 @@ export class Parking {
   readonly #ended = new Set<PeerRefusal["kind"]>();
 
   constructor(private readonly deps: BridgeContext) {
-    this.#budget = deps.settings.parkedRetryBytes;
+    this.#budget = this.#daily;
     this.#refilledAt = this.#now;
+  }
+
+  /**
+   * The size of the budget, and the amount by which it refills in a day. A full budget and its
+   * refill can be spent on the same day, so each is half of `parked_retry_bytes`.
+   */
+  get #daily(): number {
+    return this.deps.settings.parkedRetryBytes / 2;
   }
 
   get #now(): number {
@@ -229,7 +237,8 @@ export class Parking {
 
   #search(): void {
     this.#searchAt = Infinity;
-    const { connected, stopped, settings: { parkedRetryBytes: daily, retryMaxMs } } = this.deps;
+    const { connected, stopped, settings: { retryMaxMs } } = this.deps;
+    const daily = this.#daily;
     if (!connected || stopped) return;
     const now = this.#now;
     this.#budget = Math.min(daily, this.#budget + (now - this.#refilledAt) * daily / DAY_MS);
@@ -253,8 +262,9 @@ export class Parking {
         continue;
       }
       if (saving) continue;
-      const { bytes } = hold.refusal;
-      const missing = Math.min(bytes, daily) - this.#budget;
+      // A record that is larger than the budget takes the whole budget.
+      const bytes = Math.min(hold.refusal.bytes, daily);
+      const missing = bytes - this.#budget;
       if (missing > 0) {
         next = Math.min(next, now + missing * DAY_MS / daily);
         // Small records may use the budget first, but they cannot starve a large record.
@@ -302,7 +312,7 @@ export class Parking {
   }
 
   #secondsUntil(dueAt: number, bytes: number): number {
-    const daily = this.deps.settings.parkedRetryBytes;
+    const daily = this.#daily;
     const affordableAt = this.#refilledAt +
       (Math.min(bytes, daily) - this.#budget) * DAY_MS / daily;
     return Math.max(0, Math.ceil((Math.max(dueAt, affordableAt) - this.#now) / 1_000));

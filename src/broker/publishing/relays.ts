@@ -81,7 +81,7 @@ export interface Arrival {
   /** The Unix time in ms at which the first broker received the message, if the sender gave it. */
   readonly receivedMs: number | undefined;
   /** The Unix time in ms at which the message expired, if it had expired before it was sent. */
-  readonly expiredMs: number | undefined;
+  readonly expiredMs?: number;
 }
 
 /** The facts that a broker adds to a message that it sends to another broker. */

@@ -187,8 +187,9 @@ export const BRIDGE_KEYS = [
   },
   {
     path: "bridges.*.inflight_per_topic",
+    field: false,
     kind: count(1, 65_535),
-    default: "1",
+    default: { says: "1, or the whole window where that cannot change the order" },
     doc: "How many messages of one topic may be in flight at once. A value above 1 can reorder " +
       "messages: if the remote broker refuses a message, later messages can arrive before the " +
       "bridge resends it. If the key is not written, one topic may fill the whole window at a " +

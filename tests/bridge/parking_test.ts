@@ -1,0 +1,141 @@
+/** A peer that refuses, skips or limits what a bridge publishes. */
+import assert from "node:assert/strict";
+import type { BridgeReport } from "../../src/bridge/report.ts";
+import { Plant } from "../operations/plant.ts";
+import { seeded } from "../support/random.ts";
+import { until } from "../support/wait.ts";
+import { ScriptedPeer } from "./peers.ts";
+import { CHANNELS, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+
+const EVERYTHING = [rule("out", "#", { keep: "1MiB" })];
+
+/** Makes the peer answer with `judge`, and returns the growing list of what it has accepted. */
+function accepting(peer: ScriptedPeer, judge: (line: string) => number | undefined): string[] {
+  const accepted: string[] = [];
+  peer.onPublish = (packet) => {
+    const code = judge(lineOf(packet));
+    if (code === 0) accepted.push(lineOf(packet));
+    return code;
+  };
+  return accepted;
+}
+
+function on(topic: string, lines: Iterable<string>): string[] {
+  return [...lines].filter((line) => line.startsWith(`${topic}=`));
+}
+
+Deno.test("D18.11 a parked topic outlives a stop and a kill, and an operator retries and skips it", async () => {
+  using peer = new ScriptedPeer();
+  const refused = new Set(["log/no=0", "log/no=1", "kept/no=0", "state/no=0"]);
+  const accepted = accepting(peer, (line) => refused.has(line) ? 0x97 : 0);
+  const bridges = { up: to(peer, EVERYTHING, { receive_maximum: 8, parked_retry_bytes: "1KiB" }) };
+  await using plant = await Plant.open({
+    channels: CHANNELS,
+    more: `bridges: ${JSON.stringify(bridges)}\n`,
+  });
+  const report = (wanted: (report: BridgeReport) => boolean) =>
+    until(`${wanted}`, async () => {
+      const [report] = (await plant.read("bridges")).bridges;
+      return wanted(report) && report as BridgeReport;
+    });
+  const held = ["log/no", "kept/no"].flatMap((topic) => numbered(20, (n) => `${topic}=${n}`));
+  const others = ["log/yes", "kept/yes"].flatMap((topic) => numbered(20, (n) => `${topic}=${n}`));
+  await report(({ connected }) => connected);
+  await publish(plant, "state/no=0", ...held, ...others);
+  await report(({ parked_topics, parked_records }) => parked_topics === 3 && parked_records === 41);
+  assert.deepEqual(await plant.act("retry-parked", { bridge: "up", topic: "log/yes" }), [404, 0]);
+  await publish(plant, "state/no=1");
+  await report(({ sent }) => sent >= 40);
+
+  await plant.broker.stop();
+  await plant.broker.startAgain();
+  await publish(plant, "log/no=20", "log/yes=20");
+  await report(({ sent, parked_records }) => sent > 0 && parked_records === 41);
+  const { parked } = await plant.read("bridges?parked=up");
+  assert.deepEqual(parked.map(({ topic }: { topic: string }) => topic).sort(), [
+    "kept/no",
+    "log/no",
+  ]);
+  await plant.broker.kill();
+  await plant.broker.startAgain();
+
+  const skip = (body: object) =>
+    until("a skip between two tries", async () => {
+      const [status, done] = await plant.act("skip-parked", { bridge: "up", ...body });
+      return status === 200 && done;
+    });
+  assert.equal(await skip({ topic: "log/no" }), 1);
+  await until("the next record", () => peer.all("publish").map(lineOf).includes("log/no=1"));
+  refused.clear();
+  assert.equal((await plant.act("retry-parked", { bridge: "up" }))[0], 200);
+  const { unsent } = await report(({ lag_records, reason }) => lag_records === 0 && !reason);
+  assert.equal(unsent.peer_refused, 1);
+  assert.deepEqual(on("log/no", accepted), numbered(20, (n) => `log/no=${n + 1}`));
+  assert.deepEqual(on("kept/no", accepted), on("kept/no", held));
+  assert.deepEqual(on("state/no", new Set(accepted)), ["state/no=1"]);
+});
+
+Deno.test("D18.11 whatever the peer refuses for a while, each topic arrives whole and in order", async () => {
+  const random = seeded("refusals");
+  using peer = new ScriptedPeer();
+  const accepted = accepting(peer, () => {
+    const draw = random.below(100);
+    return draw < 1 ? void peer.cut() : draw < 6 ? 0x97 : draw < 9 ? 0x87 : 0;
+  });
+  await using site = await Site.start({
+    bridges: { up: to(peer, EVERYTHING, { receive_maximum: 16, retry_min: "10ms" }) },
+  });
+  const topics = ["log/a", "log/b", "log/c", "kept/a", "kept/b"];
+  const lines = numbered(400, (n) => `${topics[random.below(topics.length)]}=${n}`);
+  await publish(site, ...lines.slice(0, 200));
+  await site.crash();
+  await publish(site, ...lines.slice(200));
+  await site.bridge(({ lag_records, reason }) => lag_records === 0 && reason === null);
+  for (const topic of topics) assert.deepEqual(on(topic, new Set(accepted)), on(topic, lines));
+});
+
+Deno.test("D18.8 under MQTT 3.1.1 one topic fills the window, and a skipped record starts it again", async () => {
+  using peer = new ScriptedPeer();
+  peer.highestLevel = 4;
+  peer.open = false;
+  const lines = numbered(10, (n) => `log/a=${n}`);
+  let skips = 1;
+  const accepted = accepting(peer, (line) => line === lines[3] && skips-- > 0 ? undefined : 0);
+  await using site = await Site.start({
+    bridges: { up: to(peer, EVERYTHING, { max_publish_rate: 50 }) },
+  });
+  await publish(site, ...lines);
+  const began = performance.now();
+  peer.open = true;
+  await peer.got("publish", 10);
+  assert.ok(performance.now() - began >= 160, "ten publishes at 50 a second");
+  const { sent } = await site.bridge(({ lag_records }) => lag_records === 0);
+  assert.deepEqual(accepted, [...lines.toSpliced(3, 1), ...lines.slice(3)]);
+  assert.equal(sent, 10);
+  await site.said(/left a publish unanswered/);
+  peer.onPublish = () => undefined;
+  await publish(site, ...lines);
+  assert.equal((await site.bridge(({ lag_records }) => lag_records === 10)).in_flight, 1);
+});
+
+Deno.test("D18.4 another maker's broker gets Topic Aliases, both labels, and the time of expiry", async () => {
+  using peer = new ScriptedPeer();
+  peer.connack = { properties: { topicAliasMaximum: 1 } };
+  let refusals = 1;
+  peer.onPublish = () => refusals-- > 0 ? 0x87 : 0;
+  await using site = await Site.start({ bridges: { up: to(peer, EVERYTHING) } });
+  await publish(site, "log/a=1", "log/a=2");
+  await peer.got("publish", 3);
+  await publish(site, { topic: "log/b", payload: "3", properties: { messageExpiry: 0 } });
+  const seen = (await peer.got("publish", 4)).map(({ topic, properties }) => [
+    topic,
+    properties!.topicAlias,
+    ...Object.keys(properties!.userProperties!),
+  ]);
+  assert.deepEqual(seen, [
+    ["log/a", 1, "saguin-id", "saguin-via"],
+    ["log/a", 1, "saguin-id", "saguin-via"],
+    ["", 1, "saguin-id", "saguin-via"],
+    ["log/b", undefined, "saguin-id", "saguin-via", "saguin-expires"],
+  ]);
+});
