@@ -1,5 +1,5 @@
 /**
- * AMQP beside Debian's RabbitMQ, where that is installed, and the crossing by itself: the workloads
+ * AMQP beside RabbitMQ 4.2, where that is installed, and the crossing by itself: the workloads
  * W1 to W12, in both acknowledgement modes. Contenders take turns, each warmed up before its figures
  * count; what is printed are medians.
  *
@@ -120,7 +120,7 @@ const contenders = CONTENDERS.filter(({ name }) => wanted.includes(name)).filter
   // Its start alone takes longer than a smoke run may.
   if (contender === rabbitmq && values.smoke) return false;
   if (contender !== rabbitmq || rabbitmq.installed) return true;
-  console.log("rabbitmq-server is not installed: nothing to compare with");
+  console.log("RabbitMQ is not installed, so nothing is compared; run bench/support/peers.sh");
   return false;
 });
 

@@ -1,5 +1,5 @@
 /**
- * What a delayed retry costs, beside Debian's RabbitMQ where that is installed. Persistent messages, each
+ * What a delayed retry costs, beside RabbitMQ 4.2 where that is installed. Persistent messages, each
  * with a time of its own, wait in one queue and reach a consumer as dead letters.
  *
  *     deno run -A bench/amqp_delays.ts [--smoke] [--alone]

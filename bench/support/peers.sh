@@ -1,5 +1,5 @@
 #!/bin/sh
-# Puts the brokers that the benches compare with in place: Debian's mosquitto, NATS and RabbitMQ, and below
+# Puts the brokers that the benches compare with in place: Debian's mosquitto and NATS, conda-forge's RabbitMQ, and below
 # .bench/ npm's aedes and conda-forge's newer mosquitto.
 # What is already there is left alone; what cannot be installed is an error.
 set -eu
@@ -8,7 +8,8 @@ cd "$(dirname "$0")/../.."
 AEDES=1.2.0
 MOSQUITTO=2.0.20
 
-tests/support/debian_packages.sh mosquitto nats-server rabbitmq-server
+tests/support/debian_packages.sh mosquitto nats-server
+tests/interop/install/rabbitmq.sh
 
 ls ".bench/mosquitto/conda-meta/mosquitto-$MOSQUITTO-"* >/dev/null 2>&1 ||
   micromamba create -qy -p "$PWD/.bench/mosquitto" -c conda-forge "mosquitto=$MOSQUITTO"

@@ -58,7 +58,7 @@ export class Peers extends AsyncDisposableStack {
     this.nats = this.use(await this.#startNats());
     if (smoke) return;
     const port = freePort();
-    const name = `RabbitMQ ${version("dpkg-query", "-W", "rabbitmq-server")}, MQTT plugin`;
+    const name = `RabbitMQ ${rabbitmq.version}, MQTT plugin`;
     this.rabbit = Object.assign(this.use(await rabbitmq.start(port)), { name, port });
   }
 

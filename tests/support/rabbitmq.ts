@@ -1,8 +1,10 @@
-/** Debian's RabbitMQ as a peer: a node of its own, on ports of its own, in a directory of its own. */
+/** Runs conda-forge's RabbitMQ as a peer. Each node has its own ports and its own directory. */
 import { freePort } from "./ports.ts";
 import { until } from "./wait.ts";
 
-const SERVER = "/usr/lib/rabbitmq/bin/rabbitmq-server";
+/** The directory that tests/interop/install/rabbitmq.sh fills. */
+const PREFIX = new URL("../../.interop/rabbitmq", import.meta.url).pathname;
+const SERVER = `${PREFIX}/lib/rabbitmq/sbin/rabbitmq-server`;
 const START_MS = 120_000;
 
 function installed(): boolean {
@@ -27,21 +29,36 @@ async function serves(port: number): Promise<boolean> {
 export const rabbitmq = {
   name: "rabbitmq",
   installed: installed(),
-  /** @param mqttPort where its MQTT plugin listens; without it the plugin is off */
-  async start(mqttPort?: number) {
+  /** The path of the command line tool, which is a Python script. */
+  get admin(): string {
+    return `${PREFIX}/lib/rabbitmq/plugins/rabbitmq_management-${this.version}/priv/www/cli/rabbitmqadmin`;
+  },
+  /** The installed version, such as `4.2.5`. */
+  get version(): string {
+    const names = [...Deno.readDirSync(`${PREFIX}/conda-meta`)].map(({ name }) => name);
+    return /rabbitmq-server-([\d.]+)-/.exec(names.join(" "))![1];
+  },
+  /**
+   * @param mqttPort the port of the MQTT plugin. Without a port, the plugin is off.
+   * @param httpPort the port of the management plugin. Without a port, the plugin is off.
+   */
+  async start(mqttPort?: number, httpPort?: number) {
     const directory = await Deno.makeTempDir({ dir: "/var/tmp", prefix: "saguin-rabbitmq-" });
     const port = freePort();
     await Deno.writeTextFile(
       `${directory}/rabbit.conf`,
       `listeners.tcp.default = 127.0.0.1:${port}\nlog.console = false\n` +
         "distribution.listener.interface = 127.0.0.1\n" +
-        (mqttPort === undefined ? "" : `mqtt.listeners.tcp.default = 127.0.0.1:${mqttPort}\n`),
+        (mqttPort === undefined ? "" : `mqtt.listeners.tcp.default = 127.0.0.1:${mqttPort}\n`) +
+        (httpPort === undefined
+          ? ""
+          : `management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = ${httpPort}\n`),
     );
-    if (mqttPort !== undefined) {
-      await Deno.writeTextFile(`${directory}/plugins`, "[rabbitmq_mqtt].");
-    }
+    const plugins = [mqttPort && "rabbitmq_mqtt", httpPort && "rabbitmq_management"];
+    await Deno.writeTextFile(`${directory}/plugins`, `[${plugins.filter(Boolean).join(",")}].`);
     const environment = {
       HOME: directory,
+      PATH: `${PREFIX}/bin:${Deno.env.get("PATH")}`,
       // Erlang's schedulers spin while they wait, on cores that others need.
       RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+sbwt none +sbwtdcpu none +sbwtdio none",
       ERL_EPMD_ADDRESS: "127.0.0.1",
@@ -86,7 +103,7 @@ export const rabbitmq = {
       async [Symbol.asyncDispose]() {
         await kill();
         // Its port mapper is a daemon.
-        await new Deno.Command("epmd", {
+        await new Deno.Command(`${PREFIX}/bin/epmd`, {
           args: ["-port", environment.ERL_EPMD_PORT, "-kill"],
           stdout: "null",
           stderr: "null",

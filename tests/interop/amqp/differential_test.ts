@@ -1,4 +1,4 @@
-/** One script against Debian's RabbitMQ and against this broker: the same transcript, but for a list. */
+/** One script against RabbitMQ 4.2 and against this broker: the same transcript, but for a list. */
 import assert from "node:assert/strict";
 import { rabbitmq } from "../../support/rabbitmq.ts";
 import { amqpBroker, HERE, run } from "./support.ts";

@@ -1,12 +1,17 @@
 /** RabbitMQ's own command line tool against `/api`. */
 import assert from "node:assert/strict";
 import { managedBroker } from "../../amqp/support/managed.ts";
+import { rabbitmq } from "../../support/rabbitmq.ts";
 import { run } from "./support.ts";
 
 Deno.test("rabbitmqadmin declares, publishes, lists, gets, purges and deletes", async () => {
   await using broker = await managedBroker(true);
   const admin = async (words: string) =>
-    (await run("rabbitmqadmin", ...`-H 127.0.0.1 -P ${broker.http} -q -f tsv ${words}`.split(" ")))
+    (await run(
+      "/usr/bin/python3",
+      rabbitmq.admin,
+      ...`-H 127.0.0.1 -P ${broker.http} -q -f tsv ${words}`.split(" "),
+    ))
       .join("\n");
   await admin("declare exchange name=x type=topic");
   await admin("declare queue name=q queue_type=quorum");

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Puts RabbitMQ and the frameworks that were written for it in place: Debian's packages, and below
+# Puts the frameworks that were written for RabbitMQ in place: Debian's packages, and below
 # .interop/amqp those of npm and Celery of conda-forge, since Debian's knows no quorum queues.
 set -eu
 cd "$(dirname "$0")/../../.."
@@ -10,7 +10,7 @@ CELERY=5.5.3
 PACKAGES="@nestjs/common@11.2.14 @nestjs/core@11.2.14 @nestjs/microservices@11.2.12 rxjs@7.8.2
   reflect-metadata@0.2.2 amqplib@2.4.4 amqp-connection-manager@5.0.0 rascal@21.0.1"
 
-tests/support/debian_packages.sh rabbitmq-server python3-pika python3-aio-pika python3-aioamqp \
+tests/support/debian_packages.sh python3-pika python3-aio-pika python3-aioamqp \
   php-cli php-amqplib
 
 mkdir -p "$HERE"
