@@ -1,8 +1,8 @@
 /** Tells the memory account what the broker core holds, and refuses MQTT work near the limit. */
-import { memory, NO_MEMORY } from "../platform/memory/account.ts";
+import { memory, NO_MEMORY, type Reservation } from "../platform/memory/account.ts";
 import type { ReportBytes } from "../platform/memory/holders.ts";
 import { BROADCAST_LOG, RETAINED } from "../storage/contract.ts";
-import type { StoredWill } from "../storage/contract.ts";
+import type { Provider, StoredWill } from "../storage/contract.ts";
 import { Reason, type Refusal } from "./refusals/reason.ts";
 import type { Route } from "./routes.ts";
 
@@ -16,7 +16,7 @@ const DELIVERIES = "deliveries";
 export const UNFINISHED_PACKETS = "unfinished_packets";
 /** The holder of the messages in memory providers. */
 export const MEMORY_STORAGE = "memory_storage";
-/** The name under which publishes are counted that no holder keeps. */
+/** The holder of large publishes while they are being stored. */
 const PUBLISHES = "publishes";
 
 /** Estimates of the memory that one object needs, in bytes. */
@@ -111,6 +111,43 @@ export function sessionRefusal(owner: SessionOwner, level: 4 | 5): Refusal | und
 /** Returns whether there is memory for one more filter of a session. */
 export function admitsFilter(owner: SessionOwner, filter: string): boolean {
   return admitsFor(owner, filterBytes(filter));
+}
+
+/** From this size on, memory is reserved for a message until the message is stored. */
+export const LARGE_MESSAGE_BYTES = 1024 * 1024;
+
+/**
+ * How many times a message's size is in memory while a provider stores the message, and how much of
+ * that is in the JavaScript heap. PostgreSQL gets the message as hexadecimal text.
+ */
+const WHILE_STORING = {
+  memory: { all: 2, onHeap: 0 },
+  sqlite: { all: 4, onHeap: 0 },
+  postgresql: { all: 10, onHeap: 4 },
+} as const;
+
+/** Returns the memory that `provider` needs at most while it stores `bytes` of messages. */
+export function memoryToStore(
+  provider: Pick<Provider, "kind">,
+  bytes: number,
+): { readonly all: number; readonly onHeap: number } {
+  const { all, onHeap } = WHILE_STORING[provider.kind];
+  return { all: all * bytes, onHeap: onHeap * bytes };
+}
+
+/**
+ * Reserves the memory that the most demanding of `providers` needs to store a large MQTT message.
+ * Returns undefined if there is no room.
+ */
+export function reserveForPublish(
+  providers: Iterable<Pick<Provider, "kind">>,
+  bytes: number,
+  clientId: string,
+): Reservation | undefined {
+  const [{ all, onHeap }] = Array.from(providers, (provider) => memoryToStore(provider, bytes))
+    .sort((a, b) => b.all - a.all);
+  // The message itself has arrived, so its first copy is already part of the measured memory.
+  return memory.reserve(PUBLISHES, all - bytes, "client", clientId, onHeap);
 }
 
 /** The parts of a publish that decide how much memory it needs. */

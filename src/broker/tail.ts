@@ -42,6 +42,11 @@ export class Tail {
     return record;
   }
 
+  /** The total size of the cached records. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** Returns the record at `offset`, or undefined if it is not cached. */
   at(offset: Offset): StoredRecord | undefined {
     const place = offset - (this.#records.peek()?.offset ?? Infinity);

@@ -25,6 +25,7 @@ import { traceReceived } from "./tracing.ts";
 import { packetTrace } from "../broker/trace.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
+import { LARGE_MESSAGE_BYTES, OUT_OF_MEMORY, reserveForPublish } from "../broker/memory_use.ts";
 
 /**
  * Keeps one publisher with many subscribers from blocking the event loop. After this many
@@ -165,6 +166,14 @@ export class Requests {
       pacing.busy = this.#control(request, route.request.verb);
       return false;
     }
+    const large = bytes > LARGE_MESSAGE_BYTES;
+    const reservation = large
+      ? reserveForPublish(this.broker.providers.values(), bytes, session.clientId)
+      : undefined;
+    if (large && reservation === undefined) {
+      this.#refuse(request, OUT_OF_MEMORY);
+      return false;
+    }
     const token = this.answers.push(qos, packetId, bytes);
     if (qos === 2) this.broker.exactlyOnce.hold(session, packetId, request, this.answers, token);
     else publisher.publish(request, session.clientId, this.answers, token, access?.rules);
@@ -175,6 +184,9 @@ export class Requests {
     // time.
     if (exceeds && this.answers.outstanding >= this.broker.exactlyOnce.receiveMaximum) {
       pacing.busy = pacing.allAnswered();
+    }
+    if (reservation !== undefined) {
+      pacing.busy = (pacing.busy ?? pacing.allAnswered()).finally(reservation.release);
     }
     return !pacing.mustWait && !this.#mayBeLong();
   }

@@ -22,6 +22,21 @@ export async function limitMemory(
   spawn: (name: string) => Worker,
 ): Promise<void> {
   const { limits, clock, timers, log } = broker.context;
+  countHolders(broker);
+  const limit = limits.memory ?? Math.floor(availableMemory() * (1 - DEFAULT_MARGIN));
+  await memory.enforce({
+    limit,
+    process: processMemory(spawn),
+    clock,
+    timers,
+    changed: stateLogger(log, timers),
+    trimFailed: (error) =>
+      log.warn("freed memory could not be returned to the system", { error: errorText(error) }),
+  });
+}
+
+/** Registers the sessions, the providers and the caches of channels with the memory account. */
+function countHolders(broker: Broker): void {
   countSessions(
     broker.sessions,
     (session) => session.outbox.window.bytes + (liveQueues.of(session)?.bytes ?? 0),
@@ -35,15 +50,11 @@ export async function limitMemory(
       },
     });
   }
-  const limit = limits.memory ?? Math.floor(availableMemory() * (1 - DEFAULT_MARGIN));
-  await memory.enforce({
-    limit,
-    process: processMemory(spawn),
-    clock,
-    timers,
-    changed: stateLogger(log, timers),
-    trimFailed: (error) =>
-      log.warn("freed memory could not be returned to the system", { error: errorText(error) }),
+  const logs = () => broker.channels.values().filter((channel) => channel.kind === "append");
+  memory.add({
+    name: "newest_records",
+    measure: (report) => logs().forEach(({ tail, name }) => report(tail.bytes, "channel", name)),
+    drop: () => logs().forEach(({ tail }) => tail.clear()),
   });
 }
 

@@ -6,6 +6,7 @@ import { type PropertyNotes, readProperties } from "../wire/properties.ts";
 import type { FieldReader } from "../wire/reader.ts";
 import type { Reservation } from "../../platform/memory/account.ts";
 import type { LargeContent, MemoryPace } from "../connection/memory_pace.ts";
+import { LARGE_MESSAGE_BYTES } from "../../broker/memory_use.ts";
 
 /** The class id of `basic`, the only class in AMQP 0-9-1 that carries content. */
 const BASIC = 60;
@@ -15,9 +16,6 @@ const BASIC = 60;
  * announces its size. For a larger body, the buffer grows as the bytes arrive.
  */
 const TRUSTED_BYTES = 16 * 1024;
-
-/** When this much of a message has arrived, memory is reserved for the whole message. */
-const LARGE_BYTES = 1024 * 1024;
 
 export interface PublishContent {
   readonly publish: MethodOf<"basic.publish">;
@@ -111,7 +109,8 @@ export class IncomingContent {
         `a body is longer than the ${this.#size} bytes its header says`,
       );
     }
-    if (needed > LARGE_BYTES && needed < total && this.#large === undefined) {
+    // An announced size alone reserves nothing, because it costs the client nothing.
+    if (needed > LARGE_MESSAGE_BYTES && needed < total && this.#large === undefined) {
       this.pace.reserve(this.#large = { bytes: total, reservation: undefined });
     }
     if (needed > this.#content.length) {

@@ -189,7 +189,8 @@ export class Publishes implements AmqpPublisher {
    * fails.
    */
   async commit(transaction: Transaction): Promise<AmqpRefusal | undefined> {
-    const reservation = transaction.reserveForCommit(this.channel.link.memoryPace);
+    const { memoryPace, host } = this.channel.link;
+    const reservation = transaction.reserveForCommit(memoryPace, host.provider);
     if (reservation === undefined) {
       transaction.end(false);
       return NO_AMQP_MEMORY;

@@ -8,14 +8,14 @@ import type { PartialBytes } from "./content.ts";
 import type { Deliveries, Settlement } from "./deliveries.ts";
 import { memory, type Reservation } from "../../platform/memory/account.ts";
 import { AMQP_UNFINISHED, NO_AMQP_MEMORY } from "../memory_use.ts";
+import { memoryToStore } from "../../broker/memory_use.ts";
+import type { Provider } from "../../storage/contract.ts";
 
 /** The estimated memory overhead of an uncommitted publish, in bytes. */
 const PUBLISH_BYTES = 512;
 
 /** The estimated memory of the objects that route and store one publish during a commit. */
-const COMMIT_BYTES = 1_024;
-/** How many further copies of the messages exist while storage writes them. */
-const COPIES_IN_COMMIT = 2;
+const COMMIT_BYTES = 2_048;
 const SMALL_COMMIT_BYTES = 1024 * 1024;
 const NOTHING_RESERVED: Reservation = { release() {} };
 
@@ -40,12 +40,15 @@ export class Transaction {
   ) {}
 
   /** Reserves the memory that the commit needs. Returns undefined if there is no room. */
-  reserveForCommit(pace: MemoryPace): Reservation | undefined {
-    const onHeap = this.publishes.length * COMMIT_BYTES;
-    const bytes = onHeap + COPIES_IN_COMMIT * this.#bytes;
+  reserveForCommit(pace: MemoryPace, provider: Provider): Reservation | undefined {
+    const objects = this.publishes.length * COMMIT_BYTES;
+    const contents = this.#bytes - this.publishes.length * PUBLISH_BYTES;
+    const { all, onHeap } = memoryToStore(provider, contents);
+    // The contents themselves are already part of the measured memory.
+    const bytes = objects + all - contents;
     // A small commit is never refused, because it may hold the acknowledgements that free memory.
     if (bytes < SMALL_COMMIT_BYTES) return NOTHING_RESERVED;
-    return pace.reserveNow(bytes, onHeap);
+    return pace.reserveNow(bytes, objects + onHeap);
   }
 
   publish(accepted: AcceptedPublish, mandatory: boolean): AmqpRefusal | undefined {

@@ -149,6 +149,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     const { timers } = host;
     this.memoryPace = new MemoryPace({
       name: this.name,
+      provider: host.provider,
       tell: (reason) => this.#blocked.memoryShort(reason),
       wake: () => this.#intake.wake(),
       refuse: () => this.raise(NO_AMQP_MEMORY, "basic.publish"),

@@ -1,6 +1,8 @@
 import { memory, NO_MEMORY, type Reservation } from "../../platform/memory/account.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 import { AMQP_MESSAGES, AMQP_UNFINISHED } from "../memory_use.ts";
+import { memoryToStore } from "../../broker/memory_use.ts";
+import type { Provider } from "../../storage/contract.ts";
 
 /** The interval at which a blocked connection checks whether there is memory again. */
 const CHECK_MS = 100;
@@ -11,9 +13,6 @@ const CHECK_MS = 100;
  */
 const MOST_CHECKS = { alone: 30, behindOthers: 600 };
 
-/** How many copies of a message can exist between the socket and the database. */
-const COPIES = 4;
-
 /** A large message that has partly arrived, and the memory that is reserved for it. */
 export interface LargeContent {
   readonly bytes: number;
@@ -23,6 +22,8 @@ export interface LargeContent {
 /** The parts of an AMQP connection that the memory limit acts on. */
 export interface PacedConnection {
   readonly name: string;
+  /** The provider that stores the connection's messages. */
+  readonly provider: Provider;
   /** Sends connection.blocked with the reason, or connection.unblocked without one. */
   tell(reason: string | undefined): void;
   /** Makes the paused read loop ask again whether it may read. */
@@ -91,9 +92,9 @@ export class MemoryPace {
   }
 
   #reserveFor(content: LargeContent): boolean {
-    const bytes = content.bytes * COPIES;
+    const { all, onHeap } = memoryToStore(this.connection.provider, content.bytes);
     // Waiting is no refusal, so the room is checked before it is asked for.
-    if (memory.hasRoom(bytes, 0)) content.reservation = this.reserveNow(bytes, 0);
+    if (memory.hasRoom(all, onHeap)) content.reservation = this.reserveNow(all, onHeap);
     return content.reservation !== undefined;
   }
 

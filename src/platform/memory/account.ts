@@ -57,7 +57,7 @@ export const NO_MEMORY = "the broker is near its memory limit (broker.limits.mem
 /** Memory that was set aside for one large piece of work. */
 export interface Reservation {
   /** Gives the memory back. A second call does nothing. */
-  release(): void;
+  readonly release: () => void;
 }
 
 export interface MemoryAccountOptions {
@@ -178,7 +178,8 @@ export class MemoryAccount {
     const reserved = this.#reserved;
     const fits = () => gauge.fillWith(reserved.bytes + bytes, reserved.onHeap + onHeap) <= 1;
     // No cleanup can make room if the reservations alone would exceed the limit.
-    return fits() || reserved.bytes + bytes < gauge.limit && gauge.cleanSoon() && fits();
+    if (!fits() && reserved.bytes + bytes < gauge.limit) gauge.collectNow();
+    return fits();
   }
 
   /** Whether any memory is reserved. Reserved memory is expected to become free soon. */
@@ -230,6 +231,10 @@ export class MemoryAccount {
   /** Asks every holder how much memory it holds, and for whom. */
   holdings(): Holdings {
     return measureHoldings(this.#holders);
+  }
+
+  #giveUp(): void {
+    for (const holder of [...this.#holders]) holder.giveUp?.();
   }
 
   #refuse(holder: string): false {
@@ -287,7 +292,8 @@ export class MemoryAccount {
     this.#largest = new LargestUsers(holdings, share, leastBytes);
     // Asking the holders may take a twentieth of the time at most.
     this.#chooseAt = began + Math.max(MEASURE_EVERY_MS / 5, 20 * (clock.monotonic() - began));
-    if (this.#level >= REFUSING) { for (const holder of [...this.#holders]) holder.giveUp?.(); }
+    // The caller may be in the middle of writing to a connection that a holder would close.
+    if (this.#level >= REFUSING) this.#options!.timers.after(0, () => this.#giveUp());
     const counted = holdings.holders.reduce((sum, { bytes }) => sum + bytes, 0);
     // Memory that the holders have given up is garbage until a cleanup runs.
     if (counted < this.#counted - 2 * leastBytes) gauge.cleanSoon();

@@ -99,7 +99,25 @@ export class MemoryGauge {
     return this.fillWith(0, 0);
   }
 
+  /** Starts a cleanup and collects garbage at once, unless the last cleanup was too recent. */
+  collectNow(): void {
+    if (!this.cleanSoon()) return;
+    this.process.collect();
+    this.#read();
+  }
+
   #clean(): void {
+    const done = (failure?: unknown) => {
+      this.cleaning = undefined;
+      this.#cleanedAt = this.clock.monotonic();
+      this.#fill = this.#read();
+      this.events.cleaned(failure);
+    };
+    // The caller may be in the middle of using a cache, so the cleanup begins after it has returned.
+    this.cleaning = Promise.resolve().then(() => this.#free()).then(() => done(), done);
+  }
+
+  #free(): Promise<void> {
     const began = this.clock.monotonic();
     this.events.dropCaches();
     this.process.collect();
@@ -107,12 +125,6 @@ export class MemoryGauge {
     // The heap is exact now. Resident memory is exact only after the freed memory is released.
     this.#read();
     this.#fill = Math.max(this.#fill, this.fillWith(-Infinity, 0));
-    const done = (failure?: unknown) => {
-      this.cleaning = undefined;
-      this.#cleanedAt = this.clock.monotonic();
-      this.#fill = this.#read();
-      this.events.cleaned(failure);
-    };
-    this.cleaning = this.process.trim().then(() => done(), done);
+    return this.process.trim();
   }
 }

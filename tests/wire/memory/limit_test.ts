@@ -3,29 +3,36 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
-import { BrokerProcess, configurationText, type Place } from "../../support/broker_process.ts";
+import { BrokerProcess, configurationText, temporaryPlace } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
+import { cheapHash } from "../../auth/support.ts";
+import { basic } from "../../support/http.ts";
 import { Metrics } from "../../support/metrics.ts";
 import { freePort } from "../../support/ports.ts";
 import { seeded } from "../../support/random.ts";
 import { sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
-import { answerOf, confirming, LOADS, message, MIB, type Target } from "./loads.ts";
+import { answerOf, confirming, LOADS, message, MIB, peakMib, type Target } from "./loads.ts";
 
 const LIMIT_MIB = 256;
 const DURABLE = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
 async function startSite() {
+  const place = temporaryPlace();
   const [amqpPort, http] = [freePort(), freePort()];
   const listen = (port: number) => `listen: {tcp: {address: "127.0.0.1:${port}"}}`;
-  const configuration = (mebibytes: number) => (place: Place) =>
+  const passwords = `${place.directory}/operators`;
+  Deno.writeTextFileSync(passwords, `admin:${cheapHash("pw")}\n`, { mode: 0o600 });
+  const configuration = (mebibytes: number) => () =>
     configurationText(place, {
       limits: `memory: ${mebibytes}MiB\nmax_connect_rate: none`,
-      broker: `amqp: {${listen(amqpPort)}}\noperations: {${listen(http)}}`,
+      broker: `amqp: {${
+        listen(amqpPort)
+      }}\noperations: {actions: true, password_file: ${passwords}, ${listen(http)}}`,
       otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
       channels: "readings: {type: append}\npictures: {type: append, storage: ram}",
     });
-  const broker = await BrokerProcess.start(configuration(LIMIT_MIB));
+  const broker = await BrokerProcess.start(configuration(LIMIT_MIB), place);
   const open = new DisposableStack();
   const target: Target = {
     mqtt: broker.port,
@@ -35,7 +42,9 @@ async function startSite() {
     sessions: [],
     records: 0,
   };
-  const get = (path: string) => fetch(`http://127.0.0.1:${http}${path}`);
+  const headers = { ...basic("admin", "pw"), "content-type": "application/json" };
+  const get = (path: string, options: RequestInit = {}) =>
+    fetch(`http://127.0.0.1:${http}${path}`, { headers, ...options });
   return {
     broker,
     target,
@@ -51,10 +60,6 @@ async function startSite() {
       await broker[Symbol.asyncDispose]();
     },
   };
-}
-
-function peakMib(pid: number): number {
-  return Number(/^VmHWM:\s+(\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))![1]) / 1024;
 }
 
 /** Publishes small messages over both protocols until `work` ends. Returns the number of rounds. */
@@ -192,6 +197,17 @@ Deno.test("L8, L9 a queue is named, blocked and recovers; a lower limit opens al
     assert.equal((await answerOf(client)).name, "nack");
     await client.send(amqp.queueDeclare(1, "another"));
     assert.equal((await answerOf(client)).code, 506);
+    const body = JSON.stringify({
+      routing_key: "orders",
+      properties: {},
+      payload: "x",
+      payload_encoding: "string",
+    });
+    const posted = await site.get("/api/exchanges/%2F/amq.default/publish", {
+      method: "POST",
+      body,
+    });
+    assert.deepEqual([posted.status, /memory limit/.test(await posted.text())], [503, true]);
     const health = await site.get("/health");
     await health.body?.cancel();
     assert.equal(health.status, 200);

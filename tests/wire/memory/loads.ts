@@ -22,6 +22,11 @@ export interface Target {
   records: number;
 }
 
+/** Returns the most resident memory that a process has ever had. */
+export function peakMib(pid: number): number {
+  return Number(/^VmHWM:\s+(\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))![1]) / 1024;
+}
+
 /** Connects an AMQP client that uses confirms, and declares a durable queue. */
 export async function confirming(target: Target, queue: string): Promise<AmqpClient> {
   const client = target.open.use(await AmqpClient.connected(target.amqp));
