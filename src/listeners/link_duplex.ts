@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { Duplex } from "node:stream";
 import type { ByteLink } from "./byte_link.ts";
+import { freeIfLarge } from "./tls_buffers.ts";
 import { askedFragmentBytes, HandshakeCutter, missingOfRecord } from "./tls_fragments.ts";
 import { handshakeTurns } from "./turns.ts";
 
@@ -84,7 +85,10 @@ export class LinkDuplex extends Duplex {
     _encoding: string,
     done: (error?: Error | null) => void,
   ): void {
-    this.link.write(this.#cutter?.cut(bytes) ?? bytes).then(() => done(), done);
+    this.link.write(this.#cutter?.cut(bytes) ?? bytes).then(() => {
+      done();
+      freeIfLarge(bytes);
+    }, done);
   }
 
   /**

@@ -1,6 +1,7 @@
 import type { TLSSocket } from "node:tls";
 import type { ByteLink } from "./byte_link.ts";
 import type { LinkDuplex } from "./link_duplex.ts";
+import { freeEncryptedBlocks, LARGE_BYTES } from "./tls_buffers.ts";
 
 /** The time allowed for sending close_notify before the socket is closed anyway. */
 const GOODBYE_MS = 1_000;
@@ -11,6 +12,8 @@ export class TlsLink implements ByteLink {
   #rest: Uint8Array | undefined;
   #ended = false;
   #closed = false;
+  /** True after the first large write. A connection with only small writes has nothing to free. */
+  #freesBlocks = false;
   #wake: (() => void) | undefined;
 
   constructor(private readonly socket: TLSSocket, private readonly below: LinkDuplex) {
@@ -59,6 +62,10 @@ export class TlsLink implements ByteLink {
   }
 
   #write(bytes: Uint8Array): Promise<void> {
+    if (bytes.length >= LARGE_BYTES && !this.#freesBlocks) {
+      this.#freesBlocks = true;
+      freeEncryptedBlocks(this.socket);
+    }
     return new Promise((resolve, reject) => {
       const settle = (error?: Error | null) => {
         // The TLS layer still accepts writes for a while after the underlying socket has closed.

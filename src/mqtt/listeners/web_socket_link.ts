@@ -1,4 +1,8 @@
 import type { ByteLink } from "../../listeners/byte_link.ts";
+import { sharedPages } from "../../platform/page_pool.ts";
+
+/** The most bytes that a frame has before its payload: the header, the length and the mask. */
+const LONGEST_HEAD_BYTES = 14;
 
 const OPCODE_CONTINUATION = 0x0;
 const OPCODE_TEXT = 0x1;
@@ -207,7 +211,10 @@ export class WebSocketLink implements ByteLink {
   async write(bytes: Uint8Array): Promise<void> {
     while (this.#writing !== undefined) await this.#writing;
     if (this.#closing) throw new Error("the connection is closed");
-    await this.#send(frame(this.side, OPCODE_BINARY, bytes));
+    // A new buffer for each piece of a large message would leave the whole message as garbage.
+    const page = sharedPages.take(LONGEST_HEAD_BYTES + bytes.length);
+    await this.#send(frame(this.side, OPCODE_BINARY, bytes, page));
+    sharedPages.giveBack(page);
   }
 
   /**
@@ -275,11 +282,20 @@ function closeCode(payload: Uint8Array): number {
   return lawful ? code : PROTOCOL_ERROR;
 }
 
-/** Encodes a message as a single frame. Only a client masks the payload. */
-function frame(side: "server" | "client", opcode: number, payload: Uint8Array): Uint8Array {
+/**
+ * Encodes a message as a single frame. Only a client masks the payload.
+ * @param page the buffer to encode into. By default, a new buffer is allocated.
+ */
+function frame(
+  side: "server" | "client",
+  opcode: number,
+  payload: Uint8Array,
+  page?: Uint8Array,
+): Uint8Array {
   const { length } = payload;
   const size = length < 126 ? 2 : length < 0x1_0000 ? 4 : 10;
-  const bytes = new Uint8Array(size + (side === "client" ? 4 : 0) + length);
+  const total = size + (side === "client" ? 4 : 0) + length;
+  const bytes = page?.subarray(0, total) ?? new Uint8Array(total);
   bytes[0] = FIN | opcode;
   if (size === 2) bytes[1] = length;
   else {
