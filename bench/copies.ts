@@ -7,10 +7,16 @@
 import { parseArgs } from "node:util";
 import * as amqp from "../tests/amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../tests/amqp/support/client.ts";
+import {
+  tcpConnection,
+  tlsConnection,
+  WebSocketCarriage,
+} from "../tests/mqtt/listeners/clients.ts";
 import { BrokerProcess, configurationText } from "../tests/support/broker_process.ts";
 import { published } from "../tests/support/clients.ts";
 import { freePort } from "../tests/support/ports.ts";
-import { WireClient } from "../tests/support/wire.ts";
+import { servers, tls } from "../tests/support/tls_listeners.ts";
+import { type Carriage, WireClient } from "../tests/support/wire.ts";
 import { residentBytes, table, whole } from "./support/measure.ts";
 
 const HELP = `bench/copies.ts [options]
@@ -41,6 +47,8 @@ const PERSISTENT_SESSION = { cleanStart: false, properties: { sessionExpiry: 3_6
 interface Place {
   readonly port: number;
   readonly amqpPort: number;
+  readonly tlsPort: number;
+  readonly wsPort: number;
   /** Keeps the clients connected until the measurement has ended. */
   readonly open: DisposableStack;
 }
@@ -58,7 +66,13 @@ function each(count: number, work: (n: number) => Promise<unknown>): Promise<unk
   return Promise.all(Array.from({ length: count }, (_, n) => work(n)));
 }
 
-function firmware(kind: string, topic: string, options = {}): Load {
+type Dial = (place: Place) => Promise<Carriage>;
+
+const OVER_TCP: Dial = ({ port }) => tcpConnection(port);
+const OVER_TLS: Dial = ({ tlsPort }) => tlsConnection(tlsPort, { trust: servers });
+const OVER_WS: Dial = async ({ wsPort }) => WebSocketCarriage.open(await tcpConnection(wsPort));
+
+function firmware(kind: string, topic: string, options = {}, dial = OVER_TCP): Load {
   return {
     name: `4 MB of firmware, ${kind}`,
     receivers: 100,
@@ -67,15 +81,17 @@ function firmware(kind: string, topic: string, options = {}): Load {
       using publisher = await WireClient.connected(port);
       await published(publisher, topic, "x".repeat(FIRMWARE_BYTES), { retain: true });
     },
-    async run({ port, open }, receivers) {
-      const sockets: Deno.Conn[] = [];
-      await each(receivers, async (n) => {
-        const socket = sockets[n] = await Deno.connect({ hostname: "127.0.0.1", port });
-        const device = open.use(WireClient.over(socket));
+    async run(place, receivers) {
+      const [sockets, devices]: [Carriage[], WireClient[]] = [[], []];
+      for (let n = 0; n < receivers; n++) {
+        const socket = sockets[n] = await dial(place);
+        const device = devices[n] = place.open.use(WireClient.over(socket));
         await device.connect({ clientId: `d${n}`, ...options });
         await device.expectConnack();
-        await device.subscribe({ subscriptions: [{ filter: topic, qos: 1 }] });
-        await discard(socket, FIRST_BYTES);
+      }
+      await each(receivers, async (n) => {
+        await devices[n].subscribe({ subscriptions: [{ filter: topic, qos: 1 }] });
+        await discard(sockets[n], FIRST_BYTES);
       });
       // Every device is now in the middle of its download.
       await each(receivers, (n) => discard(sockets[n], FIRMWARE_BYTES - FIRST_BYTES));
@@ -85,7 +101,7 @@ function firmware(kind: string, topic: string, options = {}): Load {
 
 const scratch = new Uint8Array(64 * 1024);
 
-async function discard(socket: Deno.Conn, bytes: number): Promise<void> {
+async function discard(socket: Carriage, bytes: number): Promise<void> {
   while (bytes > 0) {
     const read = await socket.read(scratch.subarray(0, Math.min(bytes, scratch.length)));
     if (read === null) throw new Error("the broker closed a connection");
@@ -140,6 +156,8 @@ const FANOUT: Load = {
 const LOADS = [
   firmware("retained, persistent sessions", "firmware", PERSISTENT_SESSION),
   firmware("retained, clean sessions", "firmware"),
+  firmware("retained, over TLS", "firmware", {}, OVER_TLS),
+  firmware("retained, over WebSocket", "firmware", {}, OVER_WS),
   firmware("latest channel", "state/firmware", PERSISTENT_SESSION),
   firmware("append channel", "events/firmware", PERSISTENT_SESSION),
   backlog("the same filter", () => ["events/#"]),
@@ -154,14 +172,18 @@ function storedBytes(directory: string): number {
 }
 
 async function measure(load: Load, index: number): Promise<string[]> {
-  const amqpPort = freePort();
+  const [amqpPort, tlsPort, wsPort] = [freePort(), freePort(), freePort()];
   const { executable, url } = values;
   await using broker = await BrokerProcess.start(
     (place) =>
       configurationText(place, {
         logLevel: "warn",
         ...url && { url, providerKeys: `schema: copies_${Deno.pid}_${index}` },
-        limits: "max_connect_rate: none\nmax_message_size: 8MiB",
+        limits: "max_connect_rate: none\nmax_message_size: 8MiB\nwrite_timeout: 2m",
+        listen: `tcp:
+  - {name: plain, address: "127.0.0.1:${place.port}"}
+  - {name: secure, address: "127.0.0.1:${tlsPort}", ${tls(place, "ecdsa")}}
+ws: {address: "127.0.0.1:${wsPort}"}`,
         channels: "events: {type: append}\nstate: {type: latest}",
         broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`,
       }),
@@ -169,7 +191,7 @@ async function measure(load: Load, index: number): Promise<string[]> {
     executable === undefined ? undefined : () => [executable],
   );
   using open = new DisposableStack();
-  const place = { port: broker.port, amqpPort, open };
+  const place = { port: broker.port, amqpPort, tlsPort, wsPort, open };
   const receivers = values.smoke ? 3 : load.receivers;
   await load.prepare(place, receivers);
   const [before, stored] = [residentBytes(broker.pid), storedBytes(broker.directory)];
