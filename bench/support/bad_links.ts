@@ -148,12 +148,12 @@ async function towardsMosquitto(gateway: Gateway): Promise<string[]> {
     const plain = readings(20, (n) => `plain/${n}`);
     await pair.duringOutage(plain);
     figures.push(`${await arrived(pair.ear, plain)} of 20`);
-    await pair.duringOutage(readings(400, () => "log/telemetry"));
+    await pair.duringOutage(readings(1_281, () => "log/telemetry"));
     pair.link.roundTripMs = 600;
     while ((await pair.ear.next()).topic !== "log/telemetry");
     const began = performance.now();
     let count = 0;
-    for (; performance.now() - began < 5_900; count++) await pair.ear.next();
+    for (; count < 1_280 && performance.now() - began < 5_900; count++) await pair.ear.next();
     figures.push((count / (performance.now() - began) * 1_000).toFixed(1));
   }
   {

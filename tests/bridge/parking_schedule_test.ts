@@ -6,7 +6,7 @@ import { Parking, type PeerRefusal } from "../../src/bridge/outbound/parking.ts"
 const HOUR = 3_600_000;
 
 /** Refuses one record for `hours`, and returns the times of the tries. */
-function refused(refusal: PeerRefusal, hours: number, othersAccepted = false) {
+function refused(refusal: PeerRefusal, hours: number, othersAccepted = false, others = 0) {
   let now = 0;
   let timer: { at: number; fire(): void } | undefined;
   const after = (ms: number, fire: () => void) => {
@@ -29,6 +29,7 @@ function refused(refusal: PeerRefusal, hours: number, othersAccepted = false) {
     tries.push(now);
     parking.refused(hold, refusal);
   };
+  for (let n = 0; n < others; n++) parking.hold(owner, `${n}`, { retry() {} } as never, refusal);
   const hold = parking.hold(owner, "a", { count: () => 1, retry } as never, refusal);
   if (othersAccepted) parking.accepted++;
   while (timer!.at < hours * HOUR) {
@@ -60,4 +61,6 @@ Deno.test("D18.11 a full peer is waited for, unless it accepts other topics", ()
   const full = refused(refusal, 2);
   assert.ok(!full.parked && Math.max(...full.waits) <= 30_001);
   assert.ok(refused(refusal, 2, true).parked);
+  const hangup: PeerRefusal = { ...refusal, kind: "hangup" };
+  assert.deepEqual([0, 2].map((others) => refused(hangup, 2, false, others).parked), [true, false]);
 });

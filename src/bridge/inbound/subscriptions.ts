@@ -7,7 +7,7 @@ import { subscribePacket, unsubscribePacket } from "../client/client_packets.ts"
 import type { PeerConnection, Terms } from "../client/connection.ts";
 import { type PeerAcknowledgement, refusalText } from "../client/server_packets.ts";
 import { Note } from "../notes.ts";
-import { LAST_PUBLISH_ID } from "../outbound/outbox.ts";
+import { LAST_PUBLISH_ID } from "../outbound/packet_ids.ts";
 import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 

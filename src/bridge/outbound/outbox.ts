@@ -14,15 +14,9 @@ import type { BridgeContext } from "../context.ts";
 import { SpeedAdvice } from "./advice.ts";
 import { AnswerOrder, type OrderedPublish } from "./answer_order.ts";
 import { aheadOf, BRIDGE_MEMORY, BridgeLane, type Parcel } from "./lane.ts";
+import { PublishIds, QOS_1_IDS } from "./packet_ids.ts";
 import { Parking, type PeerRefusal } from "./parking.ts";
 import { PublishRate } from "./publish_rate.ts";
-
-/**
- * The number of packet identifiers, starting from 1, that the bridge reserves for QoS 2 messages.
- */
-const QOS_2_IDS = 16;
-/** The highest packet identifier for a PUBLISH. Higher ones are for SUBSCRIBE and UNSUBSCRIBE. */
-export const LAST_PUBLISH_ID = 65_000;
 
 /**
  * The maximum number of messages that a bridge sends from one queue before it moves on to the next
@@ -97,15 +91,8 @@ export class BridgeOutbox {
    * connection yet.
    */
   readonly #again = new Fifo<Flight>();
-  /**
-   * The QoS 2 packet identifiers that the remote broker may still consider in use, for example
-   * after this broker restarted in the middle of an exchange. The bridge frees each one with a
-   * PUBREL before using it again.
-   */
-  readonly #doubtful = new Set(Array.from({ length: QOS_2_IDS }, (_, at) => at + 1));
-  #releasing = false;
+  readonly #ids = new PublishIds(this.#flights, (packetId) => this.#release(packetId));
   readonly #strikes = new WeakMap<Parcel, number>();
-  #lastId = QOS_2_IDS;
   #lastTurn = 0;
   #planned = false;
   #burst = 0;
@@ -191,14 +178,14 @@ export class BridgeOutbox {
       SKIPPED_AFTER_MS[connection.level],
       (flights) => this.#skipped(flights),
     );
-    this.#saidNoRetain = this.#releasing = false;
+    this.#saidNoRetain = false;
     for (const flight of this.#flights.values()) {
       if (this.#expiredUnseen(flight)) this.#rewind(flight);
     }
+    this.#ids.opened(terms.sessionPresent);
     const flights = [...this.#flights.values()];
     if (terms.sessionPresent) { for (const flight of flights) this.#again.push(flight); }
     else {
-      this.#doubtful.clear();
       this.#flights.clear();
       for (const { lane, parcel } of flights.reverse()) {
         lane.ready.unshift([parcel]);
@@ -226,7 +213,7 @@ export class BridgeOutbox {
     if (kind === "unanswered") {
       if (this.#order !== undefined) this.#noteSkip(oldest);
       if (this.#strike(oldest) < STRIKES && oldest.parcel.heldFor === undefined) return false;
-      this.#rewind(oldest, this.#refusal(oldest, "denied", reason, RECONNECT_BYTES));
+      this.#rewind(oldest, this.#refusal(oldest, "busy", reason, RECONNECT_BYTES));
       return true;
     }
     const strikes = this.#strike(oldest);
@@ -263,7 +250,7 @@ export class BridgeOutbox {
       const { packetId, lane, parcel } = flight;
       if (this.#flights.get(packetId) === flight) this.#flights.delete(packetId);
       flight.settled = true;
-      if (flight.qos === 2) this.#doubt(packetId);
+      if (flight.qos === 2) this.#ids.abandoned(packetId);
       if (flight === first && refusal !== undefined) lane.refuse(parcel, refusal);
       else lane.resend(parcel);
     }
@@ -297,7 +284,7 @@ export class BridgeOutbox {
   answered(answer: PeerAcknowledgement): void {
     const { type, packetId, code } = answer;
     const flight = this.#flights.get(packetId);
-    if (flight === undefined) return void this.#doubtful.delete(packetId);
+    if (flight === undefined) return this.#ids.freed(packetId);
     if (type === PacketType.Pubrec && code < 0x80) {
       flight.received = true;
       return this.#release(packetId);
@@ -390,7 +377,7 @@ export class BridgeOutbox {
   get #hasRoom(): boolean {
     if (this.#burst >= this.#longestBurst || this.deps.holding) return false;
     if (this.#link === undefined || this.#link.connection.congested) return false;
-    const window = Math.min(this.#link.terms.window, LAST_PUBLISH_ID - QOS_2_IDS, this.#careful);
+    const window = Math.min(this.#link.terms.window, QOS_1_IDS, this.#careful);
     return this.#flights.size - this.#again.length < window && (this.#rate?.allows() ?? true);
   }
 
@@ -412,7 +399,7 @@ export class BridgeOutbox {
     // peer that detects duplicates by id does not need QoS 2.
     const wanted = Math.max(parcel.message.qos, lane.stored ? 1 : 0);
     const qos = Math.min(wanted, maxQos, relays ? 1 : 2) as QoS;
-    const packetId = qos === 0 ? 0 : qos === 1 ? this.#nextId() : this.#nextQos2Id();
+    const packetId = qos === 0 ? 0 : qos === 1 ? this.#ids.forQos1() : this.#ids.forQos2();
     if (packetId === undefined) return false;
     lane.ready.shift();
     // MQTT 3.1.1 has no property that could show that a message has expired.
@@ -442,34 +429,6 @@ export class BridgeOutbox {
   #expiredUnseen({ parcel }: Flight): boolean {
     return this.#link!.connection.level === 4 &&
       isExpired(parcel.message, this.deps.context.clock.wall());
-  }
-
-  #nextId(): number {
-    do this.#lastId = (this.#lastId < LAST_PUBLISH_ID ? this.#lastId : QOS_2_IDS) + 1; while (
-      this.#flights.has(this.#lastId)
-    );
-    return this.#lastId;
-  }
-
-  /**
-   * Returns a free QoS 2 packet identifier, or undefined if there is none. Identifiers that the
-   * peer may still consider in use are first freed with PUBREL. Otherwise the peer would treat a
-   * new message as a duplicate.
-   */
-  #nextQos2Id(): number | undefined {
-    if (this.#doubtful.size > 0) {
-      if (!this.#releasing) { for (const packetId of this.#doubtful) this.#release(packetId); }
-      this.#releasing = true;
-      return undefined;
-    }
-    for (let packetId = 1; packetId <= QOS_2_IDS; packetId++) {
-      if (!this.#flights.has(packetId)) return packetId;
-    }
-  }
-
-  #doubt(packetId: number): void {
-    this.#doubtful.add(packetId);
-    this.#releasing = false;
   }
 
   #release(packetId: number): void {

@@ -7,7 +7,7 @@
  *             '------- the peer accepts the record --'--> the topic goes on in order
  * ```
  *
- * A topic is not parked while the peer says that it is full and accepts no other topic.
+ * A topic is not parked while the peer seems to be full and accepts no other topic.
  */
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Timer } from "../../platform/timers.ts";
@@ -19,14 +19,18 @@ const LONGEST_WAIT_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 /** The maximum number of topics that are tried at the same time. */
 const TRIED_AT_ONCE = 64;
+/** The number of bytes up to which a try counts as small. */
+const SMALL_BYTES = 16 * 1024;
+const SEVERAL_TOPICS = 3;
 /** The minimum time between two searches for topics that are due. */
 const SEARCH_MS = 10;
 
 export interface PeerRefusal {
   /**
    * How the peer refused the record.
-   * - `denied`: with a reason code that concerns the record, or by never answering.
-   * - `busy`: with a reason code that can also mean that the peer is full or is throttling.
+   * - `denied`: with a reason code that concerns the record, or by answering only other records.
+   * - `busy`: with a reason code that can also mean that the peer is full or is throttling,
+   *   or by answering nothing.
    * - `hangup`: by closing the connection.
    */
   readonly kind: "denied" | "busy" | "hangup";
@@ -143,20 +147,29 @@ export class Parking {
     hold.refusal = refusal;
     hold.tries++;
     hold.charged = 0;
-    const peerIsFull = refusal.kind === "busy" && this.accepted === hold.acceptedBefore;
-    if (!hold.parked && !peerIsFull && hold.tries >= PARKED_AFTER) {
+    if (!hold.parked && !this.#peerSeemsFull(hold) && hold.tries >= PARKED_AFTER) {
       hold.parked = true;
       // The intervals grow from the start, however long the bridge has waited for a full peer.
       hold.tries = PARKED_AFTER;
       this.deps.parked(hold.owner.filter, hold.topic, refusal.reason);
     }
-    // With many topics that wait for a full peer, each topic is tried less often.
-    const share = Math.ceil(this.holds.size / TRIED_AT_ONCE);
+    // With many topics that wait for a full peer, or with a large record, tries come less often.
+    const share = Math.ceil(this.holds.size / TRIED_AT_ONCE) *
+      Math.ceil(refusal.bytes / SMALL_BYTES);
     const longest = hold.parked
       ? LONGEST_WAIT_MS
       : Math.min(LONGEST_WAIT_MS, this.deps.settings.retryMaxMs * share);
     const waitMs = Math.min(longest, this.#firstWaitMs * 2 ** (hold.tries - 1));
     this.postpone(hold, waitMs * (1 + Math.random()) / 2);
+  }
+
+  /**
+   * Returns true if a refusal probably concerns all records. A full peer with MQTT 3.1.1 can only
+   * hang up, so hanging up on small records of several topics also counts.
+   */
+  #peerSeemsFull({ refusal: { kind, bytes }, acceptedBefore }: TopicHold): boolean {
+    if (this.accepted !== acceptedBefore || kind === "denied") return false;
+    return kind === "busy" || bytes <= SMALL_BYTES && this.holds.size >= SEVERAL_TOPICS;
   }
 
   /** Ends the current try without a result, and schedules the next try. */
