@@ -1,4 +1,5 @@
 import type { Broker } from "../../broker/broker.ts";
+import { RECEIVED_HEADER, timeIn } from "../../broker/publishing/origin_times.ts";
 import type { PublishRequest } from "../../broker/publishing/pipeline.ts";
 import { payloadHash } from "../../broker/values/comparison.ts";
 import { leavesValue } from "../../broker/values/values.ts";
@@ -139,7 +140,8 @@ export class Conflicts {
     const older = ms !== undefined && ms < held.ms;
     if (hash === held.hash) return false;
     // A restored peer must not bring back a value that was deleted or replaced later.
-    if (held.bridged || source === undefined) return this.#doubted(held.bridged && waited && older);
+    if (held.bridged) return this.#doubted(waited && sentMs! < (originMsOf(mine) ?? -Infinity));
+    if (source === undefined) return false;
     const pending = isPendingIn(source, mine);
     if (pending && (older || ms === undefined)) return true;
     if (waited && older) return this.#doubted(true);
@@ -187,6 +189,19 @@ export class Conflicts {
  */
 function timeOf({ arrival }: PublishRequest): number | undefined {
   if (arrival?.receivedMs !== undefined) return arrival.receivedMs;
-  const found = arrival?.qos === undefined ? null : UUID_V7.exec(arrival.id ?? "");
+  return arrival?.qos === undefined ? undefined : timeInId(arrival.id ?? "");
+}
+
+/**
+ * Returns the Unix time in ms at which the first broker received a stored message that came over a
+ * bridge, if it is known. The local time of arrival says nothing about the order at the peer.
+ */
+function originMsOf({ headers, messageId, bridge: mark }: Message): number | undefined {
+  // Without a trail in its mark, the message got its id from this broker.
+  return timeIn(headers, RECEIVED_HEADER) ?? (mark.includes("@") ? timeInId(messageId) : undefined);
+}
+
+function timeInId(id: string): number | undefined {
+  const found = UUID_V7.exec(id);
   return found ? parseInt(found[1] + found[2], 16) : undefined;
 }
