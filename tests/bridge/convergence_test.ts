@@ -63,6 +63,12 @@ Deno.test("D18.20 after cuts, kills, wipes, restores and rule edits, both sides 
 
   async function suffer(step: string): Promise<void> {
     const site = step.endsWith("centre") ? centre : gateway;
+    // A centre that has not met its gateway since a wipe keeps its deletions in memory only.
+    if (site === centre && refills) {
+      for (const each of [...values.values()].flat()) {
+        each.lost ||= each.at === site && each.line.endsWith("=");
+      }
+    }
     if (step === "cut") {
       link.open = false;
       link.cut();

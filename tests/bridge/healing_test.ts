@@ -96,6 +96,23 @@ Deno.test("D18.21 another broker that lost the session gets the values, and repe
   assert.deepEqual(await storedAt(site, "orders"), ["orders/a=once", "orders/a=next"]);
 });
 
+Deno.test("D18.20 a conflict with another broker ends with one value on both sides", async () => {
+  using peer = new ScriptedPeer();
+  peer.onPublish = () => undefined;
+  await using site = await Site.start({ bridges: { up: to(peer, each("both", "kept/a")) } });
+  await healed(site);
+  await publish(site, retained("kept/a=local"));
+  const [{ messageId }] = await peer.got("publish", 1);
+  // The peer had its own change first, and then took the bridge's change.
+  peer.deliver(1, "kept/a", "remote", { retain: true });
+  peer.send({ cmd: "puback", messageId, reasonCode: 0 });
+  await peer.got("puback", 1);
+  assert.deepEqual(await storedAt(site, "kept"), ["kept/a=local"]);
+  peer.deliver(2, "kept/a", "later", { retain: true });
+  await peer.got("puback", 2);
+  assert.deepEqual(await storedAt(site, "kept"), ["kept/a=later"]);
+});
+
 Deno.test("D18.22 D18.23 a reload adds, widens and removes bridges, and a rule can be moved", async () => {
   using far = new ScriptedPeer();
   using source = new ScriptedPeer();

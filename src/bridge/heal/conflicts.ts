@@ -7,13 +7,13 @@ import { type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
 import type { Message } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
 import type { BridgeSource, OutboundRule } from "../outbound/rule.ts";
-import { type IsPending, isPendingIn } from "./pending.ts";
+import { type IsPending, pendingOn } from "./pending.ts";
 import type { PeerQuestions } from "./questions.ts";
 import { localVersion, peerVersion, replaces } from "./versions.ts";
 
 /** Two changes of a topic that are closer in time than this may have crossed on the link. */
 const CROSSING_MS = 1_000;
-/** The maximum number of topics in each of the two lists of this file. */
+/** The maximum number of topics in each list of this file. */
 const MOST_TOPICS = 65_536;
 /** Two clocks that differ by at most this many ms count as correct. */
 const AGREEING_MS = 2_000;
@@ -24,6 +24,13 @@ const UUID_V7 = /^([0-9a-f]{8})-([0-9a-f]{4})-7/;
  * old value again. The newer value wins. If the peer gives no time, an unsent local change wins.
  */
 export class Conflicts {
+  /**
+   * The topics that both brokers have changed, if the peer cannot compare values. The bridge sends
+   * the winning value of each topic again, because the losing value may have reached the peer last.
+   */
+  readonly contested = new Set<string>();
+  /** For an inbound message, the test for the local changes that were unsent when it arrived. */
+  readonly #pendingAtArrival = new WeakMap<PublishRequest, IsPending>();
   #peer: PeerQuestions | undefined;
   /** Resolves when the difference between the two clocks is known. */
   #clocks: Promise<unknown> = Promise.resolve();
@@ -112,11 +119,19 @@ export class Conflicts {
     }
   }
 
+  /** Called when an inbound message arrives, before any later acknowledgement is handled. */
+  arrived(request: PublishRequest): void {
+    const source = this.#both && this.#isValue(request) && this.#sourceOf(request.topic);
+    if (source && source.lag > 0) {
+      this.#pendingAtArrival.set(request, pendingOn(source, request.topic));
+    }
+  }
+
   /** Returns true if `keepsLocal` must be asked before an inbound message is stored. */
   concerns(request: PublishRequest): boolean {
     if (!this.#settling && !this.#both) return false;
     if (!this.#isValue(request)) return false;
-    if (this.#settling) return true;
+    if (this.#settling || this.#pendingAtArrival.has(request)) return true;
     const source = this.#sourceOf(request.topic);
     return source !== undefined &&
       (source.lag > 0 || this.deps.context.clock.monotonic() - this.#sentAt < CROSSING_MS);
@@ -140,21 +155,32 @@ export class Conflicts {
     const older = ms !== undefined && ms < held.ms;
     if (hash === held.hash) return false;
     // A restored peer must not bring back a value that was deleted or replaced later.
-    if (held.bridged) return this.#doubted(waited && sentMs! < (originMsOf(mine) ?? -Infinity));
+    if (held.bridged) {
+      return this.#doubted(topic, waited && sentMs! < (originMsOf(mine) ?? -Infinity));
+    }
     if (source === undefined) return false;
-    const pending = isPendingIn(source, mine);
+    const pending = this.#pendingAtArrival.get(request)?.(mine) === true ||
+      pendingOn(source, topic)(mine);
     if (pending && (older || ms === undefined)) return true;
-    if (waited && older) return this.#doubted(true);
+    const changedOffline = this.#settling && this.#wasPending(mine) && held.ms < this.#connectedMs;
+    if ((waited && older) || (ms === undefined && changedOffline)) {
+      return this.#doubted(topic, true);
+    }
     if (pending) this.#lose(mine);
-    const nowMs = toMilliseconds(this.deps.context.clock.wall());
-    const crossed = this.#settling ? this.#wasPending(mine) : nowMs - held.ms < CROSSING_MS;
-    this.#doubted(pending || crossed);
+    const sinceMs = toMilliseconds(this.deps.context.clock.wall()) - held.ms;
+    // Only a comparison can check a mere suspicion without a message that subscribers would see.
+    const crossed = this.#peer !== undefined && sinceMs < CROSSING_MS;
+    this.#doubted(topic, pending || changedOffline || crossed);
     return false;
   }
 
-  #doubted(doubts: boolean): boolean {
-    if (doubts) this.doubt();
-    return doubts;
+  /** Returns `doubts`. If it is true, asks for a round that makes the values of `topic` equal. */
+  #doubted(topic: string, doubts: boolean): boolean {
+    if (!doubts) return false;
+    const resent = this.#peer === undefined && this.#sourceOf(topic) !== undefined;
+    if (resent && this.contested.size < MOST_TOPICS) this.contested.add(topic);
+    this.doubt();
+    return true;
   }
 
   get #bothRules(): OutboundRule[] {

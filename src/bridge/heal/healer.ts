@@ -9,7 +9,7 @@ import type { OutboundRule } from "../outbound/rule.ts";
 import { Conflicts } from "./conflicts.ts";
 import { ValueCopier } from "./copier.ts";
 import { HealingMemory } from "./memory.ts";
-import { type IsPending, pendingIn } from "./pending.ts";
+import { type IsPending, pendingIn, pendingOn } from "./pending.ts";
 import { PeerQuestions } from "./questions.ts";
 import { type HealingRound, RuleComparison } from "./rule_comparison.ts";
 
@@ -76,10 +76,7 @@ export class Healer {
   ) {
     this.memory = new HealingMemory(deps, home);
     this.copier = new ValueCopier(deps, broker);
-    this.conflicts = new Conflicts(deps, broker, rules, () => {
-      this.#refreshes = true;
-      this.#again();
-    });
+    this.conflicts = new Conflicts(deps, broker, rules, () => this.#again());
   }
 
   /**
@@ -227,6 +224,17 @@ export class Healer {
       if (this.subscriptions.refresh()) await this.#untilQuiet(link);
       this.subscriptions.refreshed();
       this.#refreshes = false;
+    }
+    for (const topic of this.conflicts.contested) {
+      await round.room();
+      const value = await this.copier.read(topic);
+      const rule = this.rules.find((each) => each.carries(topic))!;
+      this.conflicts.contested.delete(topic);
+      // A later local change is on its way, and makes the values equal by itself.
+      if (value === undefined || value === "changed") continue;
+      const source = rule.valueSource(this.broker.routes.holder(topic))!;
+      if (rule.mayLeave(value) && pendingOn(source, topic)(value)) continue;
+      this.copier.send(rule, value, true);
     }
     if (!this.memory.owesValues || !retains) return;
     // A peer that is no saguin stores only retained messages.

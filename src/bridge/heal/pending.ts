@@ -18,10 +18,11 @@ export function pendingIn(source: BridgeSource, now: Nanoseconds): IsPending {
     adjustForClockStep(timestamp) >= adjustForClockStep(from) || topics?.has(topic) === true;
 }
 
-/** Returns true if `source` has not delivered `value` yet. */
-export function isPendingIn(source: BridgeSource, value: Message): boolean {
+/** Returns the same test as `pendingIn`, but only for the values of one topic. */
+export function pendingOn(source: BridgeSource, topic: string): IsPending {
+  const held = source.holds?.(topic);
+  if (held !== undefined) return () => held;
   const { lag, since } = source.unheld ?? source;
-  if (lag === 0) return false;
-  return source.holds?.(value.topic) ??
-    adjustForClockStep(value.timestamp) >= adjustForClockStep(since ?? 0n);
+  return ({ timestamp }) =>
+    lag > 0 && adjustForClockStep(timestamp) >= adjustForClockStep(since ?? 0n);
 }

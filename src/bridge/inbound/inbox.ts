@@ -178,7 +178,10 @@ export class Inbox {
     const entry = { packet, connection: this.#connection!, request };
     this.#entries.push(entry);
     this.#bytes += packet.payload.length;
-    if (request !== undefined) this.#fresh.push(entry);
+    if (request !== undefined) {
+      this.screening.arrived(request);
+      this.#fresh.push(entry);
+    }
     this.#pump();
   }
 

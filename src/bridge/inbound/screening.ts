@@ -43,6 +43,11 @@ export class Screening {
     if (typeof place === "object") this.healer.memory.handled(place);
   }
 
+  /** Called when `request` has arrived from the peer. */
+  arrived(request: PublishRequest): void {
+    this.healer.conflicts.arrived(request);
+  }
+
   /** Called just before `request` is published. */
   storing({ topic }: PublishRequest): void {
     this.healer.copier.changed(topic);

@@ -49,6 +49,7 @@ export async function compare(
   const asked = questionIn(request.publish.payload);
   if (asked === undefined) return refusal("the payload is not a question of a saguin bridge");
   if (request.link.buffered > UNREAD_BYTES) return refusal("earlier answers are still unread");
+  await values.deletions.start();
   const body = await new Comparison(deps, values, request.session).answer(asked).catch((error) => {
     if (error instanceof StorageFailure) return { error: "its storage cannot be read" };
     throw error;

@@ -1,4 +1,5 @@
 import { fromMilliseconds } from "../../platform/clock.ts";
+import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 import { retainedText, storeRows } from "../../storage/notes.ts";
@@ -19,16 +20,25 @@ const ENTRY = Uint8Array.of(1);
 const KEPT_MS = 400 * 24 * 3_600_000;
 /** Above this number of entries, the oldest entries are removed. */
 const MOST_ENTRIES = 100_000;
+/** The maximum total size in bytes of the deletions that wait for the recording to start. */
+const EARLY_BYTES = 256 * 1024;
+const ENTRY_OVERHEAD_BYTES = 200;
 const TRIM_EVERY_MS = 60_000;
 
 /**
  * Remembers when retained messages and the values of `latest` channels were deleted. A bridge needs
- * this record to tell a deleted value from a value that a broker has lost. A broker records
+ * this record to tell a deleted value from a value that a broker has lost. A broker stores
  * deletions only after it has had a bridge, or a connection from another saguin's bridge.
  */
 export class RecordedDeletions {
   /** The store with one entry for each deleted topic. It is undefined until recording starts. */
   store: LatestStore | undefined;
+  /**
+   * The latest deletions from before the recording has started, oldest first. They matter on a new
+   * central broker whose sites have not connected yet.
+   */
+  readonly #early = new Fifo<Message>();
+  #earlyBytes = 0;
   #opening: Promise<void> | undefined;
   #trimmedAt = -Infinity;
 
@@ -51,21 +61,32 @@ export class RecordedDeletions {
     const { provider } = this.room;
     await provider.addStores([{ channel: DELETIONS, kind: "latest" }]);
     const store = this.store = provider.latest(DELETIONS);
-    if (store.size() === 0) await this.#markInUse(store);
+    const messages = Array.from({ length: this.#early.length }, () => this.#early.shift()!)
+      .filter((message) => this.room.take(recordSize(message)));
+    if (store.size() === 0) messages.push(retainedText(IN_USE, "1", this.context.clock.wall()));
+    if (messages.length === 0) return;
+    await storeRows(
+      provider,
+      messages.map((message) => ({ kind: "set", store, message, offset: 0 })),
+    );
   }
 
-  #markInUse(store: LatestStore): Promise<void> {
-    const message = retainedText(IN_USE, "1", this.context.clock.wall());
-    return storeRows(this.room.provider, [{ kind: "set", store, message, offset: 0 }]);
+  #keepEarly(message: Message): void {
+    this.#early.push(message);
+    this.#earlyBytes += recordSize(message) + ENTRY_OVERHEAD_BYTES;
+    while (this.#earlyBytes > EARLY_BYTES) {
+      this.#earlyBytes -= recordSize(this.#early.shift()!) + ENTRY_OVERHEAD_BYTES;
+    }
   }
 
   /** Returns the write that records a publish with an empty payload, if the publish deletes. */
   copies(published: Message, channel: Destination | undefined): Copies | undefined {
     const { store, room } = this;
     const deletes = channel === undefined ? published.retain : channel.kind === "latest";
-    if (store === undefined || !deletes) return undefined;
+    if (!deletes) return undefined;
     const headers = published.headers.filter(([name]) => name === RECEIVED_HEADER);
     const message = { ...published, payload: ENTRY, headers, properties: NO_PROPERTIES };
+    if (store === undefined) return void this.#keepEarly(message);
     const bytes = recordSize(message);
     if (!room.take(bytes)) return undefined;
     return {
