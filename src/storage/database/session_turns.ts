@@ -9,6 +9,11 @@ const WRITES_PER_GROUP = 8;
  * gets one batch, so that it does not starve.
  */
 const TURNS_IN_A_ROW = 4;
+/**
+ * The number of waiting writes of disconnected clients from which these writes get every second
+ * batch. Each of the writes keeps a closed connection in memory, so they must not pile up.
+ */
+const MANY_DEPARTED = 512;
 
 export interface QueuedWrite {
   readonly write: Write;
@@ -107,7 +112,8 @@ export class SessionTurns {
   #choose(): Priority | undefined {
     const { answering, departed, connected } = this.#counts;
     const others = departed + connected;
-    if (answering > 0 && (others === 0 || this.#answeringInARow < TURNS_IN_A_ROW)) {
+    const mostInARow = departed >= MANY_DEPARTED ? 1 : TURNS_IN_A_ROW;
+    if (answering > 0 && (others === 0 || this.#answeringInARow < mostInARow)) {
       this.#answeringInARow = others === 0 ? 0 : this.#answeringInARow + 1;
       return "answering";
     }

@@ -26,3 +26,20 @@ Deno.test("S135 S132 a connected write waits for 24 groups at most, however much
     push("connected", 1);
   }
 });
+
+Deno.test("S134 the writes of disconnected clients do not pile up while new clients keep coming", () => {
+  const turns = new SessionTurns();
+  let departed = 0;
+  for (let round = 0; round < 2_000; round++) {
+    for (let i = 0; i < 8; i++) {
+      turns.push({ write: {} as Write, clientId: undefined, answered() {} }, "answering");
+    }
+    const { priority, group } = turns.next()!;
+    if (priority === "departed") departed -= group.length;
+    // Each client needs two answered writes, and one more when it disconnects.
+    for (let i = 0; priority === "answering" && i < group.length / 2; i++, departed++) {
+      turns.push({ write: {} as Write, clientId: undefined, answered() {} }, "departed");
+    }
+  }
+  assert.ok(departed < 600, `${departed} writes wait`);
+});
