@@ -57,3 +57,27 @@ Deno.test("D4.6 a session of many filters is granted by those that match, and no
     }
   }
 });
+
+Deno.test("F12 packed subscriptions read and match as they did before", () => {
+  const random = new Random(5);
+  for (let round = 0; round < 300; round++) {
+    const filters = new SessionFilters({ access: undefined });
+    const shared = subscriptionOf(random, "");
+    for (let count = random.below(8); count > 0; count--) {
+      const filter = filterOf(random);
+      const own = subscriptionOf(random, filter);
+      filters.add(random.chance(0.7) ? { ...shared, filter } : own, false);
+    }
+    const [topic, asked] = [topicOf(random), filterOf(random)];
+    const reading = () => {
+      const { subscriptions: all } = filters;
+      const byFilter = [...all.keys(), asked].map((each) => [all.has(each), all.get(each)]);
+      return [all.size, [...all.values()], byFilter, filters.grants(topic, true)];
+    };
+    const before = reading();
+    filters.pack();
+    assert.deepEqual(reading(), before);
+    filters.unpack();
+    assert.deepEqual(reading(), before);
+  }
+});

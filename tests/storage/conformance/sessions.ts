@@ -80,6 +80,25 @@ export function sessionsScript(subject: Subject): void {
     assert.equal(b.record.awaySince, 7n);
   });
 
+  Deno.test(`${name}: F11 sessions that are loaded in pages are the same as those loaded at once`, async () => {
+    await using opened = await subject.open();
+    await fillLog(opened.provider);
+    const store = opened.provider.sessions();
+    for (const [i, clientId] of ["b", "é", "a", "B", "a b", "c"].entries()) {
+      const subscriptions = [subscription(`z/${i}`), subscription(`a/${i}`)];
+      await store.begin(session(clientId, { subscriptions }), 1, "answering");
+      await store.change({ clientId, put: [sent(i + 1, i + 2)], drop: [] }, "answering");
+    }
+    const { sessions } = await store.load();
+    for (const most of [1, 3, 4]) {
+      const pages = [await store.load({ most })];
+      while (pages.at(-1)!.last !== undefined) {
+        pages.push(await store.load({ most, after: pages.at(-1)!.last }));
+      }
+      assert.deepEqual(pages.flatMap((page) => page.sessions), sessions);
+    }
+  });
+
   Deno.test(`${name}: S97 a session comes back as it was begun and saved`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
