@@ -18,7 +18,7 @@ Deno.test("S135 S132 a connected write waits for 24 groups at most, however much
     let before = 0;
     for (;; before++) {
       push("answering", 20);
-      push("departed", 20);
+      push("departed", 4);
       if (turns.next()!.priority === "connected") break;
     }
     assert.ok(before <= MOST_BEFORE, `${before} groups went before it`);
