@@ -176,7 +176,9 @@ export class MemoryAccount {
     if (gauge === undefined) return true;
     this.grew(bytes);
     const reserved = this.#reserved;
-    const fits = () => gauge.fillWith(reserved.bytes + bytes, reserved.onHeap + onHeap) <= 1;
+    // Only one piece of work may use the last room, because other clients go on meanwhile.
+    const most = reserved.bytes === 0 ? 1 : BEGINS_AT[SLOWING];
+    const fits = () => gauge.fillWith(reserved.bytes + bytes, reserved.onHeap + onHeap) <= most;
     // No cleanup can make room if the reservations alone would exceed the limit.
     if (!fits() && reserved.bytes + bytes < gauge.limit) gauge.collectNow();
     return fits();
