@@ -78,7 +78,9 @@ Deno.test("D18.11 a parked topic outlives a stop and a kill, and an operator ret
 Deno.test("D18.11 whatever the peer refuses for a while, each topic arrives whole and in order", async () => {
   const random = seeded("refusals");
   using peer = new ScriptedPeer();
-  const accepted = accepting(peer, () => {
+  let killed = false;
+  const accepted = accepting(peer, (line) => {
+    if (!killed && line.startsWith("log/c=")) return 0x87;
     const draw = random.below(100);
     return draw < 1 ? void peer.cut() : draw < 6 ? 0x97 : draw < 9 ? 0x87 : 0;
   });
@@ -88,7 +90,10 @@ Deno.test("D18.11 whatever the peer refuses for a while, each topic arrives whol
   const topics = ["log/a", "log/b", "log/c", "kept/a", "kept/b"];
   const lines = numbered(400, (n) => `${topics[random.below(topics.length)]}=${n}`);
   await publish(site, ...lines.slice(0, 200));
+  const last = on("log/a", lines.slice(0, 200)).at(-1)!;
+  await until(last, () => accepted.includes(last));
   await site.crash();
+  killed = true;
   await publish(site, ...lines.slice(200));
   await site.bridge(({ lag_records, reason }) => lag_records === 0 && reason === null);
   for (const topic of topics) assert.deepEqual(on(topic, new Set(accepted)), on(topic, lines));
