@@ -10,6 +10,9 @@ const USABLE_HEAP = 0.75;
 /** The most garbage that a measurement is assumed to contain, as a part of the fill. */
 const ASSUMED_GARBAGE = 0.05;
 
+/** From this fill on, a growing heap is collected at once, before its garbage causes a refusal. */
+const COLLECT_AT_ONCE_FROM = 0.85;
+
 /** A cleanup runs again when the fill has grown by this much since the last cleanup. */
 const GROWTH_PER_CLEANUP = 0.04;
 
@@ -34,6 +37,8 @@ export class MemoryGauge {
   cleaning: Promise<void> | undefined;
   #cleanedAt = -Infinity;
   #pauseMs = 0;
+  /** The size of the heap after the last collection. */
+  #collectedHeap = 0;
   #retryMs = RETRY_MS.first;
 
   /**
@@ -71,7 +76,9 @@ export class MemoryGauge {
 
   /** Measures the process, and starts a cleanup if one is due. */
   measure(): void {
-    const now = this.#read();
+    let now = this.#read();
+    const heapGrowth = (this.reading.heap - this.#collectedHeap) / this.capacity;
+    if (now >= COLLECT_AT_ONCE_FROM && heapGrowth >= GROWTH_PER_CLEANUP) now = this.#collect();
     if (now < this.cleanFrom || now < this.#fill) this.#fill = now;
     if (now < this.cleanFrom) return;
     if (this.cleaning) return;
@@ -101,9 +108,15 @@ export class MemoryGauge {
 
   /** Starts a cleanup and collects garbage at once, unless the last cleanup was too recent. */
   collectNow(): void {
-    if (!this.cleanSoon()) return;
+    if (this.cleanSoon()) this.#collect();
+  }
+
+  /** Collects garbage, and returns the fill afterwards. */
+  #collect(): number {
     this.process.collect();
-    this.#read();
+    const fill = this.#read();
+    this.#collectedHeap = this.reading.heap;
+    return fill;
   }
 
   #clean(): void {
@@ -120,10 +133,9 @@ export class MemoryGauge {
   #free(): Promise<void> {
     const began = this.clock.monotonic();
     this.events.dropCaches();
-    this.process.collect();
+    this.#collect();
     this.#pauseMs = this.clock.monotonic() - began;
     // The heap is exact now. Resident memory is exact only after the freed memory is released.
-    this.#read();
     this.#fill = Math.max(this.#fill, this.fillWith(-Infinity, 0));
     return this.process.trim();
   }

@@ -65,7 +65,8 @@ export function measureHoldings(holders: Iterable<MemoryHolder>): Holdings {
   for (const holder of holders) {
     let total = 0;
     let smallTotal = 0;
-    holder.measure((bytes, kind, name) => {
+    holder.measure((estimate, kind, name) => {
+      const bytes = Math.round(estimate);
       total += bytes;
       if (bytes < SMALL_OWNER_BYTES) return void (smallTotal += bytes);
       const key = ownerKey(kind, name);
