@@ -32,6 +32,7 @@ broker:
 #   events: # every measurement, in order, replayed to whoever was away
 #     type: append
 #     filter: iot/+/devices/telemetry/#
+#     upgrade_qos: true
 #   state: # the current value of each topic
 #     type: latest
 #     filter: iot/+/devices/state

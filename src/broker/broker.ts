@@ -111,7 +111,12 @@ export class Broker {
       [BROADCAST_LOG, this.#sessionProvider],
       [RETAINED, retainedProvider],
     ]);
-    const shares = new Shares(this.#broadcastLog, context, configuration.share.expiresAfterMs);
+    const shares = new Shares(
+      this.#broadcastLog,
+      context,
+      configuration.share.expiresAfterMs,
+      configuration.share.ackTimeoutMs,
+    );
     this.shares = shares;
     this.groups = new ConsumerGroups(context, this.routes, shares, configuration.share);
     this.publisher = new Publisher(context, {

@@ -26,6 +26,7 @@ broker:
 
 # A channel stores the messages of its topics. All other topics are plain MQTT.
 channels:
-  # history: {type: append, filter: sensors/#, retention_period: 30d}
+  # history: {type: append, filter: sensors/#, retention_period: 30d, upgrade_qos: true}
   # state: {type: latest, filter: devices/+/state}
+  # jobs: {type: queue, filter: jobs/#, retry: {count_lost_connections: true}}
 `;

@@ -320,6 +320,8 @@ export interface AppendChannelConfiguration extends ChannelConfigurationBase {
    * with the next published message (`tail`).
    */
   readonly start: "floor" | "tail";
+  /** True if records are delivered at the QoS of the subscription, whatever their own QoS is. */
+  readonly upgradeQos: boolean;
   readonly retentionPeriodMs: number | undefined;
   readonly retentionBytes: number | undefined;
   readonly maxBytes: number | undefined;
@@ -350,6 +352,8 @@ export interface QueueChannelConfiguration extends ChannelConfigurationBase {
    */
   readonly jobExpiresAfterMs: number | undefined;
   readonly maxAttempts: number;
+  readonly countLostConnections: boolean;
+  readonly doneOn: "answer" | "puback";
   readonly backoff: BackoffConfiguration;
   /**
    * The name of the queue's dead-letter channel, `<name>__dlq`, which receives the jobs that failed

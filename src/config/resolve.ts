@@ -326,6 +326,7 @@ function resolveChannel(block: Block): ChannelConfiguration {
         retentionPeriodMs: block.number("retention_period"),
         retentionBytes: block.number("retention_bytes"),
         maxBytes: block.number("max_bytes"),
+        upgradeQos: block.flag("upgrade_qos") === true,
         deadLetterOf: undefined,
       };
     case "latest":
@@ -343,6 +344,8 @@ function resolveChannel(block: Block): ChannelConfiguration {
         visibilityTimeoutMs: number(block, "visibility_timeout"),
         jobExpiresAfterMs: block.number("job_expires_after"),
         maxAttempts: number(block.block("retry"), "max_attempts"),
+        countLostConnections: block.block("retry").flag("count_lost_connections") === true,
+        doneOn: text(block, "done_on") === "puback" ? "puback" : "answer",
         backoff: backoff(block.block("retry")),
         deadLetter: block.name + DEAD_LETTER_SUFFIX,
       };
@@ -366,6 +369,7 @@ function deadLetters(queue: QueueChannelConfiguration, block: Block): AppendChan
     retentionPeriodMs: block.number("dlq_retention_period"),
     retentionBytes: block.number("dlq_retention_bytes"),
     maxBytes: undefined,
+    upgradeQos: false,
     deadLetterOf: queue.name,
   };
 }

@@ -190,7 +190,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
       case PacketType.Publish:
         return this.#requests!.publish(packet);
       case PacketType.Puback:
-        this.#session!.outbox.onPuback(packet.packetId);
+        this.#session!.outbox.onPuback(packet.packetId, packet.reasonCode >= 0x80);
         return true;
       case PacketType.Pubrec:
         this.#session!.outbox.onPubrec(packet.packetId, packet.reasonCode >= 0x80);

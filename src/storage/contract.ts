@@ -416,6 +416,8 @@ export interface Offer extends Lease {
   readonly message: Message;
   /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
+  /** True if the last worker that was sent the job left without an answer. */
+  readonly redelivered?: boolean;
 }
 
 /** A stored queue message with its delivery history, which is needed to build a dead letter. */
@@ -469,6 +471,12 @@ export interface QueueStore extends RecordStore {
    * job that has used all its delivery attempts is never chosen.
    */
   offer(now: number): Promise<Offer | undefined>;
+  /** Returns the monotonic time at which the next retry delay ends, or Infinity if no job waits. */
+  nextRetryAt(): number;
+  /** Sets the function that is called whenever a job returns to the queue. */
+  onAvailable(listener: () => void): void;
+  /** Passes in a job that has just been committed, so that `offer` need not read the job back. */
+  stored(offset: Offset, message: Message): void;
   /**
    * Records that a worker has received a job, which counts as one delivery attempt. Returns false
    * if that delivery (`lease`) has already ended.
@@ -485,6 +493,7 @@ export interface QueueStore extends RecordStore {
    *
    * @param options.spend true to count this delivery as an attempt, if it was not counted yet
    * @param options.gapFrom the start of the retry delay, in monotonic milliseconds
+   * @param options.redelivered true to mark the job's next offer as redelivered
    * @return one of:
    * - `available`: the job was requeued.
    * - `stale`: the delivery `lease` had already ended.
@@ -493,7 +502,12 @@ export interface QueueStore extends RecordStore {
    */
   release(
     lease: Lease,
-    options: { readonly spend: boolean; readonly at: Nanoseconds; readonly gapFrom: number },
+    options: {
+      readonly spend: boolean;
+      readonly at: Nanoseconds;
+      readonly gapFrom: number;
+      readonly redelivered?: boolean;
+    },
   ): Promise<"available" | "spent" | "stale">;
   /**
    * Returns up to `max` jobs with the most delivery attempts. Jobs with equal attempts are ordered

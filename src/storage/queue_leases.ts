@@ -14,6 +14,7 @@ import { ReturnedJobs } from "./returned_jobs.ts";
 import { Serial } from "../platform/serial.ts";
 import type { JobRows } from "./job_rows.ts";
 import { TurnoverMap } from "../platform/turnover_map.ts";
+import { FreshJobs } from "./fresh_jobs.ts";
 
 export type { JobRows };
 
@@ -130,6 +131,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
    * job would limit throughput.
    */
   #ahead: Ahead | undefined;
+  readonly #fresh = new FreshJobs();
+  #available: (() => void) | undefined;
 
   constructor(readonly rows: Rows) {
     this.channel = rows.channel;
@@ -161,6 +164,15 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     if (attempts > this.#maxAttempts) this.#scanFrom = 0;
     this.#maxAttempts = attempts;
   }
+  nextRetryAt(): number {
+    return this.#returned.nextReadyAt;
+  }
+  onAvailable(listener: () => void): void {
+    this.#available = listener;
+  }
+  stored(offset: Offset, message: Message): void {
+    this.#fresh.add(offset, message);
+  }
   held(clientId: string, packetId: number): Promise<Message | undefined> {
     return this.rows.held(clientId, packetId);
   }
@@ -184,7 +196,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     for (;;) {
       const returned = this.#returned.lowestReady(now);
       const known = this.#out.size - this.#leaving + this.#returned.size;
-      const everyJobIsKnown = this.rows.depth() <= known;
+      const everyJobIsKnown = this.rows.depth() <= known || this.#scanFrom >= this.rows.next();
       if (returned === undefined && everyJobIsKnown) return undefined;
       const below = returned !== undefined && returned.offset < this.#scanFrom;
       const read = below ? await this.#readAt(returned.offset, 1) : await this.#readOn();
@@ -217,7 +229,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   async #readAt(from: Offset, max: number): Promise<Ahead> {
     const ended = this.#watchEnds();
     try {
-      return { jobs: await this.rows.read(from, max, READ_BYTES), at: 0, from, ended };
+      const jobs = this.#fresh.take(from) ?? await this.rows.read(from, max, READ_BYTES);
+      return { jobs, at: 0, from, ended };
     } catch (error) {
       this.#reads.delete(ended);
       throw error;
@@ -265,11 +278,14 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     // examined.
     if (readFrom <= this.#scanFrom && this.#scanFrom <= offset) this.#scanFrom = offset + 1;
     if (this.#out.has(offset)) return undefined;
+    this.#fresh.touch(offset);
     const { attempts } = job;
+    let redelivered = false;
     if (this.#returned.has(offset)) {
       const ready = this.#returned.lowestReady(now);
       if (ready === undefined || ready.offset !== offset) return undefined;
       this.#returned.remove(offset);
+      redelivered = ready.redelivered === true;
     }
     if (attempts >= this.#maxAttempts) return undefined;
     const epoch = ++this.#epoch;
@@ -280,7 +296,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       countedAt: 0n,
       writing: undefined,
     });
-    return { offset, epoch, message: job.message, attempt: attempts + 1 };
+    const offer = { offset, epoch, message: job.message, attempt: attempts + 1 };
+    return redelivered ? { ...offer, redelivered } : offer;
   }
 
   async lease(lease: Lease, at: Nanoseconds): Promise<boolean> {
@@ -327,7 +344,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
    */
   async release(
     lease: Lease,
-    options: { readonly spend: boolean; readonly at: Nanoseconds; readonly gapFrom: number },
+    options: Parameters<QueueStore["release"]>[1],
   ): Promise<"available" | "spent" | "stale"> {
     let out = this.#current(lease);
     while (out?.writing !== undefined) {
@@ -347,7 +364,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     const { offset } = lease;
     const giveBack = () => {
       this.#end(offset);
-      this.#giveBack(offset, options.gapFrom + this.#gap(attempts));
+      this.#giveBack(offset, options.gapFrom + this.#gap(attempts), options.redelivered);
     };
     if (!counts) giveBack();
     else {
@@ -455,7 +472,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
         if (!nobodys) return;
         // A scan may have skipped the job during the failed write, so make it visible again.
         this.#forget(offset);
-        if (returned !== undefined) this.#giveBack(offset, returned.readyAt);
+        if (returned !== undefined) this.#giveBack(offset, returned.readyAt, returned.redelivered);
       },
     );
   }
@@ -505,17 +522,20 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
 
   #end(offset: Offset): void {
     this.#out.delete(offset);
+    this.#fresh.touch(offset);
     for (const ended of this.#reads) ended.add(offset);
   }
 
   #forget(offset: Offset): void {
     this.#end(offset);
     if (offset < this.#scanFrom) this.#scanFrom = offset;
+    this.#available?.();
   }
 
-  #giveBack(offset: Offset, readyAt: number): void {
-    const givenUp = this.#returned.add({ offset, readyAt });
+  #giveBack(offset: Offset, readyAt: number, redelivered: boolean | undefined): void {
+    const givenUp = this.#returned.add({ offset, readyAt, redelivered });
     if (givenUp !== undefined) this.#forget(givenUp.offset);
+    this.#available?.();
   }
 
   /** Returns the retry delay in milliseconds after `attempts` delivery attempts. */

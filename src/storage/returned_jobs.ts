@@ -12,6 +12,8 @@ export interface ReturnedJob {
   readonly offset: Offset;
   /** The earliest time at which the job may be delivered again, in monotonic milliseconds. */
   readonly readyAt: number;
+  /** True if the last worker that was sent the job left without an answer. */
+  readonly redelivered?: boolean;
 }
 
 interface ReturnedJobSlot extends ReturnedJob {
@@ -36,6 +38,11 @@ export class ReturnedJobs {
 
   get size(): number {
     return this.#byOffset.size;
+  }
+
+  /** The earliest time at which one of the jobs may be delivered. It is Infinity without jobs. */
+  get nextReadyAt(): number {
+    return (this.#ready[0] ?? this.#waiting[0])?.readyAt ?? Infinity;
   }
 
   has(offset: Offset): boolean {

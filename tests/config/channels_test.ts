@@ -144,6 +144,7 @@ Deno.test("02b 3.6 an append channel has these keys and defaults", () => {
     retentionPeriodMs: undefined,
     retentionBytes: undefined,
     maxBytes: undefined,
+    upgradeQos: false,
     deadLetterOf: undefined,
   });
   assert.deepEqual(full, {
@@ -157,6 +158,7 @@ Deno.test("02b 3.6 an append channel has these keys and defaults", () => {
     retentionPeriodMs: 7 * 86_400_000,
     retentionBytes: 1024 ** 3,
     maxBytes: 2 * 1024 ** 3,
+    upgradeQos: false,
     deadLetterOf: undefined,
   });
 });
@@ -192,6 +194,8 @@ Deno.test("02a 9 a queue brings its dead-letter channel, on its provider, under 
     jobExpiresAfterMs: 21_600_000,
     maxAttempts: 1,
     backoff: { kind: "exponential", baseMs: 2_000 },
+    countLostConnections: false,
+    doneOn: "answer",
     deadLetter: "welds__dlq",
   });
   assert.deepEqual(deadLetters, {
@@ -205,6 +209,7 @@ Deno.test("02a 9 a queue brings its dead-letter channel, on its provider, under 
     retentionPeriodMs: 30 * 86_400_000,
     retentionBytes: 1024 ** 3,
     maxBytes: undefined,
+    upgradeQos: false,
     deadLetterOf: "welds",
   });
   assert.deepEqual(more, []);

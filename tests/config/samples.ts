@@ -10,6 +10,8 @@ interface Tree extends Map<string, Tree | readonly Tree[] | string> {}
 const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "broker.storage.providers.*.publish_commit_interval": { publish_commit_max_records: "2" },
   "broker.storage.providers.*.publish_commit_max_records": { publish_commit_interval: "2ms" },
+  "broker.share.max_attempts": { dead_letter_channel: "failed" },
+  "broker.share.dead_letter_channel": { max_attempts: "1" },
   "channels.*.retry.backoff": { backoff_base: "1s" },
   "channels.*.retry.backoff_base": { backoff: "linear" },
   "bridges.*.password_file": { user: "u" },
@@ -127,6 +129,9 @@ export function documentWith(
     tree.set(last, text);
     if (last === "direction" && ["in", "out"].includes(text)) tree.set("topic", "sample/$#");
     for (const [name, value] of Object.entries(beside)) tree.set(name, value);
+  }
+  if (/^broker\.share\.(max_attempts|dead_letter_channel)$/.test(key.path)) {
+    root.set("channels", "{failed: {type: append}, narrow: {type: append, filter: a/+}}");
   }
   return write(root, 0);
 }

@@ -3,6 +3,7 @@ import type { ChannelLink } from "./link.ts";
 import { Reply } from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
 import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
+import { blameOldestJob } from "../queues/job_queue.ts";
 
 /** The open channels of one connection, by number. */
 export class AmqpChannels {
@@ -89,6 +90,12 @@ export class AmqpChannels {
   end(): void {
     for (const channel of this.#open.values()) channel.end();
     this.link.host.removeQueuesOf(this.link);
+  }
+
+  /** Ends the channels that are still open because the connection was lost without a close. */
+  lost(): void {
+    blameOldestJob([...this.#open.values()].flatMap(({ deliveries }) => deliveries.unsettled()));
+    this.end();
   }
 
   /** Forgets all channels after the connection has closed. */

@@ -291,6 +291,11 @@ export class Deliveries {
     return tags;
   }
 
+  /** Lists the messages that the client has neither acknowledged nor rejected. */
+  unsettled(): QueueItem[] {
+    return this.#upTo(Infinity).map((tag) => this.item(tag));
+  }
+
   item(tag: number): QueueItem {
     return this.#unacked.get(tag)!.item;
   }

@@ -211,6 +211,11 @@ export class Publishes implements AmqpPublisher {
       transaction.end(false);
       return denied;
     }
+    const lapsed = transaction.pinJobs();
+    if (lapsed !== undefined) {
+      transaction.end(false);
+      return lapsed;
+    }
     const publications = publishes.map(({ accepted }) => publishing.place(accepted));
     let refusal = publications.map(routingRefusal).find((each) => each !== undefined);
     if (refusal === undefined) {

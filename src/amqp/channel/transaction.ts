@@ -10,6 +10,7 @@ import { memory, type Reservation } from "../../platform/memory/account.ts";
 import { AMQP_UNFINISHED, NO_AMQP_MEMORY } from "../memory_use.ts";
 import { memoryToStore } from "../../broker/memory_use.ts";
 import type { Provider } from "../../storage/contract.ts";
+import type { LeasedJob } from "../../broker/channels/held_jobs.ts";
 
 /** The estimated memory overhead of an uncommitted publish, in bytes. */
 const PUBLISH_BYTES = 512;
@@ -27,6 +28,7 @@ export class Transaction {
   publishes: { readonly accepted: AcceptedPublish; readonly mandatory: boolean }[] = [];
   #verdicts: { readonly tags: readonly number[]; readonly verdict: Settlement }[] = [];
   #bytes = 0;
+  readonly #pinned: LeasedJob[] = [];
 
   /**
    * @param partial the connection's memory limit for partly received messages. Uncommitted
@@ -72,6 +74,29 @@ export class Transaction {
   }
 
   /**
+   * Stops the visibility timeouts of the jobs that this transaction has acknowledged, until the
+   * transaction ends. Returns a refusal if such a job has timed out already.
+   */
+  pinJobs(): AmqpRefusal | undefined {
+    for (
+      const tag of this.#verdicts.flatMap(({ tags, verdict }) => verdict === "ack" ? tags : [])
+    ) {
+      const { lease } = this.deliveries.item(tag);
+      if (lease === undefined) continue;
+      if (!lease.channel.isCurrent(lease.job)) {
+        return refuse(
+          Reply.PreconditionFailed,
+          `the job with delivery tag ${tag} has passed the visibility_timeout of queue ` +
+            `'${lease.channel.name}'; the transaction is rolled back`,
+        );
+      }
+      lease.job.pinned = true;
+      this.#pinned.push(lease.job);
+    }
+    return undefined;
+  }
+
+  /**
    * Returns the storage operations that delete the messages which this transaction has
    * acknowledged. They are committed atomically with the transaction's publishes.
    */
@@ -89,6 +114,7 @@ export class Transaction {
    * otherwise. A new transaction then begins.
    */
   end(committed: boolean): void {
+    for (const job of this.#pinned.splice(0)) job.pinned = false;
     for (const { tags, verdict } of this.#verdicts) {
       if (committed) this.deliveries.settle(tags, verdict);
       else this.deliveries.promise(tags, false);

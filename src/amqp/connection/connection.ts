@@ -470,7 +470,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   /** Releases the connection's channels and unsent deliveries after reading has ended. */
   #finish(): void {
     this.#closing.end();
-    this.channels.end();
+    this.channels.lost();
     this.channels.clear();
     this.outbound.giveBackUnwritten();
     this.host.counters.connections--;

@@ -13,6 +13,7 @@ import { takenOutsideAmqp } from "./destinations.ts";
 import { isTopic, topicOf } from "./names.ts";
 import { mqttProperties } from "./properties.ts";
 import { Replies } from "./replies.ts";
+import { encodeJobProperties } from "./job_properties.ts";
 
 /**
  * Forwards these AMQP publishes to the MQTT side of the broker:
@@ -105,12 +106,17 @@ export class ToMqtt implements Elsewhere {
     }
     const cause = this.#tooLarge(message) ? "too_large" : this.#skipCause(topic);
     if (cause !== undefined) return host.counters.skippedToMqtt.add(cause);
+    const properties = mqttProperties(message, this.limits, this.#leftOut);
+    const route = host.jobQueues.size > 0 ? publisher.destinations.routes.route(topic) : undefined;
     const request = {
       topic,
       payload: bodyOf(message),
       qos: notes.persistent || message.exchange === DEFAULT_EXCHANGE ? 1 : 0,
       retain: false,
-      properties: mqttProperties(message, this.limits, this.#leftOut),
+      properties,
+      amqpProperties: route?.kind === "channel" && route.channel.kind === "queue"
+        ? encodeJobProperties(message, properties.userProperties?.length ?? 0)
+        : undefined,
     } as const;
     const rules = host.permissions.rulesOf(user);
     publication.takenElsewhere = this.#isTaken(topic);

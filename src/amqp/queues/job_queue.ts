@@ -1,8 +1,9 @@
 import type { QueueChannel } from "../../broker/channels/queue.ts";
-import type { LeasedJob, Worker, WorkerState } from "../../broker/channels/queue_worker.ts";
-import type { Offer } from "../../storage/contract.ts";
+import type { Worker, WorkerState } from "../../broker/channels/queue_worker.ts";
+import { HeldJobs, type LeasedJob } from "../../broker/channels/held_jobs.ts";
+import { withoutAmqpProperties } from "../../broker/channels/queue_delivery.ts";
+import { restoreJobProperties } from "../crossing/job_properties.ts";
 import { utf8Length } from "../../storage/record.ts";
-import type { AmqpMessage } from "../message.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { AmqpCounters } from "../counters.ts";
 import { keyOf } from "../crossing/names.ts";
@@ -14,60 +15,33 @@ import { encodeText } from "../wire/text.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 
 /**
- * A job that has been delivered to an AMQP client from one of the broker's job queues (`queue`
- * channels).
+ * Represents an AMQP consumer as a worker of a job queue. Without a consumer, the worker takes a
+ * single job for a basic.get.
  */
-class JobItem implements QueueItem {
-  readonly durable = true;
-  /**
-   * The lease that reserves this job for its consumer. The lease ends when the consumer
-   * acknowledges or rejects the job, or when it times out.
-   */
-  held: LeasedJob | undefined;
-
-  constructor(
-    readonly source: JobQueue,
-    readonly message: AmqpMessage,
-    readonly redelivered: boolean,
-  ) {}
-}
-
-/**
- * Represents an AMQP consumer as a worker of a job queue. A worker can hold only one job at a time,
- * but an AMQP consumer can have several unacknowledged jobs. The consumer therefore gets one
- * `WorkerSlot` for each job.
- */
-class WorkerSlot implements Worker {
+class AmqpWorker implements Worker {
   readonly acknowledges = false;
+  /** Always false, because the AMQP channel applies the prefetch limit through `hasRoom`. */
+  readonly full = false;
   state: WorkerState = "away";
   subscribed = true;
   needed = 0;
-  #held: LeasedJob | undefined;
 
   constructor(
     private readonly queue: JobQueue,
-    readonly taker: QueueConsumer,
+    readonly jobs: HeldJobs,
+    private readonly taker: QueueConsumer | undefined,
   ) {}
 
-  get held(): LeasedJob | undefined {
-    return this.#held;
-  }
-
-  set held(held: LeasedJob | undefined) {
-    this.#held = held;
-    this.queue.slotChanged(this);
-  }
-
   get holder(): string {
-    return this.taker.user === "" ? "amqp" : `amqp:${this.taker.user}`;
+    return this.taker?.user ? `amqp:${this.taker.user}` : "amqp";
   }
 
   get live(): boolean {
-    return this.subscribed;
+    return this.subscribed && this.taker !== undefined;
   }
 
   get hasRoom(): boolean {
-    return this.taker.hasCapacity;
+    return this.taker?.hasCapacity === true;
   }
 
   /**
@@ -78,11 +52,8 @@ class WorkerSlot implements Worker {
     return true;
   }
 
-  send(offer: Offer): boolean {
-    const item = this.queue.item(offer);
-    item.held = this.held;
-    this.taker.deliver(item);
-    this.queue.delivered(this.taker);
+  send(job: LeasedJob): boolean {
+    this.taker!.deliver(this.queue.item(job));
     return true;
   }
 
@@ -93,34 +64,17 @@ class WorkerSlot implements Worker {
   waitForRoom(): void {}
 }
 
-/** Creates a temporary job queue worker, which takes a single job for an AMQP basic.get. */
-function visitor(holder: string): Worker {
-  return {
-    acknowledges: false,
-    state: "away",
-    subscribed: false,
-    held: undefined,
-    needed: 0,
-    holder,
-    live: false,
-    hasRoom: true,
-    fits: () => true,
-    send: () => false,
-    waitForRoom: () => {},
-  };
-}
-
 /**
- * The worker slots of one AMQP consumer of a job queue. A slot holds at most one job, so a consumer
- * with several unacknowledged jobs has several slots.
+ * Marks the oldest job among the unacknowledged deliveries of a lost connection as the cause of the
+ * loss. Call it before the deliveries are requeued.
  */
-interface Slots {
-  /**
-   * The consumer's idle worker slots. A slot holds one job at a time. The set has at most one slot,
-   * because that is enough to receive the next job.
-   */
-  readonly free: Set<WorkerSlot>;
-  readonly busy: Set<WorkerSlot>;
+export function blameOldestJob(items: Iterable<QueueItem>): void {
+  let oldest: QueueItem["lease"];
+  for (const { lease } of items) {
+    if (lease === undefined || !lease.channel.isCurrent(lease.job)) continue;
+    if (oldest === undefined || lease.job.sequence < oldest.job.sequence) oldest = lease;
+  }
+  oldest?.channel.blame(oldest.job);
 }
 
 /**
@@ -134,7 +88,7 @@ export class JobQueue implements ConsumerSource {
   readonly heldExclusively = false;
   readonly deleted = false;
   readonly shared: AmqpRefusal;
-  readonly #slots = new Map<QueueConsumer, Slots>();
+  readonly #workers = new Map<QueueConsumer, AmqpWorker>();
 
   constructor(
     private readonly channel: QueueChannel,
@@ -161,7 +115,7 @@ export class JobQueue implements ConsumerSource {
   }
 
   get consumerCount(): number {
-    return this.#slots.size + this.channel.workers;
+    return this.#workers.size + this.channel.workers;
   }
 
   get settling(): Promise<void> | undefined {
@@ -173,21 +127,22 @@ export class JobQueue implements ConsumerSource {
   }
 
   get takers(): readonly QueueConsumer[] {
-    return [...this.#slots.keys()];
+    return [...this.#workers.keys()];
   }
 
   // ---------------------------------------------------------------------------------------- consumers
 
   join(taker: QueueConsumer): void {
-    this.#slots.set(taker, { free: new Set(), busy: new Set() });
-    this.#haveFreeSlot(taker);
+    const worker = new AmqpWorker(this, new HeldJobs(this.channel.terms), taker);
+    this.#workers.set(taker, worker);
+    this.channel.enter(worker);
   }
 
   leave(taker: QueueConsumer): void {
-    const slots = this.#slots.get(taker);
-    if (slots === undefined) return;
-    this.#slots.delete(taker);
-    for (const slot of [...slots.free, ...slots.busy]) this.channel.exit(slot);
+    const worker = this.#workers.get(taker);
+    if (worker === undefined) return;
+    this.#workers.delete(taker);
+    this.channel.exit(worker);
   }
 
   wake(): void {
@@ -196,53 +151,13 @@ export class JobQueue implements ConsumerSource {
 
   /** Offers jobs to consumers that may have regained capacity. */
   pump(): void {
-    for (const [taker, { free }] of this.#slots) {
-      for (const slot of free) this.channel.roomMade(slot);
-      this.#haveFreeSlot(taker);
-    }
-  }
-
-  /**
-   * Updates a consumer's lists of busy and free slots after `slot` received or released a job. Each
-   * slot holds one of the consumer's unacknowledged jobs. @internal
-   */
-  slotChanged(slot: WorkerSlot): void {
-    const slots = this.#slots.get(slot.taker);
-    if (slots === undefined) return;
-    if (slot.held !== undefined) {
-      slots.free.delete(slot);
-      slots.busy.add(slot);
-      return;
-    }
-    slots.busy.delete(slot);
-    // The slot that has just become free replaces the other free slots.
-    for (const other of slots.free) this.channel.exit(other);
-    slots.free.clear();
-    slots.free.add(slot);
-  }
-
-  /**
-   * Called after a job was delivered to a consumer. If the consumer has capacity left, it is
-   * registered as waiting for one more job. @internal
-   */
-  delivered(taker: QueueConsumer): void {
-    this.#haveFreeSlot(taker);
-  }
-
-  #haveFreeSlot(taker: QueueConsumer): void {
-    const slots = this.#slots.get(taker);
-    if (slots === undefined || slots.free.size > 0 || !taker.hasCapacity) return;
-    const slot = new WorkerSlot(this, taker);
-    slots.free.add(slot);
-    this.channel.enter(slot);
+    for (const worker of this.#workers.values()) this.channel.roomMade(worker);
   }
 
   async take(): Promise<QueueItem | undefined> {
-    const held = await this.channel.lend(visitor("amqp"));
-    if (held === undefined) return undefined;
-    const item = this.item(held.offer);
-    item.held = held;
-    return item;
+    const { channel } = this;
+    const job = await channel.lend(new AmqpWorker(this, new HeldJobs(channel.terms), undefined));
+    return job && this.item(job);
   }
 
   // ----------------------------------------------------------------------------------------- settling
@@ -259,7 +174,7 @@ export class JobQueue implements ConsumerSource {
    * Puts delivered jobs back into the queue.
    * @param failed true if the consumer sent a nack or reject, and false if it disconnected. A nack
    *   or reject counts as a failed attempt if the setting `requeueCountsAttempt` is on. A
-   *   disconnect does not count, because the consumer may never have started the job.
+   *   disconnect counts only for the job that `blameOldestJob` has marked.
    */
   requeue(items: readonly QueueItem[], failed = false): void {
     const counts = failed && this.host.settings.requeueCountsAttempt;
@@ -267,10 +182,9 @@ export class JobQueue implements ConsumerSource {
   }
 
   #settle(item: QueueItem, verdict: "ack" | "return" | "untouched"): void {
-    const { held } = item as JobItem;
     // After its visibility timeout the job may belong to another worker, and this call has no
     // effect.
-    if (held !== undefined) void this.channel.settle(held, verdict);
+    void this.channel.settle(item.lease!.job, verdict);
   }
 
   // --------------------------------------------------------------------------------- jobs as messages
@@ -279,7 +193,9 @@ export class JobQueue implements ConsumerSource {
    * Converts a job to an AMQP message. The topic becomes the routing key. The job's topic, offset
    * and attempt number are also added as headers. @internal
    */
-  item({ message, offset, attempt }: Offer): JobItem {
+  item(job: LeasedJob): QueueItem {
+    const { offset, attempt, redelivered } = job.offer;
+    const message = withoutAmqpProperties(job.offer.message);
     const { topic, messageId, payload } = message;
     const headers = new Map([
       ["saguin-topic", textField(topic)],
@@ -300,9 +216,16 @@ export class JobQueue implements ConsumerSource {
       const requester = { name: message.clientId, reads: undefined };
       this.host.responseTopics.remember(responseTopic!, requester, properties.correlation_id);
     }
+    restoreJobProperties(job.offer.message, properties, headers);
     const address = utf8Length(topic) <= LONGEST_SHORT_STRING
       ? { exchange: "amq.topic", routingKey: keyOf(topic) }
       : { exchange: "", routingKey: this.name };
-    return new JobItem(this, composeMessage(address, properties, payload), attempt > 1);
+    return {
+      source: this,
+      message: composeMessage(address, properties, payload),
+      redelivered: attempt > 1 || redelivered === true,
+      durable: true,
+      lease: { job, channel: this.channel },
+    };
   }
 }

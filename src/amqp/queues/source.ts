@@ -1,6 +1,8 @@
 import type { AmqpMessage } from "../message.ts";
 import type { AmqpRefusal } from "../reply.ts";
 import type { QueuePolicy } from "./arguments.ts";
+import type { LeasedJob } from "../../broker/channels/held_jobs.ts";
+import type { QueueChannel } from "../../broker/channels/queue.ts";
 
 /**
  * A queue that AMQP clients can consume from. It is an ordinary AMQP queue or one of the broker's
@@ -74,6 +76,8 @@ export interface QueueItem {
   readonly deliveryCount?: number;
   /** True if the message is saved in storage, so that an acknowledgement must delete it there. */
   readonly durable: boolean;
+  /** The lease of a job from a queue channel. Messages of ordinary AMQP queues have none. */
+  readonly lease?: { readonly job: LeasedJob; readonly channel: QueueChannel };
 }
 
 /** The parts of a consumer that a queue uses. */

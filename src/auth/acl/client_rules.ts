@@ -9,8 +9,8 @@ import type { PublishRates } from "../publish_rates.ts";
 import { CHANNEL_VERBS, type Feature, type Verb } from "./document.ts";
 import type { Grants, WithheldRule } from "./grants.ts";
 import { splitAtDots, type WholeLevels } from "./key_patterns.ts";
+import { QUEUE_FORM, queueNameIn } from "../../topics/queue_filter.ts";
 
-const QUEUE_FORM = "$saguin/queue/";
 const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
 
 /**
@@ -212,7 +212,7 @@ export class GrantedRules implements ClientRules {
 
   maySubscribe(filter: string): boolean {
     const { grants } = this;
-    if (filter.startsWith(QUEUE_FORM)) return this.mayConsume(filter.slice(QUEUE_FORM.length));
+    if (filter.startsWith(QUEUE_FORM)) return this.mayConsume(queueNameIn(filter));
     const reply = SEEK_REPLY.exec(filter);
     if (reply !== null) return this.maySeek(reply[1]);
     if (this.narrows) return true;

@@ -239,9 +239,27 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   // ------------------------------------------------------------------------------ acknowledgements
 
   acknowledged(entry: WindowEntry): void {
-    const { packetId, offset } = entry;
-    const out = this.#out.get(packetId);
+    const out = this.#out.get(entry.packetId);
     if (out === undefined) return;
+    this.#remove(entry);
+    if (out.group === undefined) this.broadcastLog.settle(entry.offset);
+    else out.group.finished(entry.offset);
+  }
+
+  /**
+   * Removes an unacknowledged delivery from the session, so that its shared subscription can send
+   * it to another member. Returns false if the delivery is no longer in flight.
+   */
+  surrender(entry: WindowEntry): boolean {
+    if (this.#out.get(entry.packetId)?.entry !== entry || this.session.lifetime.frozen) {
+      return false;
+    }
+    this.session.outbox.window.remove(entry);
+    this.#remove(entry);
+    return true;
+  }
+
+  #remove({ packetId, offset }: WindowEntry): void {
     this.#out.delete(packetId);
     this.#changes.acknowledged++;
     if (this.kept) {
@@ -250,8 +268,6 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
       this.#touch();
     }
     if (this.#wanted) this.#flushSoon();
-    if (out.group === undefined) this.broadcastLog.settle(offset);
-    else out.group.finished(offset);
   }
 
   /**

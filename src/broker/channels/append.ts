@@ -3,6 +3,7 @@ import {
   type Message,
   NO_HEADERS,
   type Offset,
+  type QoS,
   recordSize,
   type StoredRecord,
 } from "../../storage/record.ts";
@@ -18,6 +19,7 @@ import { Tail, TAIL_RECORDS } from "../tail.ts";
 import type { Passing } from "../losses.ts";
 import type { Standing } from "./acknowledged.ts";
 import { PositionRounds } from "./position_rounds.ts";
+import { ageOf, fromMilliseconds } from "../../platform/clock.ts";
 
 /**
  * A callback that receives each new record of a channel. The argument is undefined if the callback
@@ -25,8 +27,13 @@ import { PositionRounds } from "./position_rounds.ts";
  */
 export type Watcher = (record: StoredRecord | undefined) => void;
 
+/** A record counts as part of a backlog if it has at least this many newer records or this age. */
+const BACKLOG_RECORDS = 100;
+const BACKLOG_AGE = fromMilliseconds(1_000);
+
 export interface AppendPolicy {
   readonly start: "floor" | "tail";
+  readonly upgradeQos?: boolean;
   readonly retentionPeriodMs?: number;
   readonly retentionBytes?: number;
 }
@@ -65,6 +72,8 @@ export class AppendChannel {
    */
   #floor: Offset = 0;
   #end: Offset;
+  /** True once the log has suggested `upgrade_qos` for this channel. */
+  #upgradeSuggested = false;
   /**
    * The offset of the newest record that had a subscriber or another reader when it arrived. It is
    * used to notice that nobody needs the cache of recent records, which is then cleared.
@@ -194,6 +203,29 @@ export class AppendChannel {
     this.#floor = floor;
     for (const consumer of this.#consumers.values()) consumer.trimmed(floor);
     for (const trimmed of this.#watchers.values()) trimmed?.(floor);
+  }
+
+  /** Returns the QoS at which a subscription with the QoS `granted` receives `message`. */
+  qosFor(granted: QoS, message: Message): QoS {
+    return this.policy.upgradeQos || granted < message.qos ? granted : message.qos;
+  }
+
+  /**
+   * Notes that a record was sent at QoS 0 although the subscription has a higher QoS. If the record
+   * was part of a backlog, the log suggests `upgrade_qos`, once for the channel.
+   */
+  downgraded({ offset, message }: StoredRecord, reader: string): void {
+    if (this.#upgradeSuggested || offset + 1 >= this.#end) return;
+    const { clock, log } = this.context;
+    const recent = this.#end - offset <= BACKLOG_RECORDS &&
+      ageOf(message.timestamp, clock.wall()) < BACKLOG_AGE;
+    if (recent) return;
+    this.#upgradeSuggested = true;
+    log.warn("stored QoS 0 records are sent without acknowledgement; a reader's crash loses them", {
+      channel: this.name,
+      reader,
+      remedy: `channels.${this.name}.upgrade_qos: true`,
+    });
   }
 
   /**

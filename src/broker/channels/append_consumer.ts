@@ -22,6 +22,8 @@ import { sendUnstored } from "./unstored.ts";
  */
 interface ConsumedChannel extends ReadChannel {
   readonly name: string;
+  qosFor(granted: 0 | 1 | 2, message: Message): 0 | 1 | 2;
+  downgraded(record: StoredRecord, reader: string): void;
   delivery(record: StoredRecord, grant: SubscriptionGrant, qos: 0 | 1 | 2, level: 4 | 5): Delivery;
   passed(session: Session, kind: "consumer", position: Offset, floor: Offset): void;
 }
@@ -323,11 +325,12 @@ export class AppendConsumer implements DeliverySource {
       return true;
     }
     if (!this.session.mayRead(record.message.topic, this.channel.name)) return this.#stopAt(record);
-    const qos = Math.min(grant.qos, record.message.qos) as 0 | 1 | 2;
+    const qos = this.channel.qosFor(grant.qos, record.message);
     if (qos === 0 && this.#open.storing) return this.#park();
     if (qos === 0 ? !this.session.outbox.resent() : !this.session.outbox.fits(bytes)) return false;
     const delivery = this.channel.delivery(record, grant, qos, this.session.outbox.level);
     if (qos === 0) {
+      if (grant.qos > 0) this.channel.downgraded(record, this.session.clientId);
       if (!this.session.outbox.sendUnacknowledged(delivery)) {
         return this.#tooLarge(record);
       }

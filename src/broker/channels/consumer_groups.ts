@@ -15,6 +15,7 @@ import type { Channel } from "./channel.ts";
 import type { HandedByGroup } from "./group_handovers.ts";
 import { GroupReader } from "./group_reader.ts";
 import { saveTo } from "./stored_position.ts";
+import type { AttemptLimit } from "./group_attempts.ts";
 
 /**
  * The maximum number of empty consumer groups whose read positions are kept. The limit is needed
@@ -90,10 +91,19 @@ export class ConsumerGroups {
     if (this.#of(name).some((reader) => reader.channel === channel)) return;
     const group = this.shares.make(name);
     const several = this.routes.touched(group.filter).filter(({ kind }) => kind !== "queue");
-    const options = { ...this.configuration, several: several.length > 1 };
+    const options = { ...this.configuration, several: several.length > 1, limit: this.#limit() };
     const reader = new GroupReader(group, channel, standing, options, this.context);
     this.#readers.set(name, [...this.#of(name), reader]);
     group.membersChanged = () => this.#membersChanged(name);
+  }
+
+  /** Returns the configured limit of attempts with its dead-letter channel, if there is one. */
+  #limit(): AttemptLimit | undefined {
+    const { maxAttempts, deadLetterChannel } = this.configuration;
+    if (maxAttempts === undefined || deadLetterChannel === undefined) return undefined;
+    const placement = this.routes.placement(deadLetterChannel);
+    if (placement?.channel.kind !== "append") throw new TypeError("the channel was not checked");
+    return { maxAttempts, into: placement.channel, prefix: placement.filters[0].slice(0, -1) };
   }
 
   /**

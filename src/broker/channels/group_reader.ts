@@ -2,7 +2,7 @@ import type { ShareConfiguration } from "../../config/configuration.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import { groupReader } from "../../storage/readers.ts";
-import { type Offset, type QoS, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "../session/link.ts";
@@ -19,6 +19,7 @@ import { type GroupLane, Lanes, type OpenRecord } from "./group_lanes.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { logAndWait } from "../../platform/retry.ts";
+import { type AttemptLimit, GroupAttempts, storeDeadRecord } from "./group_attempts.ts";
 
 /**
  * The maximum number of records that a consumer group reads ahead into memory. Reading ahead lets
@@ -38,6 +39,7 @@ const UNWRITTEN_RECORDS = 2_048;
 export interface GroupReaderOptions extends ShareConfiguration {
   /** True if the consumer group's topic filter matches topics of more than one channel. */
   readonly several: boolean;
+  readonly limit: AttemptLimit | undefined;
 }
 
 /** How far a consumer group (a shared subscription) is behind the newest record of one channel. */
@@ -77,6 +79,7 @@ export class GroupReader implements Feed, WindowSource {
   readonly #open = new TurnoverMap<Offset, OpenRecord>();
   #lanes = new Lanes();
   #acknowledged: Acknowledged;
+  #attempts: GroupAttempts;
   /**
    * A counter that increases whenever the group's read position is reset, for example by a seek
    * request. Each delivery remembers the current value. An acknowledgement is ignored if its
@@ -126,6 +129,7 @@ export class GroupReader implements Feed, WindowSource {
       (position, floor) => this.#passed(position, floor),
     );
     this.#acknowledged = new Acknowledged(stored);
+    this.#attempts = new GroupAttempts(options.limit?.maxAttempts);
     this.position = new StoredPosition({
       label: `${group.name} on ${channel.name}`,
       stored,
@@ -220,6 +224,7 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   #passed(position: Offset, floor: Offset): void {
+    this.#attempts.passed(floor);
     this.channel.passed(groupReader(this.group.name), "group", position, floor);
     this.context.log.warn("retention removed records a group had not been sent", {
       channel: this.channel.name,
@@ -304,7 +309,8 @@ export class GroupReader implements Feed, WindowSource {
       member.takes(this.#delivery(member, record));
     const member = members.choose(lane.slice, suits, ({ session, qos }) => {
       if (members.ordered && lane.out > 0 && lane.holder !== session) return false;
-      const sentAt = Math.min(qos, message.qos);
+      if (!this.#attempts.admits(session)) return false;
+      const sentAt = this.channel.qosFor(qos, message);
       if (sentAt < 2 && this.#handovers?.isStoring(session)) return false;
       return sentAt === 0 ? session.outbox.resent() : session.outbox.fits(bytes);
     });
@@ -313,12 +319,16 @@ export class GroupReader implements Feed, WindowSource {
     const delivery = this.#delivery(member, record);
     this.context.counters.delivered++;
     if (delivery.qos === 0) {
+      if (member.qos > 0) this.channel.downgraded(record, this.group.name);
       outbox.sendUnacknowledged(delivery);
       this.#done(offset);
       return true;
     }
     if (delivery.qos === 2) this.#useHandovers().send(member.session, open, delivery);
-    else outbox.send(this, offset, this.#epoch, delivery, bytes);
+    else {
+      outbox.send(this, offset, this.#epoch, delivery, bytes);
+      this.#attempts.sent(offset, member.session);
+    }
     lane.holder = member.session;
     lane.out++;
     return true;
@@ -361,8 +371,11 @@ export class GroupReader implements Feed, WindowSource {
   #delivery({ qos, subscription, identifiers, session }: Member, record: StoredRecord): Delivery {
     const { retainAsPublished } = subscription;
     const grant = { qos, retainAsPublished, identifiers, several: this.options.several };
-    const sentAt = Math.min(qos, record.message.qos) as QoS;
-    return this.channel.delivery(record, grant, sentAt, session.outbox.level);
+    const sentAt = this.channel.qosFor(qos, record.message);
+    const delivery = this.channel.delivery(record, grant, sentAt, session.outbox.level);
+    const attempt = this.#attempts.next(record.offset);
+    if (attempt === 1) return delivery;
+    return { ...delivery, labels: [...delivery.labels, ["saguin-attempt", String(attempt)]] };
   }
 
   /**
@@ -438,6 +451,7 @@ export class GroupReader implements Feed, WindowSource {
 
   #done(offset: Offset): void {
     this.#open.delete(offset);
+    this.#attempts.finished(offset);
     this.#acknowledged.note(offset);
     const { position } = this;
     position.touch();
@@ -446,20 +460,36 @@ export class GroupReader implements Feed, WindowSource {
     }
   }
 
-  #giveBack(entry: WindowEntry): void {
-    const open = this.#leaves(entry);
+  #giveBack(entry: WindowEntry, lost: boolean): void {
+    const open = entry.epoch === this.#epoch ? this.#open.get(entry.offset) : undefined;
     if (open === undefined) return;
+    if (this.#attempts.returned(entry.offset, lost)) return void this.#deadLetter(open);
+    this.#leavesLane(open.lane);
     this.#lanes.add(open, true);
     this.group.pumpSoon();
   }
 
-  takesBack(entry: WindowEntry): boolean {
-    this.#giveBack(entry);
+  /** Stores a record that has no attempts left as a dead letter, and then moves the group past it. */
+  async #deadLetter({ record, lane }: OpenRecord): Promise<void> {
+    const { channel, group } = this;
+    const epoch = this.#epoch;
+    const wanted = () => epoch === this.#epoch && this.#state !== "closed";
+    const attempts = this.#attempts.next(record.offset) - 1;
+    const failed = { record, channel, group: group.name, attempts, wanted };
+    await storeDeadRecord(failed, this.options.limit!, this.context);
+    if (!wanted()) return;
+    this.#leavesLane(lane);
+    this.#done(record.offset);
+    group.pumpSoon();
+  }
+
+  takesBack(entry: WindowEntry, lost = false): boolean {
+    this.#giveBack(entry, lost);
     return true;
   }
 
   sessionEnded(entry: WindowEntry): void {
-    this.#giveBack(entry);
+    this.#giveBack(entry, false);
   }
 
   received(_entry: WindowEntry, proceed: () => void): void {
@@ -483,6 +513,7 @@ export class GroupReader implements Feed, WindowSource {
       this.#seeks++;
       sessions = this.#handovers?.seek(offset) ?? new Set();
       this.#heldAt = 0;
+      this.#attempts = new GroupAttempts(this.options.limit?.maxAttempts);
       this.#begin({ offset });
     });
     if (sessions === undefined) return;

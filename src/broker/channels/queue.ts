@@ -1,10 +1,8 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
-import type { Timer } from "../../platform/timers.ts";
 import type { Backoff, Offer, Provider, QueueStore } from "../../storage/contract.ts";
-import { type Message, type Offset, recordSize } from "../../storage/record.ts";
+import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "../session/session.ts";
-import type { WindowEntry } from "../session/window.ts";
 import type { AppendChannel } from "./append.ts";
 import { DeadLetterMoves } from "./dead_letter.ts";
 import {
@@ -14,23 +12,19 @@ import {
   type JobVerdict,
   verdictOf,
 } from "./queue_delivery.ts";
-import {
-  type LeasedJob,
-  QueueWorker,
-  type Worker,
-  type WorkerEvents,
-  Workers,
-} from "./queue_worker.ts";
+import { QueueWorker, type Worker, type WorkerEvents, Workers } from "./queue_worker.ts";
 import { JobOutcomes, type QueueStatistics } from "./queue_outcomes.ts";
 import { UnresolvedDeadLetters } from "./unresolved_dead_letters.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { RETRY_MS } from "../../platform/retry.ts";
+import { LeasedJob, type LeaseTerms } from "./held_jobs.ts";
+import { JobDispatch } from "./queue_dispatch.ts";
 
 /**
- * The delay in ms before waiting jobs are handed to idle workers. The delay lets workers that
- * connect at about the same time share the jobs. It is not configurable.
+ * The time in ms for which PostgreSQL is not told of a job's attempt. Most jobs are done sooner,
+ * and then need no such write, which would cost a round trip.
  */
-const TICK_MS = 200;
+const COUNT_DELAY_MS = 200;
 
 export interface JobPolicy {
   readonly visibilityTimeoutMs: number;
@@ -38,6 +32,10 @@ export interface JobPolicy {
   readonly jobExpiresAfterMs: number | undefined;
   readonly maxAttempts: number;
   readonly backoff: Backoff;
+  /** Whether an MQTT worker finishes a job with the answer `ack` (the default) or with its PUBACK. */
+  readonly doneOn?: "answer" | "puback";
+  /** True if a lost connection costs its oldest job an attempt. */
+  readonly countLostConnections?: boolean;
 }
 
 /**
@@ -57,20 +55,8 @@ export class QueueChannel implements WorkerEvents {
   readonly #workers = new Workers();
   readonly #held = new TurnoverMap<string, LeasedJob>();
   readonly #outcomes: JobOutcomes;
-  #serving = false;
-  #tick: Timer | undefined;
-  /**
-   * True while idle workers can be given jobs. They get jobs only in rounds, which a timer starts.
-   * A round ends when no job or no worker is left.
-   */
-  #ticking = false;
-  #tickAt = 0;
-  /**
-   * The time at which the queue may read jobs again after a storage failure, in ms on the monotonic
-   * clock.
-   */
-  #restUntil = 0;
-  #stopped = false;
+  readonly #dispatch: JobDispatch;
+  readonly terms: LeaseTerms;
 
   /**
    * Creates the queue.
@@ -91,8 +77,27 @@ export class QueueChannel implements WorkerEvents {
     store.setMaxAttempts(policy.maxAttempts);
     this.moves = new DeadLetterMoves(store, deadLetters, { ...policy, filter }, context);
     this.unresolved = new UnresolvedDeadLetters(this, filter, deadLetters, context.clock);
-    this.#outcomes = new JobOutcomes(name, store, this.moves, context, () => this.#armTick());
+    this.#outcomes = new JobOutcomes(name, store, this.moves, context);
     this.statistics = this.#outcomes.statistics;
+    this.terms = {
+      clock: context.clock,
+      timers: context.timers,
+      timeoutMs: policy.visibilityTimeoutMs,
+      timedOut: (held) => this.#timedOut(held),
+    };
+    this.#dispatch = new JobDispatch({
+      store,
+      moves: this.moves,
+      workers: this.#workers,
+      send: (offer, worker, bytes) => this.#send(offer, worker, bytes),
+      failed: (error) =>
+        this.#outcomes.report(
+          "cannot read the jobs of a queue; it is tried again",
+          undefined,
+          error,
+        ),
+    }, context);
+    store.onAvailable(() => this.#dispatch.wake());
   }
 
   /** The number of jobs that have been sent to workers and are not finished yet. */
@@ -107,7 +112,7 @@ export class QueueChannel implements WorkerEvents {
 
   /** True if any MQTT or AMQP worker is processing a job of this queue or is waiting for one. */
   get served(): boolean {
-    return this.#held.size > 0 || this.#workers.someIdle || this.#workers.someDue;
+    return this.#held.size > 0 || this.#workers.someIdle;
   }
 
   /** The number of sessions in the worker pool, including offline ones. */
@@ -117,18 +122,14 @@ export class QueueChannel implements WorkerEvents {
 
   // -------------------------------------------------------------------------------------- workers
 
-  /**
-   * Called when a new job has been stored. Starts the timer that hands waiting jobs to idle
-   * workers.
-   */
-  recorded(_offset: Offset, _message: Message): void {
-    this.#armTick();
+  /** Sends a job that has just been stored to an idle worker, if there is one. */
+  recorded(offset: Offset, message: Message): void {
+    if (!this.#workers.someIdle) return;
+    if (this.provider.kind !== "memory") this.store.stored(offset, message);
+    this.#dispatch.wake();
   }
 
-  /**
-   * Adds a session to the queue's workers. The session gets its first job after a short delay,
-   * provided that it is connected.
-   */
+  /** Adds a session to the queue's workers, or applies the options of its new subscription. */
   join(session: Session): void {
     let worker = this.#workers.get(session);
     if (worker === undefined) {
@@ -136,41 +137,61 @@ export class QueueChannel implements WorkerEvents {
       this.#workers.add(worker);
     }
     worker.subscribed = true;
-    if (worker.state === "away") this.#arrive(worker);
+    worker.readSubscription();
+    this.#arrive(worker);
   }
 
+  /** Lets a worker wait for a job if it can take one. An idle worker keeps its place in line. */
   #arrive(worker: Worker): void {
-    if (!worker.live) return;
-    if (worker.held !== undefined) return this.#workers.put(worker, "busy");
+    if (!worker.live) return this.#workers.put(worker, "away");
+    if (worker.full) return this.#workers.put(worker, "busy");
+    if (worker.state === "idle") return;
     this.#workers.put(worker, "idle");
-    this.#armTick();
+    this.#dispatch.wake();
   }
 
   /**
-   * Stops sending jobs to a session that has unsubscribed or ended. A job that the session is
-   * already processing is not taken back.
+   * Stops sending jobs to a session that has unsubscribed or ended. Jobs that the session is
+   * already processing are not taken back.
    */
   leave(session: Session): void {
     const worker = this.#workers.get(session);
     if (worker === undefined) return;
-    worker.subscribed = false;
-    this.#workers.put(worker, "away");
-    if (worker.held === undefined) this.#workers.forget(worker);
+    this.exit(worker);
+    if (worker.jobs.size === 0) this.#workers.forget(worker);
+  }
+
+  /** Returns the job of this queue that `session` has had for the longest time. */
+  oldestJobOf(session: Session): LeasedJob | undefined {
+    const worker = this.#workers.get(session);
+    // The broker itself closes the connection of a dismissed worker, so no job is to blame.
+    return worker?.dismissed === undefined ? worker?.jobs.oldest : undefined;
   }
 
   /**
-   * Puts the job that a session was processing back in the queue, after the session's connection
+   * Notes that `held` is the oldest job of a connection that was lost without a close. The job
+   * loses an attempt when it is returned, if `retry.count_lost_connections` is set.
+   */
+  blame(held: LeasedJob): void {
+    if (this.policy.countLostConnections && !this.#dispatch.stopped) held.blamed = true;
+  }
+
+  /**
+   * Puts the jobs that a session was processing back in the queue, after the session's connection
    * has closed or been taken over.
    */
   connectionEnded(session: Session): void {
     const worker = this.#workers.get(session);
     if (worker === undefined) return;
     this.#workers.put(worker, "away");
-    worker.dismissed = undefined;
-    const { held } = worker;
-    if (held === undefined) return;
-    this.#endDelivery(held);
-    this.#outcomes.track(this.#outcomes.giveBack(held, "connection"));
+    worker.disconnected();
+    // The worker has begun its oldest job if it sent the PUBACK. Later jobs may only have waited.
+    const { oldest } = worker.jobs;
+    if (oldest?.acknowledged) oldest.blamed = true;
+    for (const held of [...worker.jobs]) {
+      this.#endDelivery(held);
+      this.#outcomes.track(this.#outcomes.giveBack(held, "connection"));
+    }
   }
 
   // ------------------------------------------------------------------ workers of another protocol
@@ -185,7 +206,7 @@ export class QueueChannel implements WorkerEvents {
 
   /**
    * Stops sending jobs to a worker that is not an MQTT session, such as an AMQP consumer. The
-   * worker keeps its current job until it acknowledges or returns the job.
+   * worker keeps its jobs until it acknowledges or returns them.
    */
   exit(worker: Worker): void {
     worker.subscribed = false;
@@ -198,16 +219,16 @@ export class QueueChannel implements WorkerEvents {
    * @throws StorageFailure
    */
   async lend(worker: Worker): Promise<LeasedJob | undefined> {
-    while (!this.#stopped) {
+    while (!this.#dispatch.stopped) {
       const offer = await this.store.offer(this.context.clock.monotonic());
       if (offer === undefined) return undefined;
       if (!this.moves.isOverdue(offer.message)) {
-        const held = this.#lease(offer, worker, this.#newId());
+        const held = this.#lease(offer, worker);
         this.#outcomes.step("offered a job", held);
         return held;
       }
       if (!await this.moves.moveOffered(offer)) {
-        await this.#putBack(offer, this.context.clock.monotonic() + RETRY_MS);
+        await this.#dispatch.putBack(offer, this.context.clock.monotonic() + RETRY_MS);
       }
     }
     return undefined;
@@ -219,187 +240,78 @@ export class QueueChannel implements WorkerEvents {
    * if the job has already been taken from the worker.
    */
   settle(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
-    if (this.#held.get(held.deliveryId) !== held) return Promise.resolve();
-    return this.#end(held, verdict);
+    return this.isCurrent(held) ? this.#end(held, verdict) : Promise.resolve();
+  }
+
+  /** Returns true if the job `held` is still assigned to its worker. */
+  isCurrent(held: LeasedJob): boolean {
+    return this.#held.get(held.deliveryId) === held;
   }
 
   roomMade(worker: Worker): void {
-    if (worker.state === "away") return this.#arrive(worker);
-    if (worker.state !== "blocked") return;
-    if (!worker.live) return this.#workers.put(worker, "away");
-    if (!worker.hasRoom) return worker.waitForRoom();
-    this.#workers.put(worker, "due");
-    void this.#serve();
+    if (worker.state === "blocked" && worker.live && !worker.hasRoom) worker.waitForRoom();
+    else this.#arrive(worker);
   }
 
   // --------------------------------------------------------------------------------------- offers
 
-  /**
-   * Starts the timer that hands waiting jobs to idle workers, but only if the queue has both an
-   * idle worker and a waiting job.
-   */
-  #armTick(): void {
-    if (this.#tick !== undefined || this.#serving || this.#stopped) return;
-    if (!this.#workers.someIdle || this.store.depth() <= this.#held.size) return;
-    const rest = this.#restUntil - this.context.clock.monotonic();
-    this.#tick = this.context.timers.after(Math.max(TICK_MS, rest), () => {
-      this.#tick = undefined;
-      this.#ticking = true;
-      this.#tickAt = this.context.clock.monotonic();
-      void this.#serve();
-    });
-  }
-
-  /**
-   * Sends waiting jobs to workers until no job is left or no worker is ready. Only one such loop
-   * runs at a time.
-   */
-  async #serve(): Promise<void> {
-    if (this.#serving || this.#stopped) return;
-    this.#serving = true;
-    try {
-      while (!this.#stopped && this.#workers.next(this.#ticking) !== undefined) {
-        const offer = await this.store.offer(this.#readyBefore());
-        if (offer === undefined) this.#nothingToOffer();
-        else await this.#place(offer);
-      }
-    } catch (error) {
-      this.#rest();
-      this.#outcomes.report("cannot read the jobs of a queue; it is tried again", undefined, error);
-    } finally {
-      this.#serving = false;
-      this.#ticking = false;
-      this.#armTick();
-    }
-  }
-
-  /**
-   * Returns the time by which a failed job's retry delay must have ended for the job to be sent
-   * now. The time is slightly in the past, so that a worker does not immediately get back the job
-   * that it has just returned.
-   */
-  #readyBefore(): number {
-    return this.#workers.someDue ? this.context.clock.monotonic() - TICK_MS : this.#tickAt;
-  }
-
-  #nothingToOffer(): void {
-    if (this.#workers.someDue) this.#workers.allIdle();
-    else this.#ticking = false;
-  }
-
-  /** Stops sending jobs to workers for a short time after a storage failure. */
-  #rest(): void {
-    this.#restUntil = this.context.clock.monotonic() + RETRY_MS;
-    this.#workers.allIdle();
-    this.#ticking = false;
-  }
-
-  async #place(offer: Offer): Promise<void> {
-    if (this.moves.isOverdue(offer.message)) {
-      if (await this.moves.moveOffered(offer)) return;
-      this.#rest();
-      await this.#putBack(offer, this.#restUntil);
-    } else if (!this.#handOver(offer)) await this.#putBack(offer, -Infinity);
-  }
-
-  /**
-   * Puts a job back in the queue when it was fetched but not sent to any worker. No delivery
-   * attempt is counted.
-   */
-  async #putBack(offer: Offer, gapFrom: number): Promise<void> {
-    await this.store.release(offer, { spend: false, at: 0n, gapFrom });
-  }
-
-  /**
-   * Sends a job to the next worker that has capacity for it. Returns false if no worker can take it
-   * now.
-   */
-  #handOver(offer: Offer): boolean {
-    const bytes = recordSize(offer.message);
-    for (;;) {
-      const worker = this.#workers.next(this.#ticking);
-      if (worker === undefined) return false;
-      if (worker.fits(bytes)) return this.#send(offer, worker, bytes);
-      this.#workers.block(worker, bytes);
-    }
-  }
-
   #send(offer: Offer, worker: Worker, bytes: number): boolean {
-    const deliveryId = this.#newId();
-    const held = this.#lease(offer, worker, deliveryId);
-    this.#workers.put(worker, "busy");
-    if (worker.send(offer, deliveryId, bytes)) {
+    const held = this.#lease(offer, worker);
+    if (worker.send(held, bytes)) {
+      this.#workers.put(worker, worker.full ? "busy" : "idle");
       this.#outcomes.step("offered a job", held);
       return true;
     }
-    this.#held.delete(deliveryId);
-    held.timeout?.cancel();
-    worker.held = undefined;
+    this.#endDelivery(held);
     this.statistics.delivered--;
     this.context.counters.delivered--;
     this.#workers.put(worker, "away");
     return false;
   }
 
-  #newId(): string {
-    return this.context.ids.token(DELIVERY_ID_BYTES);
-  }
-
-  #lease(offer: Offer, worker: Worker, deliveryId: string): LeasedJob {
-    const offeredAt = this.context.clock.monotonic();
-    const held: LeasedJob = {
-      offer,
-      deliveryId,
-      worker,
-      offeredAt,
-      acknowledged: false,
-      uncounted: false,
-      timeout: undefined,
-      until: 0,
-    };
-    worker.held = held;
-    this.#held.set(deliveryId, held);
-    if (!worker.acknowledges) this.#startClock(held);
+  #lease(offer: Offer, worker: Worker): LeasedJob {
+    const { ids, clock, counters } = this.context;
+    const held = new LeasedJob(offer, ids.token(DELIVERY_ID_BYTES), worker, clock.monotonic());
+    worker.jobs.add(held);
+    this.#held.set(held.deliveryId, held);
+    if (!worker.acknowledges) worker.jobs.start(held);
     this.statistics.delivered++;
-    this.context.counters.delivered++;
+    counters.delivered++;
     return held;
   }
 
-  /**
-   * Starts the visibility timeout of a job: the time that the worker has to respond before the job
-   * goes back to the queue.
-   */
-  #startClock(held: LeasedJob): void {
-    const { clock, timers } = this.context;
-    const { visibilityTimeoutMs } = this.policy;
-    held.timeout = timers.after(visibilityTimeoutMs, () => this.#timedOut(held));
-    held.until = clock.monotonic() + visibilityTimeoutMs;
-  }
-
-  delivery(offer: Offer, session: Session, deliveryId: string) {
-    return jobDelivery(this.name, offer, session, deliveryId, this.context.clock);
+  delivery(offer: Offer, worker: QueueWorker, deliveryId: string) {
+    return jobDelivery(this.name, offer, worker, deliveryId, this.context.clock);
   }
 
   // ------------------------------------------------------------------------- acknowledgement, answer
 
   /**
-   * Handles a worker's PUBACK for a job. The PUBACK makes the delivery count as an attempt, and
-   * starts the visibility timeout (the time that the worker has to respond).
+   * Handles a worker's PUBACK for a job. With `done_on: puback`, the PUBACK finishes the job.
+   * Otherwise it starts the visibility timeout (the time that the worker has to respond).
    */
-  acknowledged(worker: QueueWorker, entry: WindowEntry): void {
-    const { held } = worker;
-    if (held === undefined || held.acknowledged) return;
-    if (held.offer.epoch !== entry.epoch || held.offer.offset !== entry.offset) return;
-    held.acknowledged = held.uncounted = true;
-    // Defer this, because an `ack` in the same socket read deletes the job and makes it
-    // unnecessary.
-    queueMicrotask(() => this.#countAttempt(held));
+  acknowledged(held: LeasedJob, refused: boolean): void {
+    const { worker } = held;
+    if (!worker.acknowledges) {
+      if (this.isCurrent(held)) void this.#end(held, refused ? "return" : "ack");
+      else this.#arrive(worker);
+      return;
+    }
+    if (!this.isCurrent(held)) return;
+    held.acknowledged = true;
+    worker.jobs.start(held);
+    // Client libraries confirm prefetched jobs at once, so such a PUBACK does not prove an attempt.
+    if (worker instanceof QueueWorker && worker.prefetch > 1) return;
+    held.uncounted = true;
+    // Defer the write, because an `ack` that follows soon deletes the job.
+    const count = () => this.#countAttempt(held);
+    if (this.provider.kind !== "postgresql") queueMicrotask(count);
+    else held.counting = this.context.timers.after(COUNT_DELAY_MS, count);
   }
 
   #countAttempt(held: LeasedJob): void {
     if (!held.uncounted) return;
     held.uncounted = false;
-    this.#startClock(held);
     this.#outcomes.track(
       this.store.lease(held.offer, this.context.clock.wall()).then(
         () => this.#outcomes.step("leased a job", held),
@@ -417,8 +329,10 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Handles a worker's response to a job: `ack` (done) or `return` (failed). Resolves when the
-   * outcome is stored. The result is false if the response came too late and the job was no longer
+   * Handles a worker's response to a job: `ack` (done), `return` (failed) or `extend` (needs more
+   * time). Resolves when the outcome is stored.
+   *
+   * The result is false if the response came too late and the job was no longer
    * assigned to the worker.
    */
   async answer(
@@ -434,7 +348,8 @@ export class QueueChannel implements WorkerEvents {
       this.#ignored(session, "another session holds the job", held.offer.offset);
     } else if (verdict === undefined) {
       this.#ignored(session, "the payload is neither ack nor return", held.offer.offset);
-    } else await this.#end(held, verdict);
+    } else if (verdict === "extend") held.worker.jobs.progressed(held);
+    else await this.#end(held, verdict);
     return held !== undefined || deliveryId === "";
   }
 
@@ -447,15 +362,13 @@ export class QueueChannel implements WorkerEvents {
       held.uncounted = false;
       this.#outcomes.step("leased a job", held);
     }
+    if (verdict !== "untouched") worker.jobs.progressed(held);
     this.#endDelivery(held);
     const done = verdict === "ack"
       ? this.#outcomes.resolve(held)
       : this.#outcomes.giveBack(held, verdict === "return" ? "return" : "connection");
     this.#outcomes.track(done);
-    if (worker.live) {
-      this.#workers.put(worker, "due");
-      void this.#serve();
-    }
+    this.#arrive(worker);
     return done;
   }
 
@@ -475,10 +388,9 @@ export class QueueChannel implements WorkerEvents {
     const { worker } = held;
     this.#countAttempt(held);
     this.#held.delete(held.deliveryId);
-    held.timeout?.cancel();
-    worker.held = undefined;
-    if (worker.subscribed) this.#workers.put(worker, "away");
-    else this.#workers.forget(worker);
+    held.counting?.cancel();
+    worker.jobs.remove(held);
+    if (!worker.subscribed && worker.jobs.size === 0) this.#workers.forget(worker);
   }
 
   /**
@@ -495,9 +407,7 @@ export class QueueChannel implements WorkerEvents {
    * Stops sending jobs to workers. Workers can still respond to the jobs that they already have.
    */
   stopOffering(): void {
-    this.#stopped = true;
-    this.#tick?.cancel();
-    this.#tick = undefined;
+    this.#dispatch.stop();
   }
 
   /**

@@ -1,8 +1,10 @@
 /** Builds the MQTT delivery of a queue job, and parses the worker's response. */
 import type { Clock } from "../../platform/clock.ts";
 import type { Offer } from "../../storage/contract.ts";
-import { channelExpiry, channelLabels } from "../session/delivery.ts";
-import type { Session } from "../session/session.ts";
+import { AMQP_PROPERTIES_HEADER, channelExpiry, channelLabels } from "../session/delivery.ts";
+import type { QueueWorker } from "./queue_worker.ts";
+import { MATCHING_TOPICS, QUEUE_FORM } from "../../topics/queue_filter.ts";
+import type { Message } from "../../storage/record.ts";
 
 /**
  * The number of random bytes in the id of a job delivery. The id is sent to the worker as
@@ -16,30 +18,42 @@ export type JobVerdict = "ack" | "return";
 const ENCODER = new TextEncoder();
 
 /**
- * Builds the PUBLISH that offers a job of `queue` to `session`. The worker must respond with
+ * Builds the PUBLISH that offers a job of `queue` to `worker`. The worker must respond with
  * `deliveryId` as Correlation Data.
  */
 export function jobDelivery(
   queue: string,
   offer: Offer,
-  session: Session,
+  worker: QueueWorker,
   deliveryId: string,
   clock: Clock,
 ) {
-  const { message, attempt } = offer;
-  const { identifier } = session.subscriptions.get(`$saguin/queue/${queue}`) ?? {};
+  const { attempt } = offer;
+  const { identifier, filter } = worker.subscription ?? {};
+  let message = withoutAmqpProperties(offer.message);
+  if (filter?.endsWith(MATCHING_TOPICS)) {
+    message = { ...message, topic: `${QUEUE_FORM}${queue}/${message.topic}` };
+  }
+  const labels = channelLabels(offer, undefined, attempt);
   return {
     message,
     qos: 1,
     retain: false,
     identifiers: identifier === undefined ? [] : [identifier],
-    labels: channelLabels(offer, undefined, attempt),
-    reply: {
+    labels: offer.redelivered ? [...labels, ["saguin-redelivered", "true"] as const] : labels,
+    reply: !worker.acknowledges ? undefined : {
       responseTopic: `$saguin/queue/${queue}/response`,
       correlationData: ENCODER.encode(deliveryId),
     },
     expiry: channelExpiry(message, clock),
   } as const;
+}
+
+/** Returns a job's message without the header that holds its AMQP properties. */
+export function withoutAmqpProperties(message: Message): Message {
+  if (!message.headers.some(([name]) => name === AMQP_PROPERTIES_HEADER)) return message;
+  const headers = message.headers.filter(([name]) => name !== AMQP_PROPERTIES_HEADER);
+  return { ...message, headers };
 }
 
 /**
@@ -60,10 +74,11 @@ function textOf(bytes: Uint8Array): string {
 }
 
 /**
- * Parses the payload of a worker's response. Returns undefined if it is neither `ack` nor `return`.
+ * Parses the payload of a worker's response. Returns undefined if it is not `ack`, `return` or
+ * `extend`.
  */
-export function verdictOf(payload: Uint8Array): JobVerdict | undefined {
+export function verdictOf(payload: Uint8Array): JobVerdict | "extend" | undefined {
   if (payload.byteLength !== 3 && payload.byteLength !== 6) return undefined;
   const text = textOf(payload);
-  return text === "ack" || text === "return" ? text : undefined;
+  return text === "ack" || text === "return" || text === "extend" ? text : undefined;
 }

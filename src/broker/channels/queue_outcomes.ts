@@ -5,7 +5,7 @@ import type { QueueStore } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
-import type { LeasedJob } from "./queue_worker.ts";
+import type { LeasedJob } from "./held_jobs.ts";
 
 /** The counters of a queue's jobs since the broker started. */
 export interface QueueStatistics {
@@ -34,16 +34,11 @@ export class JobOutcomes {
   };
   readonly #unsettled = new PendingWork();
 
-  /**
-   * Creates the object that stores the job outcomes of one queue.
-   * @param available called when a job is back in the queue and can be sent to a worker again
-   */
   constructor(
     private readonly name: string,
     private readonly store: QueueStore,
     private readonly moves: DeadLetterMoves,
     private readonly context: Context,
-    private readonly available: () => void,
   ) {}
 
   async resolve(held: LeasedJob): Promise<void> {
@@ -60,7 +55,7 @@ export class JobOutcomes {
 
   async giveBack(held: LeasedJob, loss: LeaseEnd): Promise<void> {
     const { offer } = held;
-    const spend = loss !== "connection" || held.acknowledged;
+    const spend = loss !== "connection" || held.blamed;
     if (this.moves.isOverdue(offer.message)) {
       const attempt = spend ? offer.attempt : undefined;
       if (await this.moves.moveHeld(offer, "expired", attempt)) return;
@@ -73,7 +68,6 @@ export class JobOutcomes {
       if (loss === "timeout") this.statistics.redelivered++;
       else this.statistics.returned++;
       this.step("a job came back", held, loss);
-      this.available();
     }
   }
 
@@ -82,12 +76,13 @@ export class JobOutcomes {
     const { clock } = this.context;
     // The backoff starts when the worker returned the job, or otherwise when it was offered.
     const gapFrom = loss === "return" ? clock.monotonic() : offeredAt;
+    const redelivered = loss === "connection";
     try {
-      return await this.store.release(offer, { spend, at: clock.wall(), gapFrom });
+      return await this.store.release(offer, { spend, at: clock.wall(), gapFrom, redelivered });
     } catch (error) {
       this.report("cannot count an attempt of a job that came back", offer.offset, error);
       const later = clock.monotonic() + RETRY_MS;
-      return await this.store.release(offer, { spend: false, at: 0n, gapFrom: later });
+      return await this.store.release(offer, { spend: false, at: 0n, gapFrom: later, redelivered });
     }
   }
 

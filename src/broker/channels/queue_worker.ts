@@ -1,45 +1,16 @@
-import type { Timer } from "../../platform/timers.ts";
-import type { Offer } from "../../storage/contract.ts";
+import type { Offer, StoredSubscription } from "../../storage/contract.ts";
 import type { ClientLink, Delivery } from "../session/link.ts";
 import { Reason } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import type { DeliverySource } from "../session/outbox.ts";
+import { HeldJobs, type LeasedJob, type LeaseTerms } from "./held_jobs.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
+import { workerFilters } from "../../topics/queue_filter.ts";
 
-/**
- * A job that is assigned to a worker. The assignment (lease) begins when the job is sent. It ends
- * when the worker responds, the visibility timeout runs out, or the connection closes.
- */
-export interface LeasedJob {
-  readonly offer: Offer;
-  /**
-   * The Correlation Data of this delivery, as text. It is random, and different for each attempt.
-   */
-  readonly deliveryId: string;
-  readonly worker: Worker;
-  /** The time at which the job was sent to the worker, in ms on the monotonic clock. */
-  readonly offeredAt: number;
-  /**
-   * True once the worker's PUBACK for the job has arrived. From then on, the delivery counts as an
-   * attempt and the visibility timeout is running.
-   */
-  acknowledged: boolean;
-  /**
-   * True if the worker's PUBACK has just arrived and the job's attempt counter has not been
-   * increased in storage yet.
-   */
-  uncounted: boolean;
-  timeout: Timer | undefined;
-  /**
-   * The time at which the job goes back to the queue unless the worker responds, in ms on the
-   * monotonic clock. It is set when the visibility timeout starts.
-   */
-  until: number;
-}
+export type WorkerState = "away" | "idle" | "blocked" | "busy";
 
-export type WorkerState = "away" | "idle" | "due" | "blocked" | "busy";
-
-/** An MQTT or AMQP consumer of a work queue. A worker processes at most one job at a time. */
+/** An MQTT or AMQP consumer of a work queue. */
 export interface Worker {
   /**
    * The worker's scheduling state, such as idle or busy. Only the worker pool may change the state.
@@ -47,10 +18,12 @@ export interface Worker {
   state: WorkerState;
   /**
    * False once the worker accepts no more jobs. An unsubscribed worker stays in the pool until its
-   * current job has ended.
+   * jobs have ended.
    */
   subscribed: boolean;
-  held: LeasedJob | undefined;
+  readonly jobs: HeldJobs;
+  /** True if the worker has as many jobs as it has asked for. */
+  readonly full: boolean;
   /**
    * The free space, in bytes, that the worker's connection needs before the worker gets another
    * job. It is the size of the last job that did not fit, or 0 if the worker is not waiting for
@@ -60,8 +33,8 @@ export interface Worker {
   /** The name under which the worker is shown to operators. */
   readonly holder: string;
   /**
-   * True if the worker confirms the receipt of each job, as MQTT does with PUBACK. For such a
-   * worker, a delivery counts as an attempt only after the confirmation.
+   * True if the worker confirms the receipt of each job with a PUBACK, and answers later. The
+   * visibility timeout of such a worker's job starts at the PUBACK.
    */
   readonly acknowledges: boolean;
   /** True if the worker can currently be offered jobs. */
@@ -77,7 +50,7 @@ export interface Worker {
    * worker cannot accept the job at all, for example because it exceeds the client's Maximum Packet
    * Size.
    */
-  send(offer: Offer, deliveryId: string, bytes: number): boolean;
+  send(job: LeasedJob, bytes: number): boolean;
   /** Asks the worker to notify the queue when it may have capacity for a job again. */
   waitForRoom(): void;
 }
@@ -86,41 +59,40 @@ export interface Worker {
 export interface WorkerEvents {
   /** The name of the queue. */
   readonly name: string;
+  readonly terms: LeaseTerms;
+  readonly policy: { readonly doneOn?: "answer" | "puback" };
   /** Builds the PUBLISH that offers a job to an MQTT session. */
-  delivery(
-    offer: Offer,
-    session: Session,
-    deliveryId: string,
-  ): Delivery;
+  delivery(offer: Offer, worker: QueueWorker, deliveryId: string): Delivery;
   /** Called when the worker's session has been resumed or has free capacity again. */
   roomMade(worker: Worker): void;
   /**
    * Called when a worker sends the PUBACK for a job, even if the job has already been taken from
    * that worker.
+   * @param refused true if the PUBACK has an error code
    */
-  acknowledged(worker: QueueWorker, entry: WindowEntry): void;
+  acknowledged(job: LeasedJob, refused: boolean): void;
 }
 
 /**
  * An MQTT session that consumes jobs from one work queue. The worker is in one of these states:
  * - `away`: offline, unsubscribed or not allowed to consume. Any state changes to `away` when the
  *   connection ends.
- * - `idle`: waiting for a job, and served at the next run of the dispatch timer. A worker starts as
- *   `idle` when it subscribes or reconnects.
- * - `due`: served at once, because it has just responded to a job or has capacity again. It becomes
- *   `idle` if no job is available.
- * - `busy`: processing a job.
+ * - `idle`: waiting for a job. The worker may have other jobs, if its prefetch allows more.
+ * - `busy`: the worker has as many jobs as its prefetch allows.
  * - `blocked`: its connection has no capacity for the next job.
  */
 export class QueueWorker implements DeliverySource, Worker {
-  readonly acknowledges = true;
   state: WorkerState = "away";
   /**
-   * False once the session has unsubscribed. The worker stays in the pool until its current job has
-   * ended, so that it can still respond to that job.
+   * False once the session has unsubscribed. The worker stays in the pool until its jobs have
+   * ended, so that it can still respond to them.
    */
   subscribed = true;
-  held: LeasedJob | undefined;
+  /** The session's subscription to the queue, as it was at the last SUBSCRIBE. */
+  subscription: StoredSubscription | undefined;
+  readonly jobs: HeldJobs;
+  /** The jobs whose PUBACK has not arrived on the current connection, by packet identifier. */
+  readonly #unconfirmed = new TurnoverMap<number, LeasedJob>();
   needed = 0;
   /**
    * The client connection that is being closed because a job exceeded its Maximum Packet Size. No
@@ -128,16 +100,40 @@ export class QueueWorker implements DeliverySource, Worker {
    */
   dismissed: ClientLink | undefined;
 
-  constructor(readonly session: Session, private readonly events: WorkerEvents) {}
+  constructor(readonly session: Session, private readonly events: WorkerEvents) {
+    this.jobs = new HeldJobs(events.terms);
+  }
+
+  /** Finds the session's current subscription to the queue. */
+  readSubscription(): void {
+    this.subscription = workerFilters(this.events.name)
+      .map((filter) => this.session.subscriptions.get(filter)).find((each) => each !== undefined);
+  }
+
+  get acknowledges(): boolean {
+    return this.events.policy.doneOn !== "puback";
+  }
+
+  get prefetch(): number {
+    return this.subscription?.prefetch ?? 1;
+  }
+
+  /**
+   * If the PUBACK finishes a job, then a job that has timed out still counts against the prefetch
+   * until its PUBACK arrives. A worker that hangs therefore gets no more jobs.
+   */
+  get full(): boolean {
+    return (this.acknowledges ? this.jobs.size : this.#unconfirmed.size) >= this.prefetch;
+  }
 
   /**
    * True if jobs can be sent to the session. The session must be subscribed, connected, and allowed
-   * by the ACL to consume. It must also use MQTT 5, because an MQTT 3.1.1 client cannot respond to
-   * a job.
+   * by the ACL to consume. If the queue expects answers, the session must also use MQTT 5.
    */
   get live(): boolean {
     const { link, access } = this.session;
-    return this.subscribed && link !== undefined && link !== this.dismissed && link.level === 5 &&
+    return this.subscribed && link !== undefined && link !== this.dismissed &&
+      (link.level === 5 || !this.acknowledges) &&
       (access === undefined || access.mayConsume(this.events.name));
   }
 
@@ -153,10 +149,13 @@ export class QueueWorker implements DeliverySource, Worker {
     return this.session.outbox.fits(bytes);
   }
 
-  send(offer: Offer, deliveryId: string, bytes: number): boolean {
+  send(job: LeasedJob, bytes: number): boolean {
     const { session, events } = this;
-    const delivery = events.delivery(offer, session, deliveryId);
-    if (session.outbox.send(this, offer.offset, offer.epoch, delivery, bytes) !== undefined) {
+    const { offer } = job;
+    const delivery = events.delivery(offer, this, job.deliveryId);
+    const entry = session.outbox.send(this, offer.offset, offer.epoch, delivery, bytes);
+    if (entry !== undefined) {
+      this.#unconfirmed.set(entry.packetId, job);
       return true;
     }
     // The job exceeds the client's Maximum Packet Size, so disconnect the client with that reason.
@@ -178,8 +177,17 @@ export class QueueWorker implements DeliverySource, Worker {
     this.events.roomMade(this);
   }
 
-  acknowledged(entry: WindowEntry): void {
-    this.events.acknowledged(this, entry);
+  acknowledged({ packetId }: WindowEntry, refused = false): void {
+    const job = this.#unconfirmed.get(packetId);
+    if (job === undefined) return;
+    this.#unconfirmed.delete(packetId);
+    this.events.acknowledged(job, refused);
+  }
+
+  /** Forgets the state of a connection that has ended. */
+  disconnected(): void {
+    this.dismissed = undefined;
+    this.#unconfirmed.clear();
   }
 
   received(_entry: WindowEntry, proceed: () => void): void {
@@ -204,7 +212,6 @@ export class Workers {
    * longest is served first.
    */
   readonly #idle = new Set<Worker>();
-  readonly #due = new Set<Worker>();
 
   get(session: Session): QueueWorker | undefined {
     return this.#bySession.get(session);
@@ -217,10 +224,6 @@ export class Workers {
 
   get someIdle(): boolean {
     return this.#idle.size > 0;
-  }
-
-  get someDue(): boolean {
-    return this.#due.size > 0;
   }
 
   add(worker: QueueWorker): void {
@@ -238,34 +241,16 @@ export class Workers {
   /** Sets the state of `worker`, and puts it behind the workers that are already in that state. */
   put(worker: Worker, state: WorkerState): void {
     this.#idle.delete(worker);
-    this.#due.delete(worker);
     worker.state = state;
     worker.needed = 0;
     if (state === "idle") this.#idle.add(worker);
-    else if (state === "due") this.#due.add(worker);
   }
 
   /**
-   * Changes every worker in the state `due` (to be served at once) to `idle` (served later, by a
-   * timer). Called when the queue has no job to send. These workers go to the end of the list of
-   * idle workers.
+   * Returns the worker that gets the next job, or undefined if none is ready. The search marks
+   * unavailable workers as `away`, and workers with a full connection as `blocked`.
    */
-  allIdle(): void {
-    for (const worker of this.#due) this.put(worker, "idle");
-  }
-
-  /**
-   * Returns the worker that gets the next job, or undefined if none is ready. Workers that have
-   * just finished a job come before idle ones. The search marks unavailable workers as `away`, and
-   * workers with a full connection as `blocked`.
-   * @param ticking true if idle workers can be chosen too; they are served only after the queue's
-   *   timer has fired
-   */
-  next(ticking: boolean): Worker | undefined {
-    for (const worker of this.#due) {
-      if (this.#mayServe(worker)) return worker;
-    }
-    if (!ticking) return undefined;
+  next(): Worker | undefined {
     for (const worker of this.#idle) {
       if (this.#mayServe(worker)) return worker;
     }
@@ -274,6 +259,7 @@ export class Workers {
 
   #mayServe(worker: Worker): boolean {
     if (!worker.live) this.put(worker, "away");
+    else if (worker.full) this.put(worker, "busy");
     else if (!worker.hasRoom) this.block(worker, worker.needed);
     else return true;
     return false;

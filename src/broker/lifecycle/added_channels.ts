@@ -14,9 +14,10 @@ import type { Copying } from "../publishing/copies.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { type Placement, Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
-import { isPlain, QUEUE_FORM } from "../subscribing/filter_admission.ts";
+import { isPlain } from "../subscribing/filter_admission.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Sessions } from "./sessions.ts";
+import { QUEUE_FORM } from "../../topics/queue_filter.ts";
 
 /** The parts of the broker that an added channel concerns. */
 export interface AdditionDependencies extends Pick<LifecycleDependencies, "routes" | "shares"> {

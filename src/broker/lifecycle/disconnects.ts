@@ -13,6 +13,7 @@ import type { Session } from "../session/session.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import { liveQueues } from "../broadcast/live_queue.ts";
 import { sessionRecord } from "../broadcast/session_record.ts";
+import { oldestJob } from "../channels/held_jobs.ts";
 
 /** How a connection ended. */
 export type DisconnectCause =
@@ -60,7 +61,7 @@ export class Disconnects {
   async disconnected(session: Session, link: ClientLink, how: DisconnectCause): Promise<void> {
     if (session.link !== link) return;
     this.announced(session, link, how);
-    this.detach(session);
+    this.detach(session, how.kind === "lost");
     const { wills } = this.deps;
     if (how.kind === "clean" && how.expiry !== undefined && session.durable) {
       session.lifetime.expiry = this.grantedExpiry(how.expiry);
@@ -112,11 +113,20 @@ export class Disconnects {
   /**
    * Detaches a session from its connection. Drops the messages that were queued only in memory, and
    * returns the client's unfinished jobs to their queues.
+   * @param lost true if the connection ended without a DISCONNECT while the broker was running
    */
-  detach(session: Session): void {
-    session.detach();
+  detach(session: Session, lost = false): void {
+    if (lost) this.#blameOldestJob(session);
+    session.detach(lost);
     liveQueues.of(session)?.clear();
     for (const queue of this.deps.queueChannels) queue.connectionEnded(session);
+  }
+
+  /** Marks the job that has been with `session` longest, in any queue, as the cause of its loss. */
+  #blameOldestJob(session: Session): void {
+    const queues = this.deps.queueChannels;
+    const oldest = oldestJob(queues.map((queue) => queue.oldestJobOf(session)));
+    if (oldest !== undefined) queues.find((queue) => queue.isCurrent(oldest))?.blame(oldest);
   }
 
   /** Schedules the Will to be published after `delayMs`, unless the session is resumed first. */

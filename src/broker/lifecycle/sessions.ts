@@ -318,7 +318,7 @@ export class Sessions {
   #handOver(session: Session): void {
     const old = session.link;
     if (old === undefined) return;
-    this.disconnects.detach(session);
+    this.disconnects.detach(session, true);
     old.end({ code: Reason.SessionTakenOver, reason: "the client id connected elsewhere" });
   }
 

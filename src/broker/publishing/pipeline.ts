@@ -30,6 +30,8 @@ export interface PublishRequest {
    * their order and duplicates.
    */
   readonly properties: PublishProperties & { readonly userProperties?: Headers };
+  /** For a job from an AMQP client, the encoded AMQP properties that MQTT cannot carry. */
+  readonly amqpProperties?: string;
   /**
    * Information on how the publish arrived over a bridge from another broker. Undefined for a
    * publish from an ordinary client.

@@ -16,7 +16,7 @@ import {
 } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { type Copies, type Copying, NO_COPIES, type Release, type Rights } from "./copies.ts";
-import { publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
+import { AMQP_PROPERTIES_HEADER, publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
 import { BroadcastPublication, ChannelPublication, GroupedPublication } from "./publications.ts";
 import { withOriginTimes } from "./origin_times.ts";
 import { arrivalOf, type Relays } from "./relays.ts";
@@ -174,7 +174,9 @@ export class Publisher implements Pipeline {
       request,
       clientId,
       retain,
-      headers,
+      channel.kind === "queue" && request.amqpProperties !== undefined
+        ? [...headers, [AMQP_PROPERTIES_HEADER, request.amqpProperties]]
+        : headers,
       messageId ?? this.context.ids.messageId(),
     );
   }

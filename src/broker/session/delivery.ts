@@ -10,6 +10,11 @@ import { type Headers, type Message, NO_HEADERS, type StoredRecord } from "../..
 
 export const RESERVED_PREFIX = "saguin-";
 export const ID_HEADER = "saguin-id";
+/**
+ * The stored header of a job that holds the AMQP properties which MQTT cannot carry. MQTT workers
+ * do not get this header.
+ */
+export const AMQP_PROPERTIES_HEADER = "saguin-amqp-properties";
 export const EXPIRES_HEADER = "saguin-expires";
 
 const NANOSECONDS_PER_SECOND = 1_000n * NANOSECONDS_PER_MS;

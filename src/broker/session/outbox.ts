@@ -391,10 +391,10 @@ export class Outbox implements Taker {
   /**
    * Handles a PUBACK. Ignores a packet identifier that was not sent at QoS 1 on this connection.
    */
-  onPuback(packetId: number): void {
+  onPuback(packetId: number, refused = false): void {
     const entry = this.window.get(packetId);
     if (entry === undefined || !entry.onWire || entry.qos !== 1) return;
-    this.#finish(entry);
+    this.#finish(entry, refused);
   }
 
   onPubrec(packetId: number, refused: boolean): void {
@@ -432,10 +432,10 @@ export class Outbox implements Taker {
     this.#finish(entry);
   }
 
-  #finish(entry: WindowEntry): void {
+  #finish(entry: WindowEntry, refused = false): void {
     this.#answers++;
     this.window.remove(entry);
-    entry.source.acknowledged(entry);
+    entry.source.acknowledged(entry, refused);
     this.#resendSome();
     this.roomMade();
   }
@@ -540,13 +540,13 @@ export class Outbox implements Taker {
    * connection. The exceptions are messages that go to another client instead, such as another
    * member of a consumer group.
    */
-  detach(): void {
+  detach(lost = false): void {
     this.#link = undefined;
     this.#resends = undefined;
     this.#waiting = undefined;
     this.window.detach();
     for (const entry of this.window.entries()) {
-      if (entry.source.takesBack?.(entry)) this.window.remove(entry);
+      if (entry.source.takesBack?.(entry, lost)) this.window.remove(entry);
     }
     for (const source of this.#allSources()) source.detached?.();
   }

@@ -69,5 +69,5 @@ export class PackedSubscriptions implements SubscriptionList {
 function haveEqualOptions(a: StoredSubscription, b: StoredSubscription): boolean {
   return a.qos === b.qos && a.logOffset === b.logOffset && a.noLocal === b.noLocal &&
     a.retainAsPublished === b.retainAsPublished && a.retainHandling === b.retainHandling &&
-    a.identifier === b.identifier && a.partitions === b.partitions;
+    a.identifier === b.identifier && a.partitions === b.partitions && a.prefetch === b.prefetch;
 }

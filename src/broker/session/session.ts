@@ -63,9 +63,9 @@ export class Session {
   }
 
   /** Detaches the closed connection from the session, and frees the cache of topic matches. */
-  detach(): void {
+  detach(lost = false): void {
     this.#filters.forget();
-    this.outbox.detach();
+    this.outbox.detach(lost);
   }
 
   // ------------------------------------------------------------------------------ subscriptions

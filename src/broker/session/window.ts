@@ -16,8 +16,9 @@ export interface WindowSource {
   /**
    * Called on a PUBACK, a PUBCOMP, or a PUBREC with an error code. The packet identifier is then
    * free again.
+   * @param refused true for a PUBACK with an error code
    */
-  acknowledged(entry: WindowEntry): void;
+  acknowledged(entry: WindowEntry, refused?: boolean): void;
   /**
    * Called when a PUBREC arrives. Must call `proceed` when the PUBREL may be sent, either at once
    * or after the new state is stored.
@@ -31,8 +32,9 @@ export interface WindowSource {
   /**
    * Called when the connection closes. Returns true if the unacknowledged message will go to
    * another client, so that this session must not resend it.
+   * @param lost true if the connection ended without a DISCONNECT while the broker was running
    */
-  takesBack?(entry: WindowEntry): boolean;
+  takesBack?(entry: WindowEntry, lost: boolean): boolean;
   /** Called if the session ends before the delivery is acknowledged. */
   sessionEnded?(entry: WindowEntry): void;
 }

@@ -16,7 +16,7 @@ import { type Borrower, Loan, type Taker } from "../bursts.ts";
  * A placeholder client id for storage writes that change only shared groups. The storage interface
  * requires a client id, and no real session has an empty one.
  */
-const NO_SESSION = "";
+export const NO_SESSION = "";
 
 /**
  * The interface through which a backlog (a queue of stored messages) calls the shared subscription

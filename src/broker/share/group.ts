@@ -22,6 +22,7 @@ import { pumpTurns } from "../session/pump_turns.ts";
 import { LiveBacklog, type LiveEntry } from "./live_backlog.ts";
 import { Members } from "./members.ts";
 import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
+import { AckTimeout } from "./ack_timeout.ts";
 
 /**
  * The maximum number of messages that a group handles in one batch before it yields to other work.
@@ -90,6 +91,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   readonly backlog: Backlog;
   readonly #live: LiveBacklog;
   readonly #logFeed: Feed;
+  readonly #ackTimeout: AckTimeout | undefined;
   /**
    * The offset that separates messages queued before the last broker restart from newer ones. The
    * shared subscription delivers the older messages before it reads from any other source. This
@@ -112,7 +114,11 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     broadcastLog: BroadcastLog,
     private readonly context: Context,
     expiresAfterMs: number | undefined,
+    ackTimeoutMs?: number,
   ) {
+    this.#ackTimeout = ackTimeoutMs === undefined
+      ? undefined
+      : new AckTimeout(this, ackTimeoutMs, broadcastLog.sessions, context);
     this.backlog = new Backlog(this, broadcastLog, context, expiresAfterMs, 0);
     this.#live = new LiveBacklog(this, context);
     this.members = new Members(name.endsWith(`${ORDERED}/${filter}`));
@@ -250,6 +256,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
    * @param ofChannel true if the topic belongs to a channel (a configured message store)
    */
   offer(message: Message, ofChannel: boolean): void {
+    this.#ackTimeout?.watch();
     const offered = { message, bytes: recordSize(message), ofChannel };
     if (this.#live.length === 0 && this.#place(offered)) return;
     this.#live.add(offered);
@@ -291,6 +298,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   pump(): void {
     if (this.#pumping) return;
     this.#pumping = true;
+    this.#ackTimeout?.watch();
     try {
       const logFirst = this.backlog.hasBelow(this.logFirstBelow) && this.connected;
       const due = logFirst ? [this.#logFeed] : this.#feeds.filter((feed) => feed.prepare());

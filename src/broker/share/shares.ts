@@ -44,6 +44,8 @@ export class Shares {
      * expire.
      */
     private readonly expiresAfterMs: number | undefined,
+    /** The value of `broker.share.ack_timeout` in ms, or undefined if members may hang for ever. */
+    private readonly ackTimeoutMs?: number,
   ) {}
 
   get isEmpty(): boolean {
@@ -167,7 +169,14 @@ export class Shares {
     if (group === undefined) {
       const inner = sharedInner(name);
       if (inner === undefined) throw new Error(`${name} is no shared subscription`);
-      group = new ShareGroup(name, inner, this.broadcastLog, this.context, this.expiresAfterMs);
+      group = new ShareGroup(
+        name,
+        inner,
+        this.broadcastLog,
+        this.context,
+        this.expiresAfterMs,
+        this.ackTimeoutMs,
+      );
       this.#groups.set(name, group);
       this.#tree.add(inner, group, group);
       this.#matching.clear();

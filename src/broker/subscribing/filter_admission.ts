@@ -9,6 +9,7 @@ import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import { sharedInner } from "../share/shares.ts";
 import type { Channel } from "../channels/channel.ts";
+import { MATCHING_TOPICS, QUEUE_FORM, queueNameIn } from "../../topics/queue_filter.ts";
 
 export interface FilterRequest {
   readonly filter: string;
@@ -19,9 +20,11 @@ export interface FilterRequest {
 }
 
 /** The User Properties of a SUBSCRIBE that the broker understands. */
-const READ_PROPERTIES = ["saguin-filter", "saguin-deletions"];
+const READ_PROPERTIES = ["saguin-filter", "saguin-deletions", "saguin-prefetch"];
 
-export const QUEUE_FORM = "$saguin/queue/";
+/** The highest prefetch of a worker. MQTT allows no more unacknowledged deliveries. */
+const MOST_PREFETCH = 65_535;
+
 const SEEK_REPLY = /^\$saguin\/consumer\/[^/+#]+\/seek\/reply$/;
 
 /** Thrown when a SUBSCRIBE as a whole is invalid, so that the connection must be closed. */
@@ -46,10 +49,11 @@ export class FilterAdmission {
    * Validates the User Properties of a SUBSCRIBE, and returns a refusal if they are invalid.
    * Otherwise returns the partitions that the client asked for with the `saguin-filter` property. A
    * partition is a hash bucket of topics; the client receives only the topics in its partitions.
+   * The result also has the number of jobs that a worker asked for with `saguin-prefetch`.
    */
   packet(
     userProperties: Headers | undefined,
-  ): Refusal | { readonly partitions: Partitions | undefined } {
+  ): Refusal | { readonly partitions: Partitions | undefined; readonly prefetch?: number } {
     const unread = unreadProperty(userProperties, READ_PROPERTIES);
     if (unread !== undefined) {
       return {
@@ -57,13 +61,23 @@ export class FilterAdmission {
         reason: "a SUBSCRIBE carries a saguin- User Property that is not defined",
       };
     }
+    const asked = (userProperties ?? []).filter(([name]) => name === "saguin-prefetch");
+    const prefetch = asked.length === 0 ? undefined : Number(asked[0][1]);
+    const valid = ([, text]: readonly string[]) =>
+      /^[1-9]\d*$/.test(text) && +text <= MOST_PREFETCH;
+    if (asked.length > 1 || !asked.every(valid)) {
+      return {
+        code: Reason.ImplementationSpecificError,
+        reason: `saguin-prefetch is given once, as a whole number from 1 to ${MOST_PREFETCH}`,
+      };
+    }
     const declared = (userProperties ?? []).filter(([name]) => name === "saguin-filter");
-    if (declared.length === 0) return { partitions: undefined };
+    if (declared.length === 0) return { partitions: undefined, prefetch };
     const partitions = parseDeclaration(declared.map(([, value]) => value));
     if (isFault(partitions)) {
       return { code: Reason.ImplementationSpecificError, reason: partitions.fault };
     }
-    return { partitions };
+    return { partitions, prefetch };
   }
 
   /**
@@ -164,12 +178,15 @@ export class FilterAdmission {
     asked: FilterRequest,
     partitions: Partitions | undefined,
   ): Refusal | { readonly qos: QoS } {
-    const name = asked.filter.slice(QUEUE_FORM.length);
-    const channel = this.routes.channel(name);
-    if (channel === undefined || channel.kind !== "queue") {
+    const channel = this.routes.channel(queueNameIn(asked.filter));
+    const onPuback = channel?.kind === "queue" && channel.policy.doneOn === "puback";
+    if (channel?.kind !== "queue" || (asked.filter.endsWith(MATCHING_TOPICS) && !onPuback)) {
+      const name = asked.filter.slice(QUEUE_FORM.length);
       return invalid(`${QUEUE_FORM}<queue> names exactly one queue, and ${name} is none`);
     }
-    if (session.outbox.level === 4) return invalid("a queue is consumed with MQTT 5 only");
+    if (session.outbox.level === 4 && !onPuback) {
+      return invalid("a queue is consumed with MQTT 5 only");
+    }
     if (asked.noLocal) {
       return invalid(`take No Local off ${asked.filter}: a queue serves whoever is free`);
     }

@@ -7,7 +7,7 @@ import type { LatestChannel } from "../channels/latest.ts";
 import type { QueueChannel } from "../channels/queue.ts";
 import type { Context } from "../context.ts";
 import { DeclaredSlices } from "./declared_slices.ts";
-import { type FilterRequest, isPlain, isShared, QUEUE_FORM } from "./filter_admission.ts";
+import { type FilterRequest, isPlain, isShared } from "./filter_admission.ts";
 import type { ReasonCode } from "../refusals/reason.ts";
 import { type RetainedDependencies, serveRetained } from "../broadcast/retained.ts";
 import type { Routes } from "../routes.ts";
@@ -15,6 +15,7 @@ import type { Session } from "../session/session.ts";
 import type { Shares } from "../share/shares.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { SystemTopics } from "../broadcast/system_topics.ts";
+import { QUEUE_FORM, queueNameIn, workerFilters } from "../../topics/queue_filter.ts";
 
 export interface Grantable {
   readonly code: ReasonCode;
@@ -128,6 +129,11 @@ export class Joins {
   forget(session: Session, filter: string): boolean {
     if (!session.unsubscribe(filter)) return false;
     this.#withdraw(session, filter);
+    // A worker stays in its queue if it has also subscribed with the queue's other filter.
+    const queue = this.#queue(filter);
+    if (queue && workerFilters(queue.name).some((each) => session.subscriptions.get(each))) {
+      queue.join(session);
+    }
     if (!isPlain(filter)) return true;
     for (const channel of this.routes.touched(filter)) {
       if (channel.kind === "queue" || this.#stillReaches(session, channel)) continue;
@@ -152,7 +158,7 @@ export class Joins {
    */
   #queue(filter: string): QueueChannel | undefined {
     if (!filter.startsWith(QUEUE_FORM)) return undefined;
-    const channel = this.routes.channel(filter.slice(QUEUE_FORM.length));
+    const channel = this.routes.channel(queueNameIn(filter));
     return channel?.kind === "queue" ? channel : undefined;
   }
 

@@ -9,13 +9,7 @@ import {
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
-import {
-  FilterAdmission,
-  type FilterRequest,
-  isPlain,
-  isShared,
-  QUEUE_FORM,
-} from "./filter_admission.ts";
+import { FilterAdmission, type FilterRequest, isPlain, isShared } from "./filter_admission.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { Reason, type ReasonCode, type Refusal } from "../refusals/reason.ts";
 import { traceRefusal } from "../refusals/refusing.ts";
@@ -28,6 +22,7 @@ import type { ConsumerGroups } from "../channels/consumer_groups.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
 import { admitsFilter, OUT_OF_MEMORY } from "../memory_use.ts";
+import { QUEUE_FORM } from "../../topics/queue_filter.ts";
 
 export interface SubscribeRequest {
   readonly filters: readonly FilterRequest[];
@@ -218,6 +213,7 @@ export class Subscriptions {
     let held = session.subscriptions.size;
     let { slices } = session;
     const declares = declared.partitions?.indices.length ?? 0;
+    const { prefetch } = declared;
     const { maxSubscriptions } = this.context.limits;
     const most = Math.max(maxSubscriptions, MOST_AT_ONCE);
     return request.filters.map((asked, place) => {
@@ -247,6 +243,7 @@ export class Subscriptions {
         identifier: request.identifier,
         partitions: declared.partitions,
         logOffset: this.#owedFrom(before),
+        ...prefetch !== undefined && asked.filter.startsWith(QUEUE_FORM) && { prefetch },
       };
       return { code: decided.qos as ReasonCode, subscription, request: asked, fresh };
     });

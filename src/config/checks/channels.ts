@@ -38,6 +38,7 @@ export function checkChannels(settings: Settings, findings: Findings): void {
     }
     if (channel.text("type") === "queue") checkQueue(channel, findings);
   }
+  checkGroupDeadLetters(settings, findings);
 }
 
 /** Returns an error message if the channel name is invalid, otherwise undefined. */
@@ -160,4 +161,26 @@ function checkQueue(queue: Block, findings: Findings): void {
   if (retry?.refused(missing)) return;
   const says = `stands without ${missing}; write both or neither`;
   findings.add(alone.place, alone.path, says, alone.text);
+}
+
+/** Checks that the consumer groups' limit of attempts comes with a usable dead-letter channel. */
+function checkGroupDeadLetters(settings: Settings, findings: Findings): void {
+  const limit = settings.at("broker.share.max_attempts");
+  const target = settings.at("broker.share.dead_letter_channel");
+  const alone = limit ?? target;
+  if (alone === undefined) return;
+  if (limit === undefined || target === undefined) {
+    const missing = limit === undefined ? "max_attempts" : "dead_letter_channel";
+    if (settings.blocks.get("broker")?.blocks.get("share")?.refused(missing)) return;
+    const says = `stands without ${missing}; write both or neither`;
+    return findings.add(alone.place, alone.path, says, alone.text);
+  }
+  const channel = settings.list("channels").find(({ name }) => name === target.text);
+  if (channel?.text("type") !== "append") {
+    const says = "is not an append channel; write the name of one";
+    findings.add(target.place, target.path, says, target.text);
+  } else if (!/^[^+#{]+\/#$/.test(channel.text("filter") ?? "")) {
+    const says = "has a filter that cannot hold every topic; give the channel one such as dead/#";
+    findings.add(target.place, target.path, says, target.text);
+  }
 }

@@ -4,7 +4,7 @@
  */
 import { writeDuration, writeSize } from "../units.ts";
 import type { Derived, Key } from "./key.ts";
-import { block, count, filter, provider, seconds, size, word } from "./kinds.ts";
+import { block, count, filter, flag, provider, seconds, size, word } from "./kinds.ts";
 import { DEFAULT_PROVIDER } from "./storage.ts";
 
 const APPEND: readonly string[] = ["append"];
@@ -63,6 +63,14 @@ export const CHANNEL_KEYS: readonly Key[] = [
       "are published after it subscribes.",
   },
   {
+    path: "channels.*.upgrade_qos",
+    kind: flag,
+    default: "false",
+    only: APPEND,
+    doc: "Whether subscribers and consumer groups receive the channel's records at the QoS of " +
+      "their subscription, even if a record was published at a lower QoS.",
+  },
+  {
     path: "channels.*.retention_period",
     kind: seconds("1s", undefined, KEEP),
     default: DEFAULT_PERIOD,
@@ -100,6 +108,14 @@ export const CHANNEL_KEYS: readonly Key[] = [
       "broker delivers the job again.",
   },
   {
+    path: "channels.*.done_on",
+    kind: word("a way to finish a job", "answer", "puback"),
+    default: "answer",
+    only: QUEUE,
+    doc: "How an MQTT worker finishes a job. With `answer`, the worker publishes `ack`. With " +
+      "`puback`, the worker's PUBACK finishes the job, so MQTT 3.1.1 clients can be workers.",
+  },
+  {
     path: "channels.*.job_expires_after",
     kind: seconds(),
     default: { says: "never" },
@@ -112,6 +128,13 @@ export const CHANNEL_KEYS: readonly Key[] = [
     kind: count(1),
     default: "5",
     doc: "The number of failed attempts after which a job moves to the dead-letter channel.",
+  },
+  {
+    path: "channels.*.retry.count_lost_connections",
+    kind: flag,
+    default: "false",
+    doc: "Whether a worker's oldest unfinished job loses an attempt when the worker's " +
+      "connection is lost without a close. A job that crashes its workers then becomes a dead letter.",
   },
   {
     path: "channels.*.retry.backoff",

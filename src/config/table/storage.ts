@@ -14,6 +14,7 @@ import {
   provider,
   seconds,
   size,
+  text,
   word,
 } from "./kinds.ts";
 
@@ -314,6 +315,27 @@ export const STORAGE_KEYS = [
     doc: "The age at which the broker drops a message that waits for a shared subscription. An " +
       "expired message that is stored in a channel is not deleted, but only skipped by the " +
       "shared subscription.",
+  },
+  {
+    path: "broker.share.ack_timeout",
+    kind: seconds(),
+    default: { says: "no timeout" },
+    doc: "How long a member of a shared subscription may leave its oldest message " +
+      "unacknowledged. The broker then disconnects the member, and gives its QoS 1 messages to " +
+      "the other members.",
+  },
+  {
+    path: "broker.share.max_attempts",
+    kind: count(1),
+    default: { says: "no limit" },
+    doc: "How often members of a consumer group may crash or hang on one record of an `append` " +
+      "channel. The broker then copies the record to `dead_letter_channel`, and the group skips it.",
+  },
+  {
+    path: "broker.share.dead_letter_channel",
+    kind: text,
+    doc: "The `append` channel that receives the records which have reached `max_attempts`. The " +
+      "channel's filter must be a fixed prefix followed by `/#`, such as `dead/#`.",
   },
   {
     path: "broker.share.deliver_expired",

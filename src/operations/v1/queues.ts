@@ -1,5 +1,5 @@
 import type { QueueChannel } from "../../broker/channels/queue.ts";
-import type { LeasedJob } from "../../broker/channels/queue_worker.ts";
+import type { LeasedJob } from "../../broker/channels/held_jobs.ts";
 import { type Clock, fromMilliseconds } from "../../platform/clock.ts";
 import type { JobSketch } from "../../storage/contract.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
@@ -37,7 +37,7 @@ function whereabouts(held: LeasedJob | undefined, clock: Clock) {
   if (held === undefined) return { state: "waiting" };
   // The job was sent but its PUBACK has not arrived, so the visibility timeout has not started.
   if (!held.acknowledged) return { state: "delivering" };
-  const left = fromMilliseconds(held.until - clock.monotonic());
+  const left = fromMilliseconds(held.worker.jobs.deadline(held) - clock.monotonic());
   return {
     state: "leased",
     holder: held.worker.holder,

@@ -12,6 +12,8 @@ export interface StoredSubscription {
   readonly retainAsPublished: boolean;
   readonly retainHandling: 0 | 1 | 2;
   readonly identifier?: number;
+  /** The number of jobs that a worker of a queue channel takes at a time. The default is 1. */
+  readonly prefetch?: number;
   /**
    * The part of a partitioned subscription that this subscriber receives. Topics are divided into
    * `count` partitions, and the subscriber gets those listed in `indices`.

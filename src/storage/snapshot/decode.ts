@@ -14,7 +14,13 @@ import { type QoS } from "../record.ts";
 import { ByteReader } from "./byte_reader.ts";
 import { decodeRecord, headers, message, properties, SMALLEST } from "./decode_record.ts";
 import { PackedRecords } from "./packed_records.ts";
-import { IN_FLIGHT_STATES, type ManifestEntry, SnapshotFault, STORE_KINDS } from "./format.ts";
+import {
+  HAS_PREFETCH,
+  IN_FLIGHT_STATES,
+  type ManifestEntry,
+  SnapshotFault,
+  STORE_KINDS,
+} from "./format.ts";
 import { rangesField } from "../acknowledged_ranges.ts";
 import { readOrigin } from "../in_flight.ts";
 import { parseLogin } from "../login_text.ts";
@@ -141,7 +147,9 @@ function login(from: ByteReader): Login {
 
 function subscription(from: ByteReader): StoredSubscription {
   const filter = from.sharedText();
-  const qos = from.oneOf(3) as QoS;
+  const qosByte = from.oneOf(HAS_PREFETCH + 3);
+  const qos = Math.min(qosByte & ~HAS_PREFETCH, 2) as QoS;
+  const prefetch = qosByte & HAS_PREFETCH ? from.u32() : undefined;
   const noLocal = from.bool();
   const retainAsPublished = from.bool();
   const retainHandling = from.oneOf(3) as 0 | 1 | 2;
@@ -157,6 +165,7 @@ function subscription(from: ByteReader): StoredSubscription {
     retainAsPublished,
     retainHandling,
     ...(identifier !== undefined && { identifier }),
+    ...(prefetch !== undefined && { prefetch }),
     ...(partitions !== undefined && { partitions }),
     logOffset: from.offset(),
   };

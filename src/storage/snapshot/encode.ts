@@ -19,7 +19,7 @@ import {
   type StoredRecord,
 } from "../record.ts";
 import type { ByteWriter } from "./byte_writer.ts";
-import { IN_FLIGHT_STATES, type ManifestEntry, STORE_KINDS } from "./format.ts";
+import { HAS_PREFETCH, IN_FLIGHT_STATES, type ManifestEntry, STORE_KINDS } from "./format.ts";
 
 /**
  * A channel to write to a snapshot file. Its oldest records may already be encoded, in the field
@@ -194,7 +194,9 @@ function encodeSession(out: ByteWriter, { record, inFlight }: SessionImage): voi
 
 function encodeSubscription(out: ByteWriter, subscription: StoredSubscription): void {
   out.text(subscription.filter);
-  out.u8(subscription.qos);
+  const { qos, prefetch } = subscription;
+  out.u8(prefetch === undefined ? qos : qos | HAS_PREFETCH);
+  if (prefetch !== undefined) out.u32(prefetch);
   out.bool(subscription.noLocal);
   out.bool(subscription.retainAsPublished);
   out.u8(subscription.retainHandling);

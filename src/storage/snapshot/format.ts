@@ -11,9 +11,12 @@ export const MAGIC = new TextEncoder().encode("SAGUSNAP");
 export const FORMATS: readonly number[] = [
   21, // The oldest supported format.
   22, // Adds acknowledged ranges to positions, and logins to sessions.
-  23, // The broadcast log may hold payloads that sessions share.
+  23, // The broadcast log may hold payloads that sessions share. Subscriptions may have a prefetch.
 ];
 export const FORMAT_VERSION = FORMATS[FORMATS.length - 1];
+
+/** The bit in the QoS byte of a stored subscription that says that a prefetch follows the byte. */
+export const HAS_PREFETCH = 4;
 
 export const VERSION_AT = 8;
 export const KIND_AT = 12;

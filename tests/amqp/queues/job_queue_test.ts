@@ -1,5 +1,6 @@
 /** `queue` channels as AMQP queues: one pool for MQTT workers and AMQP consumers. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
 import * as amqp from "../support/amqp_bytes.ts";
@@ -27,7 +28,7 @@ async function put(house: AmqpHouse, count: number): Promise<void> {
   await client.disconnect();
 }
 
-/** Lets the queue's tick come. */
+/** Lets a short time pass, in which waiting jobs are delivered. */
 async function tick(house: AmqpHouse): Promise<void> {
   await house.time.pass(200);
 }
@@ -160,12 +161,12 @@ Deno.test("nack and reject count an attempt, with requeue too; recover counts no
   using client = await house.client();
   for (let i = 0; i < 5; i++) {
     const job = await client.get("jobs");
-    assert.equal(job.redelivered, false, "no attempt was counted");
+    assert.equal(job.redelivered, i > 0);
     await client.call(amqp.recover(1, true), "recover-ok");
   }
   for (let attempt = 1; attempt <= 3; attempt++) {
     const job = await client.get("jobs");
-    assert.equal(job.redelivered, attempt > 1);
+    assert.equal(job.redelivered, true);
     await client.send(
       attempt === 1 ? amqp.nack(1, job.delivery) : amqp.reject(1, job.delivery, attempt === 3),
     );
@@ -193,7 +194,7 @@ Deno.test("A76 with requeue_counts_attempt: false only a rejection without reque
   using client = await house.client();
   for (let i = 0; i < 5; i++) {
     const job = await client.get("jobs");
-    assert.deepEqual([text(job), job.redelivered], ["job 1", false]);
+    assert.deepEqual([text(job), job.redelivered], ["job 1", i > 0]);
     await client.send(amqp.reject(1, job.delivery, true));
     await client.call(amqp.qos(1, 0), "qos-ok");
     await tick(house);
@@ -221,7 +222,7 @@ Deno.test("a job whose visibility timeout passes is somebody else's, and the lat
   assert.equal(depth(house), 0);
 });
 
-Deno.test("a connection that dies gives its jobs back uncounted", async () => {
+Deno.test("a connection that dies gives its jobs back as redelivered", async () => {
   await using house = await AmqpHouse.open({ channels: JOBS });
   await put(house, 3);
   const client = await consuming(house, 0);
@@ -232,7 +233,7 @@ Deno.test("a connection that dies gives its jobs back uncounted", async () => {
   using other = await house.client();
   const back = [await other.get("jobs"), await other.get("jobs"), await other.get("jobs")];
   assert.deepEqual(back.map(text), ["job 1", "job 2", "job 3"]);
-  assert.ok(back.every(({ redelivered }) => !redelivered));
+  assert.ok(back.every(({ redelivered }) => redelivered));
 });
 
 Deno.test("no-ack consumers resolve a job by being sent it", async () => {
@@ -262,4 +263,53 @@ Deno.test("the default exchange enqueues where the filter names one topic, else 
     (await client.expectChannelClose(403)).text,
     /more topics than one \(plant\/jobs\/#\)/,
   );
+});
+
+Deno.test("D14.31 a lost AMQP connection costs its oldest job an attempt, and a close costs none", async () => {
+  await using house = await AmqpHouse.open({
+    channels: JOBS.replace("3}", "1, count_lost_connections: true}"),
+  });
+  await put(house, 3);
+  for (const end of ["close", "cut"] as const) {
+    const client = await consuming(house, 0);
+    await client.deliveries(3);
+    await client[end]();
+    await house.connections(0);
+  }
+  await until("the dead letter", () => depth(house) === 2);
+  using other = await house.client();
+  assert.deepEqual(await other.drain("jobs"), ["job 2", "job 3"]);
+});
+
+Deno.test("D14.33 the properties and typed headers of an AMQP job survive a restart", async () => {
+  await using house = await AmqpHouse.open({ channels: JOBS });
+  using client = await house.client();
+  const headers = { retries: 3, nested: { a: true } };
+  const properties = { headers, priority: 4, messageId: "order-7", expiration: "61500" };
+  await client.call(amqp.confirmSelect(1), "select-ok");
+  await client.send(amqp.publish(1, "", "one", "x", { properties }));
+  await client.expect("ack");
+  await using after = await house.killed();
+  using other = await after.client();
+  const came = Buffer.from((await other.get("one")).properties);
+  const parts = [amqp.table(headers).subarray(4), amqp.short("order-7"), amqp.short("61500")];
+  for (const part of parts) assert.ok(came.includes(Buffer.from(part)));
+  assert.ok(!came.includes("saguin-amqp-properties"));
+});
+
+Deno.test("D14.34 a transaction that acknowledges a timed-out job fails and publishes nothing", async () => {
+  await using house = await AmqpHouse.open({ channels: JOBS });
+  await put(house, 1);
+  using client = await house.client();
+  await client.declare("results");
+  await client.send(amqp.method(1, 90, 10));
+  await client.next();
+  const job = await client.get("jobs");
+  await client.send(amqp.ack(1, job.delivery), amqp.publish(1, "", "results", "done"));
+  await client.call(amqp.qos(1, 0), "qos-ok");
+  await house.time.pass(30_000);
+  await client.send(amqp.method(1, 90, 20));
+  await client.expectChannelClose(406);
+  using other = await house.client();
+  assert.deepEqual([await other.drain("results"), await other.drain("jobs")], [[], ["job 1"]]);
 });

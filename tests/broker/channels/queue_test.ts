@@ -7,7 +7,8 @@ import { StorageFailure } from "../../../src/storage/contract.ts";
 import type { Message, StoredRecord } from "../../../src/storage/record.ts";
 import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "../rig.ts";
 
-const TICK = 200;
+/** A short time, in which anything that is due at once has happened. */
+const MOMENT = 200;
 
 /** A queue `jobs` on `jobs/#`, its dead-letter channel, and the test's words for what happens to it. */
 class QueueRig extends Rig {
@@ -119,6 +120,7 @@ Deno.test("D14.8 an offer keeps what was published and adds what an answer needs
     identifier: 7,
     logOffset: 1,
   }, false);
+  rig.queue.join(worker);
   rig.publish("a", {
     headers: [["k", "1"], ["k", "1"]],
     properties: {
@@ -128,7 +130,7 @@ Deno.test("D14.8 an offer keeps what was published and adds what an answer needs
       messageExpiry: 10,
     },
   });
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const offer = last(worker);
   assert.equal(offer.message.topic, "jobs/a");
   assert.equal(offer.message.properties.contentType, "x");
@@ -148,14 +150,15 @@ Deno.test("D14.8 an offer keeps what was published and adds what an answer needs
   assert.equal(offer.expiry, 10);
 });
 
-Deno.test("D14.7 new jobs and new workers are served on the tick, so workers share a backlog", async () => {
+Deno.test("D14.7 new jobs and new workers are served at once", async () => {
   const rig = await QueueRig.open();
-  for (const name of ["a", "b", "c"]) rig.publish(name);
+  rig.publish("a");
   const first = rig.worker("first");
   const second = rig.worker("second");
-  await rig.time.pass(TICK - 1);
-  assert.deepEqual([offered(first), offered(second)], [[], []]);
-  await rig.time.pass(1);
+  await quiet();
+  assert.deepEqual([offered(first), offered(second)], [["a"], []]);
+  rig.publish("b");
+  await quiet();
   assert.deepEqual([offered(first), offered(second)], [["a"], ["b"]]);
 });
 
@@ -163,20 +166,20 @@ Deno.test("D14.7 an answer brings the next job in the same turn", async () => {
   const rig = await QueueRig.open();
   for (const name of ["a", "b", "c"]) rig.publish(name);
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.answer(worker, last(worker), "ack");
   await rig.answer(worker, last(worker), "return");
-  assert.deepEqual(offered(worker), ["a", "b", "c"]);
-  assert.equal(rig.time.monotonic(), TICK);
+  assert.deepEqual(offered(worker), ["a", "b", "b"]);
+  assert.equal(rig.time.monotonic(), MOMENT);
 });
 
 Deno.test("D14.6 one job a worker, whatever its window", async () => {
   const rig = await QueueRig.open();
   for (const name of ["a", "b"]) rig.publish(name);
   const worker = rig.worker("w");
-  await rig.time.pass(10 * TICK);
+  await rig.time.pass(10 * MOMENT);
   await rig.puback(worker, last(worker));
-  await rig.time.pass(10 * TICK);
+  await rig.time.pass(10 * MOMENT);
   assert.deepEqual(offered(worker), ["a"]);
 });
 
@@ -185,7 +188,7 @@ Deno.test("D14.5 free workers take turns", async () => {
   const workers = ["x", "y", "z"].map((clientId) => rig.worker(clientId));
   for (const name of ["a", "b", "c", "d"]) {
     rig.publish(name);
-    await rig.time.pass(TICK);
+    await rig.time.pass(MOMENT);
     for (const worker of workers) {
       const { deliveries } = linkOf(worker);
       if (deliveries.length > 0) await rig.answer(worker, last(worker), "ack");
@@ -200,15 +203,15 @@ Deno.test("D14.5 a worker with a full window is skipped, and served when it has 
   const full = rig.worker("full");
   full.outbox.window.receiveMaximum = 1;
   rig.publish("a");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const offer = last(full);
   // Answered before its PUBACK: the packet identifier is still taken.
   await rig.answer(full, offer, "ack");
   rig.publish("b");
-  await rig.time.pass(5 * TICK);
+  await rig.time.pass(5 * MOMENT);
   assert.deepEqual(offered(full), ["a"]);
   const other = rig.worker("other");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.deepEqual(offered(other), ["b"]);
   rig.publish("c");
   full.outbox.onPuback(offer.packetId);
@@ -221,13 +224,13 @@ Deno.test("a job larger than the room of a worker goes to another, and does not 
   const narrow = rig.worker("narrow");
   const blob = new Uint8Array(300 * 1024);
   rig.publish("a", { payload: blob });
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.answer(narrow, last(narrow), "ack");
   rig.publish("b", { payload: blob });
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(linkOf(narrow).deliveries.length, 1, "half of session_queue_bytes is on the wire");
   const wide = rig.worker("wide");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(last(wide).message.topic, "jobs/b");
   rig.publish("c");
   narrow.outbox.onPuback(linkOf(narrow).deliveries[0].packetId);
@@ -240,7 +243,7 @@ Deno.test("a worker whose socket is full is served when it drains", async () => 
   const worker = rig.worker("w");
   linkOf(worker).buffered = 1_000_000;
   rig.publish("a");
-  await rig.time.pass(5 * TICK);
+  await rig.time.pass(5 * MOMENT);
   assert.deepEqual(offered(worker), []);
   linkOf(worker).buffered = 0;
   worker.outbox.drained();
@@ -254,19 +257,19 @@ Deno.test("D7.3 a worker the job is too large for is disconnected, the attempt u
   const large = rig.worker("large");
   rig.publish("a", { payload: new Uint8Array(100) });
   rig.publish("b");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(linkOf(small).ended?.code, 0x95);
   assert.deepEqual(offered(small), []);
   assert.equal(last(large).message.topic, "jobs/a");
   assert.equal(labels(last(large)).get("saguin-attempt"), "1");
   rig.queue.join(small);
   small.outbox.roomMade();
-  await rig.time.pass(5 * TICK);
+  await rig.time.pass(5 * MOMENT);
   assert.deepEqual(offered(small), [], "nothing more on a connection that was told to end");
   assert.equal(rig.queue.inFlight, 1);
   await rig.cut(small);
   small.outbox.resume(new RecordingLink(5, 50));
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.deepEqual(offered(small), ["b"], "on its next connection it takes work again");
 });
 
@@ -276,26 +279,22 @@ Deno.test("06 6 a session resumed by a 3.1.1 connection is offered nothing", asy
   await rig.cut(worker);
   worker.outbox.resume(new RecordingLink(4));
   rig.publish("a");
-  await rig.time.pass(5 * TICK);
+  await rig.time.pass(5 * MOMENT);
   assert.deepEqual(offered(worker), []);
 });
 
-Deno.test("the tick runs only while there is a job with nobody and a worker for it", async () => {
-  const rig = await QueueRig.open();
+Deno.test("D14.7 a timer runs only while an idle worker waits for a retry", async () => {
+  const rig = await QueueRig.open({ backoff: { kind: "linear", baseMs: 1_000 } });
   rig.publish("a");
   await quiet();
   assert.equal(rig.time.armed, 0, "a job and no worker");
   const worker = rig.worker("w");
+  await quiet();
+  await rig.answer(worker, last(worker), "return");
   assert.equal(rig.time.armed, 1);
-  await rig.time.pass(TICK);
-  assert.equal(rig.time.armed, 0, "the only job is out");
-  rig.publish("b");
-  assert.equal(rig.time.armed, 0, "the only worker has one");
-  await rig.answer(worker, last(worker), "ack");
+  await rig.time.pass(1_000);
   await rig.answer(worker, last(worker), "ack");
   assert.equal(rig.time.armed, 0, "a worker and no job");
-  rig.publish("c");
-  assert.equal(rig.time.armed, 1);
 });
 
 Deno.test("06 6 UNSUBSCRIBE ends offers at once, and a job held may still be answered", async () => {
@@ -303,23 +302,23 @@ Deno.test("06 6 UNSUBSCRIBE ends offers at once, and a job held may still be ans
   rig.publish("a");
   rig.publish("b");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   rig.queue.leave(worker);
-  await rig.time.pass(5 * TICK);
+  await rig.time.pass(5 * MOMENT);
   await rig.answer(worker, last(worker), "ack");
-  await rig.time.pass(5 * TICK);
+  await rig.time.pass(5 * MOMENT);
   assert.deepEqual(offered(worker), ["a"]);
   assert.equal(rig.queue.store.depth(), 1, "a is resolved");
   assert.equal(rig.queue.workers, 0);
   rig.queue.join(worker);
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.deepEqual(offered(worker), ["a", "b"]);
 });
 
 Deno.test("06 6 no offer goes out after a leave that overtook it", async () => {
   const rig = await QueueRig.open();
   const worker = rig.worker("w");
-  rig.publish("a");
+  await quiet();
   const { store } = rig.queue;
   const offer = store.offer.bind(store);
   store.offer = async (now) => {
@@ -327,11 +326,12 @@ Deno.test("06 6 no offer goes out after a leave that overtook it", async () => {
     if (found !== undefined) rig.queue.leave(worker);
     return found;
   };
-  await rig.time.pass(TICK);
+  rig.publish("a");
+  await rig.time.pass(MOMENT);
   assert.deepEqual(offered(worker), []);
   store.offer = offer;
   const other = rig.worker("other");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(labels(last(other)).get("saguin-attempt"), "1", "D14.2: returned unspent");
 });
 
@@ -341,10 +341,10 @@ Deno.test("D14.9 every attempt has a Sent ID of its own, and D14.3 the old one i
   const rig = await QueueRig.open();
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const first = last(worker);
   await rig.answer(worker, first, "return");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const second = last(worker);
   assert.notEqual(text(first.reply!.correlationData), text(second.reply!.correlationData));
   await rig.answer(worker, first, "ack");
@@ -358,7 +358,7 @@ Deno.test("D14.12 D14.13 an answer that fits nothing is ignored and logged", asy
   rig.publish("a");
   const worker = rig.worker("w");
   const thief = rig.session("thief");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const { correlationData } = last(worker).reply!;
   const ignored: [Session, Uint8Array | undefined, string][] = [
     [thief, correlationData, "ack"],
@@ -396,13 +396,13 @@ Deno.test("D14.14 an attempt counts at PUBACK or at the answer, whichever comes 
     const rig = await QueueRig.open();
     rig.publish("a");
     const worker = rig.worker("w");
-    await rig.time.pass(TICK);
+    await rig.time.pass(MOMENT);
     const offer = last(worker);
     for (const step of order) {
       if (step === "puback") await rig.puback(worker, offer);
       else await rig.answer(worker, offer, "return");
     }
-    await rig.time.pass(TICK);
+    await rig.time.pass(MOMENT);
     assert.equal(labels(last(worker)).get("saguin-attempt"), "2", order.join());
   }
 });
@@ -411,11 +411,11 @@ Deno.test("D14.14 PUBACK and return in one turn count once", async () => {
   const rig = await QueueRig.open();
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const offer = last(worker);
   worker.outbox.onPuback(offer.packetId);
   await rig.answer(worker, offer, "return");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(labels(last(worker)).get("saguin-attempt"), "2");
 });
 
@@ -424,7 +424,7 @@ Deno.test("06 6 a late PUBACK of an answered job does not touch the next one", a
   rig.publish("a");
   rig.publish("b");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const first = last(worker);
   await rig.answer(worker, first, "ack");
   worker.outbox.onPuback(first.packetId);
@@ -437,10 +437,10 @@ Deno.test("D14.3 a late PUBACK of an earlier delivery does not count for the job
   const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const first = last(worker);
   await rig.answer(worker, first, "return");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.puback(worker, first);
   await rig.time.pass(60_000);
   assert.deepEqual(offered(worker), ["a", "a"]);
@@ -455,7 +455,7 @@ Deno.test("D14.1 the deadline of an answered job is not that of the worker's nex
   rig.publish("b");
   rig.publish("c");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.puback(worker, last(worker));
   await rig.answer(worker, last(worker), "ack");
   await rig.time.pass(60_000);
@@ -466,14 +466,14 @@ Deno.test("D14.1 the visibility timeout starts at PUBACK, and without one there 
   const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.time.pass(3_600_000);
   assert.equal(offered(worker).length, 1, "delivering has no deadline");
   await rig.puback(worker, last(worker));
   await rig.time.pass(999);
   assert.equal(rig.queue.inFlight, 1);
   const dead = last(worker);
-  await rig.time.pass(1 + TICK);
+  await rig.time.pass(1 + MOMENT);
   assert.equal(offered(worker).length, 2);
   assert.equal(labels(last(worker)).get("saguin-attempt"), "2");
   assert.equal(rig.queue.statistics.redelivered, 1);
@@ -486,10 +486,10 @@ Deno.test("D14.19 a connection's end returns its jobs at once, unspent without P
   rig.publish("a");
   const worker = rig.worker("w");
   const other = rig.worker("other");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const offer = last(worker);
   await rig.cut(worker);
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(labels(last(other)).get("saguin-attempt"), "1");
   await rig.puback(other, last(other));
   await rig.cut(other);
@@ -497,10 +497,10 @@ Deno.test("D14.19 a connection's end returns its jobs at once, unspent without P
   const link = new RecordingLink();
   worker.outbox.resume(link);
   await quiet();
-  assert.deepEqual(link.deliveries.map(({ dup }) => dup), []);
+  assert.deepEqual(link.deliveries.map(({ dup }) => dup), [false]);
   await rig.answer(worker, offer, "ack");
   assert.equal(rig.queue.store.depth(), 1);
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(labels(link.deliveries[0]).get("saguin-attempt"), "2");
 });
 
@@ -514,15 +514,16 @@ Deno.test("D14.16 D14.17 a returned job waits its gap, from the answer", async (
     const rig = await QueueRig.open({ backoff, maxAttempts: 9 });
     rig.publish("a");
     const worker = rig.worker("w");
-    await rig.time.pass(TICK);
+    await rig.time.pass(MOMENT);
     for (const gap of gaps) {
       await rig.time.pass(5_000);
       const before = offered(worker).length;
       await rig.answer(worker, last(worker), "return");
-      assert.equal(offered(worker).length, before, "never back in the turn of its return");
-      await rig.time.pass(Math.max(gap - 1, TICK - 1));
-      assert.equal(offered(worker).length, before, `${backoff.kind} ${gap}`);
-      await rig.time.pass(TICK + 1);
+      if (gap > 0) {
+        await rig.time.pass(gap - 1);
+        assert.equal(offered(worker).length, before, `${backoff.kind} ${gap}`);
+        await rig.time.pass(1);
+      }
       assert.equal(offered(worker).length, before + 1, `${backoff.kind} ${gap}`);
     }
   }
@@ -535,19 +536,19 @@ Deno.test("D14.17 after a timeout or a lost connection the time held counts", as
   });
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.puback(worker, last(worker));
-  await rig.time.pass(8_000 + 1_999);
+  await rig.time.pass(8_000 + 1_999 - MOMENT);
   assert.equal(offered(worker).length, 1);
-  await rig.time.pass(1 + TICK);
+  await rig.time.pass(1 + MOMENT);
   assert.equal(offered(worker).length, 2);
   const other = rig.worker("other");
   await rig.puback(worker, last(worker));
   await rig.time.pass(7_000);
   await rig.cut(worker);
-  await rig.time.pass(13_000 - 2 * TICK);
+  await rig.time.pass(13_000 - 2 * MOMENT);
   assert.deepEqual(offered(other), []);
-  await rig.time.pass(3 * TICK);
+  await rig.time.pass(3 * MOMENT);
   assert.deepEqual(offered(other), ["a"]);
 });
 
@@ -556,11 +557,11 @@ Deno.test("D14.18 a job in backoff is stepped over", async () => {
   rig.publish("a");
   rig.publish("b");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.answer(worker, last(worker), "return");
   await rig.answer(worker, last(worker), "ack");
   rig.publish("c");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.deepEqual(offered(worker), ["a", "b", "c"]);
 });
 
@@ -570,12 +571,12 @@ Deno.test("D14.15 D14.23 D14.24 the last attempt returned is dead-lettered at on
   const rig = await QueueRig.open({ maxAttempts: 2 });
   rig.publish("a", { headers: [["k", "v"]], properties: { contentType: "x" } });
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const { message } = last(worker);
   await rig.puback(worker, last(worker));
   await rig.time.pass(1_000);
   await rig.answer(worker, last(worker), "return");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.answer(worker, last(worker), "return");
   const [moved] = await rig.deadLetters();
   assert.equal(rig.queue.store.depth(), 0);
@@ -584,7 +585,7 @@ Deno.test("D14.15 D14.23 D14.24 the last attempt returned is dead-lettered at on
   assert.equal(moved.message.timestamp, message.timestamp);
   assert.equal(moved.message.properties.contentType, "x");
   assert.equal(text(moved.message.payload), "a");
-  const second = new Date(START + TICK + 1_000 + TICK).toISOString();
+  const second = new Date(START + MOMENT + 1_000 + MOMENT).toISOString();
   assert.deepEqual(moved.message.headers, [
     ["k", "v"],
     ["saguin-dlq-channel", "jobs"],
@@ -592,7 +593,7 @@ Deno.test("D14.15 D14.23 D14.24 the last attempt returned is dead-lettered at on
     ["saguin-dlq-attempts", "2"],
     ["saguin-dlq-reason", "attempts_exhausted"],
     ["saguin-dlq-at", second],
-    ["saguin-dlq-first", new Date(START + TICK).toISOString()],
+    ["saguin-dlq-first", new Date(START + MOMENT).toISOString()],
     ["saguin-dlq-last", second],
   ]);
   assert.match(second, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
@@ -619,7 +620,7 @@ Deno.test("D14.26 a dead letter reaches a reader of its channel live, its header
   rig.readDeadLetters.join(reader, undefined, false);
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.answer(worker, last(worker), "return");
   await quiet();
   const moved = last(reader);
@@ -633,7 +634,7 @@ Deno.test("D14.1 a timeout of the last attempt is dead-lettered too", async () =
   const rig = await QueueRig.open({ maxAttempts: 1, visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.puback(worker, last(worker));
   await rig.time.pass(1_000);
   assert.equal((await rig.deadLetters()).length, 1);
@@ -680,7 +681,7 @@ Deno.test("D14.25 a job too old at hand-over is moved, and the worker gets the n
   await rig.time.pass(1_001);
   rig.publish("young");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.deepEqual(offered(worker), ["young"]);
   assert.equal((await rig.deadLetters()).length, 1);
 });
@@ -689,9 +690,9 @@ Deno.test("D14.25 a job exactly as old as allowed, or without a receipt time, is
   const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
   rig.publish("edge");
   rig.publish("untimed", { timestamp: 0n });
-  await rig.time.pass(1_000 - TICK);
+  await rig.time.pass(1_000 - MOMENT);
   const workers = [rig.worker("v"), rig.worker("w")];
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.deepEqual(workers.map(offered), [["edge"], ["untimed"]]);
 });
 
@@ -699,7 +700,7 @@ Deno.test("D14.25 a job with a worker expires on hand-back, this attempt counted
   const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.time.pass(5_000);
   await rig.queue.sweep(rig.time.wall());
   assert.equal((await rig.deadLetters()).length, 0, "out with a worker");
@@ -708,7 +709,7 @@ Deno.test("D14.25 a job with a worker expires on hand-back, this attempt counted
   const headers = new Map(moved.message.headers);
   assert.equal(headers.get("saguin-dlq-reason"), "expired");
   assert.equal(headers.get("saguin-dlq-attempts"), "1");
-  assert.equal(headers.get("saguin-dlq-first"), new Date(START + TICK + 5_000).toISOString());
+  assert.equal(headers.get("saguin-dlq-first"), new Date(START + MOMENT + 5_000).toISOString());
   assert.equal(rig.queue.statistics.returned, 0);
 });
 
@@ -718,7 +719,7 @@ Deno.test("D4.11 the publisher's own expiry neither withholds nor ends a job", a
   await rig.time.pass(5_000);
   await rig.queue.sweep(rig.time.wall());
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(last(worker).expiry, undefined, "run out: no interval is sent");
   assert.equal(labels(last(worker)).get("saguin-expires"), String(START + 1_000));
 });
@@ -731,11 +732,11 @@ Deno.test("D14.28 after a restart jobs held are available, attempts kept, exhaus
   rig.publish("b");
   const worker = rig.worker("w");
   const other = rig.worker("other");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.puback(worker, last(worker));
   await rig.puback(other, last(other));
   await rig.answer(worker, last(worker), "return");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   await rig.puback(worker, last(worker));
   await rig.queue.stop();
   // Second run, on what the first one stored: a was attempted twice, b once.
@@ -749,7 +750,7 @@ Deno.test("D14.28 after a restart jobs held are available, attempts kept, exhaus
   rows.restore(jobs);
   again.start({ maxAttempts: 2 });
   const late = again.worker("late");
-  await again.time.pass(TICK);
+  await again.time.pass(MOMENT);
   assert.deepEqual(offered(late), ["b"], "an exhausted job is not offered");
   assert.equal(labels(last(late)).get("saguin-attempt"), "2");
   await again.queue.sweep(again.time.wall());
@@ -766,7 +767,7 @@ Deno.test("D14.22 a move that fails leaves the job, and is tried again", async (
   const rig = await QueueRig.open({ maxAttempts: 1 });
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const { store } = rig.queue;
   const rows = (store as unknown as { rows: { deadLetter: unknown } }).rows;
   const deadLetter = rows.deadLetter;
@@ -792,7 +793,7 @@ Deno.test("an ack that cannot be stored brings the job back instead of losing or
   const rig = await QueueRig.open();
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   const rows = (rig.queue.store as unknown as { rows: Record<string, unknown> }).rows;
   const { remove, recordAttempt } = rows;
   rows.remove = refuse;
@@ -818,10 +819,10 @@ Deno.test("a queue whose store cannot be read rests a second and goes on", async
   };
   rig.publish("a");
   const worker = rig.worker("w");
-  await rig.time.pass(TICK + 999);
+  await rig.time.pass(999);
   assert.equal(asked, 1);
   store.offer = offer;
-  await rig.time.pass(1 + TICK);
+  await rig.time.pass(1 + MOMENT);
   assert.deepEqual(offered(worker), ["a"]);
 });
 
@@ -834,7 +835,7 @@ Deno.test("an expired job that cannot be moved does not keep the queue busy", as
   const { deadLetter } = rows;
   rows.deadLetter = refuse;
   const worker = rig.worker("w");
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.equal(rig.log.lines.filter(({ msg }) => msg.startsWith("cannot move jobs")).length, 1);
   rows.deadLetter = deadLetter;
   await rig.time.pass(3_000);
@@ -848,9 +849,9 @@ Deno.test("a worker that joins before its connection is there is served once it 
   const session = rig.session("w", { expiry: 60 });
   session.detach();
   rig.queue.join(session);
-  await rig.time.pass(5 * TICK);
+  await rig.time.pass(5 * MOMENT);
   const link = new RecordingLink();
   session.outbox.resume(link);
-  await rig.time.pass(TICK);
+  await rig.time.pass(MOMENT);
   assert.deepEqual(offered(session), ["a"]);
 });

@@ -105,15 +105,13 @@ rules("workers", { channels: CHANNELS }, {
       await answer(client, offer, "ack");
     },
 
-  "06 6.3 06 6.4 one job a worker; an answer brings the next at once, not on the tick": async (
+  "06 6.3 06 6.4 one job a worker; an answer brings the next at once": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "6.3w" });
     using one = await worker(house, "6.3 one");
     using two = await worker(house, "6.3 two");
     for (let i = 0; i < 4; i++) await published(writer, "jobs/6.3", String(i));
-    await nothingMore(one);
-    await house.time.pass(TICK_MS);
     const first = await one.expectPublish();
     const second = await two.expectPublish();
     assert.deepEqual([text(first), text(second)].sort(), ["0", "1"]);

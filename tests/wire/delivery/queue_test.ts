@@ -257,10 +257,9 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
       const offer = await client.expectPublish("jobs/d6.24");
       const { client: over } = await durable(house, "d6.24");
       await client.expectClose(0x8e);
+      const again = await taken(over, "jobs/d6.24");
       await answer(over, offer, "ack");
       await over.expectPuback(packetId, 0x83);
-      await house.time.pass(400);
-      const again = await taken(over, "jobs/d6.24");
       assert.deepEqual(property(again, "saguin-attempt"), ["1"], "the attempt was not spent");
       await answer(over, again, "ack");
       await over.expectPuback(packetId);

@@ -1,0 +1,159 @@
+import { errorText } from "../../platform/log.ts";
+import { logAndWait } from "../../platform/retry.ts";
+import { storeRows } from "../../storage/notes.ts";
+import type { Offset, StoredRecord } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import type { Session } from "../session/session.ts";
+import type { AppendChannel } from "./append.ts";
+import { deadLetter } from "./dead_letter.ts";
+
+/** The limit of attempts for the records of consumer groups, and the target of failed records. */
+export interface AttemptLimit {
+  readonly maxAttempts: number;
+  readonly into: AppendChannel;
+  /** The topic levels that are put before the topic of a failed record. They end with a slash. */
+  readonly prefix: string;
+}
+
+/** The deliveries of one record that ended without an acknowledgement. */
+interface RecordAttempts {
+  deliveries: number;
+  /** The number of deliveries that ended because the member's connection was lost. */
+  failures: number;
+}
+
+/**
+ * Counts the unacknowledged deliveries of a consumer group's records in one channel, and finds the
+ * records that make members fail. The counts are kept in memory only.
+ *
+ * A member that fails usually has many records in flight, and any of them may be the cause. With a
+ * limit of attempts, each of these records is therefore redelivered alone. Only a record that was
+ * alone with a failing member becomes a dead letter.
+ */
+export class GroupAttempts {
+  readonly #records = new Map<Offset, RecordAttempts>();
+  /** The number of unfinished records that were in flight when a member failed. */
+  #suspects = 0;
+  /**
+   * For each member, the number of records in flight. `most` is the highest such number since the
+   * member last had no record. The map is used only with a limit of attempts.
+   */
+  readonly #inFlight = new Map<Session, { count: number; most: number }>();
+  readonly #holders = new Map<Offset, Session>();
+
+  constructor(private readonly maxAttempts: number | undefined) {}
+
+  /** Returns the number of the next delivery of the record at `offset`, starting at 1. */
+  next(offset: Offset): number {
+    return this.#records.size === 0 ? 1 : (this.#records.get(offset)?.deliveries ?? 0) + 1;
+  }
+
+  /** Returns false if `session` must first acknowledge its records, so that the next one is alone. */
+  admits(session: Session): boolean {
+    return this.#suspects === 0 || !this.#inFlight.has(session);
+  }
+
+  sent(offset: Offset, session: Session): void {
+    if (this.maxAttempts === undefined) return;
+    const flight = this.#inFlight.get(session) ?? { count: 0, most: 0 };
+    flight.most = Math.max(flight.most, ++flight.count);
+    this.#inFlight.set(session, flight);
+    this.#holders.set(offset, session);
+  }
+
+  /** Ends the delivery of a record. Returns true if the member had no other record beside it. */
+  #landed(offset: Offset): boolean {
+    const session = this.#holders.get(offset);
+    if (session === undefined) return false;
+    this.#holders.delete(offset);
+    const flight = this.#inFlight.get(session)!;
+    if (--flight.count === 0) this.#inFlight.delete(session);
+    return flight.most === 1;
+  }
+
+  /**
+   * Counts a delivery that ended without an acknowledgement. Returns true if the record has no
+   * attempts left.
+   * @param lost true if the member's connection was lost, or was closed because the member hung
+   */
+  returned(offset: Offset, lost: boolean): boolean {
+    const alone = this.#landed(offset);
+    const attempts = this.#records.get(offset) ?? { deliveries: 0, failures: 0 };
+    this.#records.set(offset, attempts);
+    attempts.deliveries++;
+    if (!lost || this.maxAttempts === undefined) return false;
+    if (attempts.failures++ === 0) this.#suspects++;
+    return alone && attempts.failures >= this.maxAttempts;
+  }
+
+  /** Forgets a record that the group has finished. */
+  finished(offset: Offset): void {
+    if (this.#holders.size > 0) this.#landed(offset);
+    if (this.#records.size === 0) return;
+    if (this.#records.get(offset)?.failures) this.#suspects--;
+    this.#records.delete(offset);
+  }
+
+  /** Forgets the records below `floor`, which retention has deleted. */
+  passed(floor: Offset): void {
+    for (const offset of this.#records.keys()) {
+      if (offset < floor && !this.#holders.has(offset)) this.finished(offset);
+    }
+  }
+}
+
+/** A record that has used all its attempts in a consumer group. */
+export interface FailedRecord {
+  readonly record: StoredRecord;
+  readonly channel: AppendChannel;
+  readonly group: string;
+  readonly attempts: number;
+  /** Returns false once the group no longer waits for the record, for example after a seek. */
+  wanted(): boolean;
+}
+
+/**
+ * Copies a failed record to the dead-letter channel, and resolves when the copy is stored or no
+ * longer wanted. A failed write is retried. A record of the dead-letter channel is not copied again.
+ */
+export async function storeDeadRecord(
+  { record, channel, group, attempts, wanted }: FailedRecord,
+  { into, prefix }: AttemptLimit,
+  context: Context,
+): Promise<void> {
+  const names = { channel: channel.name, group, offset: record.offset, attempts };
+  if (channel === into) {
+    return context.log.warn("a group skipped a dead letter that made its members fail", names);
+  }
+  const at = context.clock.wall();
+  const job = { ...record, attempts, firstDelivered: 0n, lastDelivered: 0n };
+  const failure = { queue: channel.name, filter: "#", reason: "attempts_exhausted", at } as const;
+  const { headers, properties, ...letter } = deadLetter(job, failure);
+  const message = {
+    ...letter,
+    topic: prefix + record.message.topic,
+    headers: [...headers, ["saguin-dlq-group", group] as const],
+    // The dead letter is kept and delivered as a new record, whatever the original's age and QoS.
+    properties: { ...properties, messageExpiry: undefined },
+    timestamp: at,
+    qos: 1 as const,
+  };
+  while (wanted()) {
+    const row = { kind: "append" as const, store: into.store, message, offset: 0 };
+    try {
+      await storeRows(into.provider, [row]);
+    } catch (error) {
+      await logAndWait(
+        "cannot store a dead letter of a group; it is tried again",
+        { ...names, error: errorText(error) },
+        context,
+      );
+      continue;
+    }
+    into.recorded(row.offset, message);
+    return context.log.warn("moved a record of a group to the dead-letter channel", {
+      ...names,
+      letter: row.offset,
+    });
+  }
+}

@@ -1,0 +1,124 @@
+import { errorText } from "../../platform/log.ts";
+import type { Timer } from "../../platform/timers.ts";
+import type { SessionStore } from "../../storage/contract.ts";
+import type { HandingGroup } from "../broadcast/handing.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
+import { LOG_ENTRY_BYTES } from "../broadcast/log_window.ts";
+import type { Context } from "../context.ts";
+import { Reason } from "../refusals/reason.ts";
+import type { ClientLink } from "../session/link.ts";
+import type { Session } from "../session/session.ts";
+import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
+import { NO_SESSION } from "./backlog.ts";
+import { Member } from "./member.ts";
+
+/** The number of times that the members of a group are checked within one timeout. */
+const CHECKS_PER_TIMEOUT = 8;
+
+/** The oldest unacknowledged delivery of a member, and the time since when it has been the oldest. */
+interface OldestDelivery {
+  readonly entry: WindowEntry;
+  readonly state: WindowEntry["state"];
+  readonly link: ClientLink;
+  readonly since: number;
+}
+
+/**
+ * Applies `broker.share.ack_timeout` to the members of one group. A member hangs if the same
+ * delivery has been its oldest unacknowledged delivery for the whole timeout. A slow member that
+ * works through a large window therefore does not count as hung.
+ *
+ * The timer runs only while a member has an unacknowledged delivery.
+ */
+export class AckTimeout {
+  #oldest = new Map<Member, OldestDelivery>();
+  #timer: Timer | undefined;
+
+  constructor(
+    private readonly group: { readonly name: string; readonly members: { all: readonly Member[] } },
+    private readonly timeoutMs: number,
+    private readonly store: SessionStore,
+    private readonly context: Context,
+  ) {}
+
+  /** Starts checking the members. Call it whenever the group may have sent a message. */
+  watch(): void {
+    this.#timer ??= this.context.timers.after(this.timeoutMs / CHECKS_PER_TIMEOUT, this.#check);
+  }
+
+  readonly #check = (): void => {
+    const now = this.context.clock.monotonic();
+    const before = this.#oldest;
+    this.#oldest = new Map();
+    this.#timer = undefined;
+    for (const member of this.group.members.all) {
+      const { link, outbox } = member.session;
+      // An entry in the state `received` waits for the broker's storage and not for the member.
+      const entry = outbox.window.entries().find((each) =>
+        each.onWire && each.state !== "received"
+      );
+      if (link === undefined || entry === undefined) continue;
+      const { state } = entry;
+      const known = before.get(member);
+      const same = known?.entry === entry && known.link === link && known.state === state;
+      if (same && now - known.since >= this.timeoutMs) this.#disconnect(member.session, link);
+      else this.#oldest.set(member, same ? known : { entry, state, link, since: now });
+    }
+    if (this.#oldest.size > 0) this.watch();
+  };
+
+  /**
+   * Disconnects a hung member. Records of append channels return to their groups when the
+   * connection ends, and all other messages when the session ends. A persistent session does not
+   * end, so its QoS 1 messages are taken back here.
+   */
+  #disconnect(session: Session, link: ClientLink): void {
+    link.end({
+      code: Reason.AdministrativeAction,
+      reason: `a member of ${this.group.name} left a message unacknowledged for longer than ` +
+        "broker.share.ack_timeout",
+    });
+    if (!session.durable) return;
+    const { window } = session.outbox;
+    const atQos1 = window.entries().filter(({ qos }) => qos === 1);
+    for (const [source, entries] of Map.groupBy(atQos1, ({ source }) => source)) {
+      if (!(source instanceof Member)) continue;
+      for (const entry of entries) window.remove(entry);
+      source.ended(entries);
+    }
+    this.#takeStored(session, link).catch((error) =>
+      this.context.log.error("cannot take messages from a hung member; they stay in its session", {
+        group: this.group.name,
+        client: session.clientId,
+        error: errorText(error),
+      })
+    );
+  }
+
+  /**
+   * Returns the stored QoS 1 messages of a hung member to their groups. Storage marks the messages
+   * as requeued before the session gives them up, so that a crash loses none.
+   */
+  async #takeStored(session: Session, hung: ClientLink): Promise<void> {
+    const window = logReaders.of(session)?.window;
+    const returns = ({ entry, group }: { entry: WindowEntry; group: HandingGroup }) =>
+      entry.qos === 1 && group.kept;
+    const handed = window?.handed().filter(returns) ?? [];
+    if (window === undefined || handed.length === 0) return;
+    await window.flush("departed");
+    const returned = handed.map(({ entry, group }) => ({
+      group: group.name,
+      offset: entry.offset,
+    }));
+    await this.store.end(NO_SESSION, "departed", { end: [], returned });
+    // A member that has reconnected meanwhile has been sent its messages again, and keeps them.
+    const away = session.link === undefined || session.link === hung;
+    const taken = handed.filter((each) => away && returns(each) && window.surrender(each.entry));
+    for (const { entry, group } of taken) {
+      group.giveBack(entry.offset, entry.bytes - ENTRY_BYTES - LOG_ENTRY_BYTES);
+    }
+    for (const { entry, group } of new Set(handed).difference(new Set(taken))) {
+      group.rowStale(entry.offset);
+    }
+  }
+}
