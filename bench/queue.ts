@@ -2,7 +2,8 @@
  * How fast jobs go through a queue: offered, acknowledged on the wire, answered, gone. Beside it, what
  * the same generator gets out of mosquitto with a shared subscription at one message a time, which keeps
  * nothing and redelivers nothing, and how many mere publishes the same broker acknowledges to as many
- * connections of one publish at a time.
+ * connections of one publish at a time. A second table shows how long a job waits for an idle worker,
+ * and the rate of one worker that takes 32 jobs at a time.
  *
  *     deno run -A bench/queue.ts --workers 8 --rounds 5
  */
@@ -52,7 +53,12 @@ interface Cell {
   readonly publishes: number | undefined;
 }
 
-function work(broker: Running, workers: number, filter: string): Promise<WorkersResult> {
+function work(
+  broker: Running,
+  workers: number,
+  filter: string,
+  more: Record<string, number> = {},
+): Promise<WorkersResult> {
   return load(broker, "workers.ts", {
     workers,
     filter,
@@ -61,6 +67,7 @@ function work(broker: Running, workers: number, filter: string): Promise<Workers
     payload: values.payload,
     warmup: measureMs,
     measure: measureMs,
+    ...more,
   });
 }
 
@@ -139,3 +146,26 @@ console.log(table([
   "mere publishes, memory",
   "generator's share of a core",
 ], rows));
+
+const PREFETCH = 32;
+const single = new Map<string, { rate: number; waitMs: number }[]>();
+for (let i = 0; i < rounds; i++) {
+  for (const contender of [mosquitto, ...ours]) {
+    const filter = contender === mosquitto ? "$share/workers/jobs/#" : "$saguin/queue/jobs";
+    await using broker = await contender.start();
+    const short = values.smoke ? { warmup: 100, measure: 100 } : {};
+    const { waitMs } = await work(broker, 1, filter, { backlog: 1, ...short });
+    const { rate } = await work(broker, 1, filter, { window: PREFETCH, ...short });
+    single.set(contender.name, [...single.get(contender.name) ?? [], { rate, waitMs }]);
+  }
+}
+const rateOf = (name: string) => median(single.get(name)!.map(({ rate }) => rate));
+console.log("\nOne worker; in brackets the ratio to mosquitto's shared subscription\n");
+console.log(table(
+  ["broker", "publish to an idle worker, median ms", `jobs a second, ${PREFETCH} at a time`],
+  [...single].map(([name, each]) => [
+    name,
+    median(each.map(({ waitMs }) => waitMs)).toFixed(2),
+    `${whole(rateOf(name))} (${(rateOf(name) / rateOf(mosquitto.name)).toFixed(2)}x)`,
+  ]),
+));

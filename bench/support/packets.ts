@@ -42,9 +42,19 @@ export function subscribePacket(
   level: Level,
   filter: string,
   qos: number,
+  userProperty?: readonly [name: string, value: string],
 ): Uint8Array<ArrayBuffer> {
   const name = encoder.encode(filter);
-  const body = [0, 1, ...(level === 5 ? [0] : []), name.length >> 8, name.length & 0xff, ...name];
+  const pair = userProperty?.flatMap((text) => [0, text.length, ...encoder.encode(text)]);
+  const properties = pair === undefined ? [0] : [1 + pair.length, 0x26, ...pair];
+  const body = [
+    0,
+    1,
+    ...(level === 5 ? properties : []),
+    name.length >> 8,
+    name.length & 0xff,
+    ...name,
+  ];
   body.push(qos);
   return Uint8Array.from([0x82, ...remainingLength(body.length), ...body]);
 }

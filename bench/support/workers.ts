@@ -1,12 +1,15 @@
 /**
  * The generator of jobs and their workers, a process of its own: a producer keeps `backlog` jobs in the
- * queue, `workers` take one at a time and answer it at once. Prints one JSON line, a WorkersResult.
- * With a filter that is no queue's, workers are subscribers at Receive Maximum 1 that publish an answer
- * to every message: what a broker without queues can do at best.
+ * queue, `workers` take `window` at a time and answer each at once. Prints one JSON line, a WorkersResult.
+ * With a filter that is no queue's, workers are subscribers at Receive Maximum `window` that publish an answer
+ * to every message: what a broker without queues can do at best. With a backlog of 1, each job is
+ * published when the last one is done, so it finds an idle worker.
  */
+import { Buffer } from "node:buffer";
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { BenchClient } from "./client.ts";
+import { median } from "./measure.ts";
 import { PublishRing, subscribePacket } from "./packets.ts";
 
 export interface WorkersResult {
@@ -14,6 +17,8 @@ export interface WorkersResult {
   readonly rate: number;
   /** The generator's own processor time while it measured, as a share of one core. */
   readonly generatorCpu: number;
+  /** With a backlog of 1, the median time from a publish to its arrival at a worker, in ms. */
+  readonly waitMs: number;
 }
 
 const PUBLISH = 3;
@@ -29,6 +34,7 @@ const { values } = parseArgs({
   options: {
     port: { type: "string" },
     workers: { type: "string" },
+    window: { type: "string", default: "1" },
     filter: { type: "string" },
     topic: { type: "string" },
     backlog: { type: "string" },
@@ -44,6 +50,8 @@ const answerElsewhere = new TextEncoder().encode("answers");
 let done = 0;
 let produced = 0;
 let stopped = false;
+let producedAt = 0;
+const waits: number[] = [];
 
 class Worker {
   granted!: () => void;
@@ -54,13 +62,15 @@ class Worker {
   constructor(private readonly client: BenchClient) {}
 
   async run(): Promise<void> {
-    await this.client.write(subscribePacket(5, values.filter!, 1));
+    const prefetch = ["saguin-prefetch", values.window] as const;
+    const asked = values.window === "1" ? undefined : prefetch;
+    await this.client.write(subscribePacket(5, values.filter!, 1, asked));
     await this.client.run(
       (first, bytes, at, end) => this.#packet(first, bytes, at, end),
       async () => {
         const answers = this.#answers;
         this.#answers = [];
-        for (const answer of answers) await this.client.write(answer);
+        if (answers.length > 0) await this.client.write(Buffer.concat(answers));
         produce();
       },
     );
@@ -76,6 +86,7 @@ class Worker {
   }
 
   #job(bytes: Uint8Array, at: number): void {
+    if (backlog === 1) waits.push(performance.now() - producedAt);
     const topicEnd = at + 2 + (bytes[at] << 8 | bytes[at + 1]);
     const { topic, correlation } = reply(bytes, topicEnd + 2);
     this.#packetId = this.#packetId % 60_000 + 1;
@@ -148,6 +159,7 @@ function produce(): void {
   if (room < Math.min(PRODUCED_AT_ONCE, backlog / 4)) return;
   producing = true;
   produced += room;
+  producedAt = performance.now();
   producer.write(ring.take(room)).then(() => {
     producing = false;
     produce();
@@ -165,17 +177,18 @@ function after(ms: number): Promise<void> {
 
 const workers: Worker[] = [];
 for (let i = 0; i < Number(values.workers); i++) {
-  const wish = { level: 5, clientId: `worker-${i}`, receiveMaximum: 1 } as const;
+  const wish = { level: 5, clientId: `worker-${i}`, receiveMaximum: +values.window } as const;
   workers.push(new Worker(await BenchClient.open(port, wish)));
 }
 const runs = workers.map((worker) => worker.run());
 const failed = Promise.all([...runs, producer.run(() => {})]).then(() => {});
 await Promise.race([failed, Promise.all(workers.map(({ subscribed }) => subscribed))]);
 produce();
-// New workers are served on a tick, and a broker that has just started takes its time.
+// A broker that has just started takes its time.
 while (done < workers.length) await after(20);
 await after(Number(values.warmup));
 const before = done;
+waits.length = 0;
 const cpuBefore = cpuMicroseconds();
 const start = performance.now();
 await after(Number(values.measure));
@@ -183,6 +196,7 @@ const elapsedMs = performance.now() - start;
 const result: WorkersResult = {
   rate: (done - before) / elapsedMs * 1_000,
   generatorCpu: (cpuMicroseconds() - cpuBefore) / 1_000 / elapsedMs,
+  waitMs: waits.length === 0 ? 0 : median(waits),
 };
 stopped = true;
 producer.close();
