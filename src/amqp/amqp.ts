@@ -7,12 +7,13 @@ import type { PublishBudgets } from "../auth/publish_rates.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { FromMqtt } from "./crossing/from_mqtt.ts";
 import { ToMqtt } from "./crossing/to_mqtt.ts";
-import { applyRights } from "./revocation.ts";
+import { VirtualHosts } from "./hosts/hosts.ts";
+import { withoutMqtt } from "./hosts/without_mqtt.ts";
 import type { Access } from "./connection/login.ts";
 import { Publishing } from "./publishing/publishing.ts";
 import { JobQueue } from "./queues/job_queue.ts";
 import { recover } from "./recovery.ts";
-import { VirtualHost } from "./virtual_host.ts";
+import type { VirtualHost } from "./virtual_host.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 import { Refusals } from "./refusals.ts";
 
@@ -29,8 +30,10 @@ export interface BrokerDependencies {
  * listener accepts connections.
  */
 export class Amqp {
+  readonly hosts: VirtualHosts;
+  /** The default virtual host. */
   readonly host: VirtualHost;
-  readonly publishing: Publishing;
+  readonly #publishing = new WeakMap<VirtualHost, Publishing>();
 
   private constructor(
     private readonly configuration: AmqpConfiguration,
@@ -40,7 +43,7 @@ export class Amqp {
   ) {
     const { drain, timers, log, ids, clock, limits } = context;
     const { publisher, access } = broker;
-    const host = this.host = new VirtualHost(
+    this.hosts = new VirtualHosts(
       { ...configuration, name: configuration.vhost },
       {
         provider,
@@ -54,10 +57,10 @@ export class Amqp {
         refusals: new Refusals(context),
       },
     );
+    const host = this.host = this.hosts.default;
     this.offerQueueChannels();
-    this.publishing = new Publishing(host, new ToMqtt(host, publisher, limits));
+    this.#publishing.set(host, new Publishing(host, new ToMqtt(host, publisher, limits)));
     if (configuration.crossing) publisher.copying.push(new FromMqtt(host, publisher));
-    access.onReplaced(() => applyRights(host));
   }
 
   /**
@@ -73,7 +76,7 @@ export class Amqp {
     broker: BrokerDependencies,
   ): Promise<Amqp> {
     const amqp = new Amqp(configuration, context, provider, broker);
-    const { queues, messages, orphans } = await recover(amqp.host);
+    const { queues, messages, orphans } = await recover(amqp.hosts);
     context.log.info("AMQP recovered what is stored", {
       queues,
       messages,
@@ -92,6 +95,35 @@ export class Amqp {
     }
   }
 
+  /** Returns the object that routes and stores the publishes of a virtual host. */
+  publishingOf(host: VirtualHost): Publishing {
+    let publishing = this.#publishing.get(host);
+    if (publishing === undefined) {
+      this.#publishing.set(host, publishing = new Publishing(host, withoutMqtt(host)));
+    }
+    return publishing;
+  }
+
+  /**
+   * Adds the imported users to the logins of a listener. A client that the listener admits as
+   * anonymous gets its user name if it gives the password of an imported user. This admits no
+   * further client. With an ACL file the client stays anonymous, so that it gains no rules.
+   */
+  #withImportedUsers(access: Access): Access {
+    return {
+      ...access,
+      login: async (credentials, gone) => {
+        const outcome = await access.login(credentials, gone);
+        const { user, password } = credentials;
+        const anonymous = outcome.admitted && outcome.user === "" &&
+          !this.host.permissions.hasAclFile;
+        return anonymous && password !== undefined && this.hosts.users.get(user)?.(password)
+          ? { ...outcome, user }
+          : outcome;
+      },
+    };
+  }
+
   get maxMessageSize(): number {
     return this.configuration.maxMessageSize;
   }
@@ -102,11 +134,12 @@ export class Amqp {
 
   /** Returns the settings and dependencies for the connections of one listener. */
   connectionContext(listener: string, access: Access): AmqpConnectionContext {
-    const { configuration, context, host, publishing } = this;
+    const { configuration, context, host, hosts } = this;
     return {
       host,
-      publishing,
-      access,
+      hosts,
+      publishingOf: (host) => this.publishingOf(host),
+      access: this.#withImportedUsers(access),
       rates: this.broker,
       clock: context.clock,
       listener,
@@ -128,6 +161,6 @@ export class Amqp {
    * closed and before storage is closed.
    */
   stop(): Promise<void> {
-    return this.host.stop();
+    return this.hosts.stop();
   }
 }

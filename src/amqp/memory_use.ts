@@ -41,39 +41,43 @@ export interface MeasuredConnection {
 
 /** The parts of a queue that take memory. */
 interface MeasuredQueue {
+  readonly uniqueName: string;
   readonly memoryBytes: number;
   readonly consumerCount: number;
   readonly contents: Contents;
   readonly ready: Iterable<QueueEntry>;
 }
 
-/** The parts of the virtual host that take memory. */
-interface MeasuredHost {
+/** The parts of the virtual hosts that take memory. */
+interface MeasuredHosts {
   readonly objectCount: number;
-  readonly connections: Iterable<MeasuredConnection>;
-  readonly queues: ReadonlyMap<string, MeasuredQueue>;
+  readonly definitionBytes: number;
+  connections(): Iterable<MeasuredConnection>;
+  queues(): IteratorObject<MeasuredQueue>;
 }
 
-/** Registers the queues and connections of the virtual host with the memory account. */
-export function countAmqp(host: MeasuredHost): void {
+/** Registers the queues and connections of all virtual hosts with the memory account. */
+export function countAmqp(hosts: MeasuredHosts): void {
   const ofConnections = (name: string, bytes: (each: MeasuredConnection) => number) =>
     ({
       name,
       measure(report) {
-        for (const each of host.connections) report(bytes(each), "client", each.name);
+        for (const each of hosts.connections()) report(bytes(each), "client", each.name);
       },
     }) satisfies MemoryHolder;
   memory.add({
     name: AMQP_MESSAGES,
     measure: (report) =>
-      host.queues.forEach((each, name) => report(each.memoryBytes, "queue", name)),
+      hosts.queues().forEach((each) => report(each.memoryBytes, "queue", each.uniqueName)),
   });
   memory.add({
     name: "amqp_cache",
     measure: (report) =>
-      host.queues.forEach(({ contents }, name) => report(contents.ownBytes(true), "queue", name)),
+      hosts.queues().forEach((each) =>
+        report(each.contents.ownBytes(true), "queue", each.uniqueName)
+      ),
     drop() {
-      for (const { contents, ready, consumerCount } of host.queues.values()) {
+      for (const { contents, ready, consumerCount } of hosts.queues()) {
         // Consumers would only read the same messages from storage again.
         if (consumerCount === 0) contents.dropCached(ready);
       }
@@ -81,12 +85,13 @@ export function countAmqp(host: MeasuredHost): void {
   });
   memory.add({
     name: AMQP_OBJECTS,
-    measure: (report) => report(host.objectCount * AMQP_BYTES.object, "broker", AMQP_OBJECTS),
+    measure: (report) =>
+      report(hosts.objectCount * AMQP_BYTES.object + hosts.definitionBytes, "broker", AMQP_OBJECTS),
   });
   memory.add({
     ...ofConnections(AMQP_UNFINISHED, ({ partial }) => partial.bytes),
     giveUp() {
-      for (const each of [...host.connections]) {
+      for (const each of [...hosts.connections()]) {
         if (each.partial.bytes < SMALL_OWNER_BYTES || each.memoryPace.reserving) continue;
         if (memory.admits(AMQP_UNFINISHED, 0, "client", each.name)) continue;
         each.raise(NO_AMQP_MEMORY, undefined);

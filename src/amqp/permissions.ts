@@ -3,6 +3,7 @@ import { type AmqpGrant, isTopicGrant } from "../auth/acl/amqp_rules.ts";
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { AmqpVerb } from "../auth/acl/document.ts";
 import type { Routes } from "../broker/routes.ts";
+import type { HostDefinitions } from "./definitions/host_definitions.ts";
 import { DottedLevels } from "./crossing/dotted_levels.ts";
 import { filterOf, isTopic, topicOf } from "./crossing/names.ts";
 import {
@@ -40,6 +41,8 @@ type DeclaredObjects = ReadonlyMap<string, { readonly declaredBy: string | null 
 interface UserRules {
   readonly rules: ClientRules;
   readonly may: AmqpGrant;
+  /** True if the ACL file lets the user open the virtual host. */
+  readonly opens: boolean;
   /**
    * The ACL rules that decide which topics the user may receive through bindings on `amq.topic`. It
    * is undefined if the user may receive every topic.
@@ -48,6 +51,9 @@ interface UserRules {
 }
 
 interface Objects {
+  readonly name: string;
+  readonly isDefault: boolean;
+  readonly definitions: HostDefinitions;
   readonly settings: { readonly name: string; readonly crossing: boolean };
   readonly queues: DeclaredObjects;
   readonly exchanges: DeclaredObjects;
@@ -55,20 +61,26 @@ interface Objects {
 }
 
 /**
- * Checks a user's permissions on queues and exchanges against the ACL file. Each method whose name
+ * Checks a user's permissions on the queues and exchanges of one virtual host. The checks use the
+ * ACL file and, in a restricted host, the host's stored permissions. Each method whose name
  * begins with `to` returns a refusal, or undefined if the action is allowed. A `user` of null, as
  * for an operator, may do everything.
  */
 export class AmqpPermissions {
   readonly dottedLevels = new DottedLevels();
   readonly #logins = new Map<string, UserRules>();
+  #restricted = false;
 
   constructor(
     private readonly objects: Objects,
     private readonly access: AccessControl,
     private readonly routes: Routes,
-  ) {
-    access.onReplaced(() => this.#logins.clear());
+  ) {}
+
+  /** Forgets the cached permissions. Call it after the ACL file or a stored permission has changed. */
+  refresh(): void {
+    this.#logins.clear();
+    this.#restricted = this.objects.definitions.settings.restricted;
   }
 
   get hasAclFile(): boolean {
@@ -84,7 +96,12 @@ export class AmqpPermissions {
       const [entry, rules] = [acl.entry(user), this.access.rules(user, undefined)];
       const limit = this.access.implicitLimits.of(user);
       const subscriber = acl.amqp.bindsEveryTopic(entry, limit) ? undefined : rules;
-      login = { rules, subscriber, may: acl.amqp.grant(entry, user, limit) };
+      const ruled = acl.amqp.opens(entry, user, this.objects);
+      // Outside the default host, the stored permissions alone decide for a user without a rule.
+      const delegated = !ruled && this.#restricted && !this.objects.isDefault &&
+        entry !== undefined;
+      const may = delegated ? () => true : acl.amqp.grant(entry, user, this.objects, limit);
+      login = { rules, subscriber, may, opens: ruled || delegated };
       this.#logins.set(user, login);
     }
     return login;
@@ -97,7 +114,44 @@ export class AmqpPermissions {
     return this.#login(user)?.rules;
   }
 
+  /** Checks the permission to open the virtual host. */
+  toOpen(user: string): AmqpRefusal | undefined {
+    const { name, definitions } = this.objects;
+    const why = this.#restricted && definitions.permissions.get(user) === undefined
+      ? "the user has no permission in this vhost"
+      : this.#login(user)?.opens === false && "no amqp rule names this vhost";
+    return why
+      ? refuse(Reply.NotAllowed, `access to vhost '${name}' refused for user '${user}': ${why}`)
+      : undefined;
+  }
+
+  /** Checks only the stored permissions, which apply while the virtual host is restricted. */
+  byStored(
+    user: string | null,
+    verb: AmqpVerb,
+    kind: ObjectKind,
+    name: string,
+  ): AmqpRefusal | undefined {
+    if (!this.#restricted || user === null) return undefined;
+    if (kind === "exchange" && name === DEFAULT_EXCHANGE) name = DEFAULT_EXCHANGE_ALIAS;
+    if (this.objects.definitions.grants(user, verb, kind, name)) return undefined;
+    return refuse(
+      Reply.AccessRefused,
+      `access to ${placeOf(kind, name, this.objects.name)} refused for user '${user}': ` +
+        `the user's permission in this vhost does not grant ${verb}`,
+    );
+  }
+
   to(user: string | null, verb: AmqpVerb, kind: ObjectKind, name: string): AmqpRefusal | undefined {
+    return this.byStored(user, verb, kind, name) ?? this.#byAcl(user, verb, kind, name);
+  }
+
+  #byAcl(
+    user: string | null,
+    verb: AmqpVerb,
+    kind: ObjectKind,
+    name: string,
+  ): AmqpRefusal | undefined {
     const login = this.#login(user);
     if (login === undefined) return undefined;
     const { queues, exchanges, settings } = this.objects;
@@ -140,9 +194,11 @@ export class AmqpPermissions {
 
   /** Checks the permission to publish to a queue through the default exchange. */
   toSendTo(user: string | null, queue: string): AmqpRefusal | undefined {
-    const refusal = this.to(user, "write", "queue", queue);
+    const withheld = this.byStored(user, "write", "exchange", DEFAULT_EXCHANGE);
+    if (withheld !== undefined) return withheld;
+    const refusal = this.#byAcl(user, "write", "queue", queue);
     if (refusal === undefined || isServerNamed(queue)) return undefined;
-    return this.to(user, "write", "exchange", DEFAULT_EXCHANGE) && refusal;
+    return this.#byAcl(user, "write", "exchange", DEFAULT_EXCHANGE) && refusal;
   }
 
   /**
@@ -211,7 +267,7 @@ export class AmqpPermissions {
   ): boolean {
     const rules = this.rulesOf(queue.declaredBy);
     return rules === undefined || isServerNamed(queue.name) ||
-      this.access.acl!.amqp.claims(queue.name) ||
+      this.access.acl!.amqp.claims(queue.name, this.objects.name) ||
       rules.mayRead(topic, this.routes.holder(topic)?.name);
   }
 
@@ -229,7 +285,9 @@ export class AmqpPermissions {
 
   toConsume(user: string | null, name: string): AmqpRefusal | undefined {
     if (!this.objects.jobQueues.has(name)) return this.to(user, "read", "queue", name);
-    if (this.rulesOf(user)?.mayConsume(name) ?? true) return undefined;
+    if (this.rulesOf(user)?.mayConsume(name) ?? true) {
+      return this.byStored(user, "read", "queue", name);
+    }
     return refuse(
       Reply.AccessRefused,
       `user '${user}' may not take jobs of queue channel '${name}'`,
@@ -267,7 +325,9 @@ export class AmqpPermissions {
       return this.toUnbind(binding) ?? this.to(user, "read", "exchange", name);
     }
     const filter = filterOf(routingKey);
-    if (this.#login(user)?.subscriber?.maySubscribe(filter) ?? true) return this.toUnbind(binding);
+    if (this.#login(user)?.subscriber?.maySubscribe(filter) ?? true) {
+      return this.toUnbind(binding) ?? this.byStored(user, "read", "exchange", name);
+    }
     return refuse(
       Reply.AccessRefused,
       `access to topic '${routingKey}' in ${

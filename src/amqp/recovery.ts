@@ -1,6 +1,9 @@
 import { toMilliseconds } from "../platform/clock.ts";
-import { INDEX_NUMBERS } from "../storage/amqp.ts";
-import { Exchange, isExchangeType } from "./exchanges/exchange.ts";
+import { INDEX_NUMBERS, type StoredDefinition } from "../storage/amqp.ts";
+import type { DefinitionTable } from "./definitions/table.ts";
+import { isExchangeType } from "./exchanges/exchange.ts";
+import type { VirtualHosts } from "./hosts/hosts.ts";
+import { splitName } from "./hosts/names.ts";
 import { QueueEntry } from "./queues/entry.ts";
 import type { AmqpQueue } from "./queues/queue.ts";
 import { applyRights } from "./revocation.ts";
@@ -22,21 +25,28 @@ export interface Recovered {
 }
 
 /**
- * Restores the stored exchanges, queues, bindings and messages. It runs before any listener opens.
+ * Restores the stored virtual hosts with their exchanges, queues, bindings and messages. It runs before any listener opens.
  */
-export async function recover(host: VirtualHost): Promise<Recovered> {
-  const stored = await host.store.load();
-  for (const { name, type, args, ...rest } of stored.exchanges) {
+export async function recover(hosts: VirtualHosts): Promise<Recovered> {
+  const stored = await hosts.default.store.load();
+  restoreDefinitions(hosts, stored.definitions);
+  const place = (uniqueName: string) => {
+    const [vhost, name] = splitName(uniqueName);
+    return { host: hostOf(hosts, vhost), name };
+  };
+  for (const { name: uniqueName, type, args, ...rest } of stored.exchanges) {
+    const { host, name } = place(uniqueName);
     if (!isExchangeType(type)) {
       throw new Error(`exchange '${name}' is stored with the type '${type}', which this is not`);
     }
-    const options = { ...rest, type, durable: true, args: readTable(readerOf(args)) };
-    host.exchanges.set(name, new Exchange(name, options));
+    host.addExchange(name, { ...rest, type, durable: true, args: readTable(readerOf(args)) });
   }
   const byId = new Map<number, AmqpQueue>();
-  let lastId = 0;
-  for (const { name, args, dropped, ...rest } of stored.queues) {
-    lastId = Math.max(lastId, rest.id);
+  const { shared } = hosts;
+  shared.lastSeq = stored.lastSeq;
+  for (const { name: uniqueName, args, dropped, ...rest } of stored.queues) {
+    const { host, name } = place(uniqueName);
+    shared.lastQueueId = Math.max(shared.lastQueueId, rest.id);
     if (host.jobQueues.has(name)) {
       host.log.warn("a stored AMQP queue has the name of a queue channel and stays out of reach", {
         queue: name,
@@ -49,22 +59,56 @@ export async function recover(host: VirtualHost): Promise<Recovered> {
     byId.set(queue.id, queue);
   }
   for (const { destination: to, ...binding } of stored.bindings) {
-    const exchange = host.exchanges.get(binding.exchange);
-    const destination = typeof to === "number" ? byId.get(to) : host.exchanges.get(to);
+    const { host, name } = place(binding.exchange);
+    const exchange = host.exchanges.get(name);
+    const destination = typeof to === "number"
+      ? byId.get(to)
+      : host.exchanges.get(splitName(to)[1]);
     // Skip a binding whose source or destination no longer exists.
     if (exchange === undefined || destination === undefined) continue;
     const args = readTable(readerOf(binding.args));
     host.addBinding({ ...binding, exchange, destination, args, suspended: false });
   }
-  applyRights(host);
-  host.countFrom(stored.lastSeq, lastId);
-  await recoverMessages(host, byId);
+  for (const host of hosts.all()) applyRights(host);
+  await recoverMessages(hosts.default, byId);
   let messages = 0;
   for (const queue of byId.values()) {
     messages += queue.messageCount;
     queue.start();
   }
   return { queues: byId.size, messages, orphans: stored.orphans };
+}
+
+/**
+ * Returns the virtual host with this stored name, and creates it if it is not in memory yet. A new
+ * host is closed to all users until its stored settings are restored.
+ */
+function hostOf(hosts: VirtualHosts, storedName: string): VirtualHost {
+  if (storedName === "") return hosts.default;
+  if (storedName === hosts.default.name) {
+    throw new Error(
+      `broker.amqp.vhost is '${storedName}', but another virtual host is stored under that name; ` +
+        "write the earlier value of broker.amqp.vhost again, or choose a name that is not in use",
+    );
+  }
+  const found = hosts.get(storedName);
+  if (found !== undefined) return found;
+  const host = hosts.restore(storedName);
+  const { host: settings } = host.definitions;
+  settings.set(settings.parse("", { restricted: true }));
+  return host;
+}
+
+function restoreDefinitions(hosts: VirtualHosts, definitions: readonly StoredDefinition[]): void {
+  for (const { vhost, kind, name, value } of definitions) {
+    const tables = [hosts.users, ...hostOf(hosts, vhost).definitions.tables];
+    const table: DefinitionTable<unknown> | undefined = tables.find((each) => each.kind === kind);
+    if (table === undefined) {
+      throw new Error(`the AMQP definition '${name}' is stored with the unknown kind '${kind}'`);
+    }
+    table.set(table.parse(name, JSON.parse(value)));
+  }
+  for (const host of hosts.all()) host.applyPolicies();
 }
 
 /** Restores only the metadata of the stored messages. Their contents are loaded on demand. */

@@ -2,12 +2,18 @@ import { type Binding, CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 
 /**
- * Checks all consumers and bindings against the ACL file, when the broker starts and after the file
- * is reloaded. A consumer without permission is cancelled. A binding without permission is only
+ * Checks all connections, consumers and bindings of a host against the permissions. It runs when the broker starts, and after the ACL file or
+ * a stored permission has changed. A connection is closed if its user may no longer open the host.
+ * A consumer without permission is cancelled. A binding without permission is only
  * suspended, so that a mistake in the ACL file deletes nothing.
  */
 export function applyRights(host: VirtualHost): void {
   const { permissions, log } = host;
+  permissions.refresh();
+  for (const connection of [...host.connections]) {
+    const refusal = permissions.toOpen(connection.user);
+    if (refusal !== undefined) connection.raise(refusal, undefined);
+  }
   for (const source of host.sources()) {
     for (const taker of source.takers) {
       const { user } = taker;
@@ -19,7 +25,7 @@ export function applyRights(host: VirtualHost): void {
   }
   for (const binding of host.bindings()) {
     if (
-      permissions.hasAclFile && binding.boundBy === null &&
+      host.isDefault && permissions.hasAclFile && binding.boundBy === null &&
       binding.exchange.name === CROSSING_EXCHANGE
     ) {
       log.warn("a binding to amq.topic belongs to no user, and acl_file does not narrow it", {

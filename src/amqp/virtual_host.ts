@@ -6,25 +6,35 @@ import type { Clock } from "../platform/clock.ts";
 import type { Ids } from "../platform/ids.ts";
 import { errorText, type Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
-import type { AmqpStore } from "../storage/amqp.ts";
+import type { AmqpChange, AmqpStore } from "../storage/amqp.ts";
 import type { Provider } from "../storage/contract.ts";
-import { Alarm } from "./alarm.ts";
+import type { Alarm } from "./alarm.ts";
 import type { TuneOffer } from "./connection/tuning.ts";
 import { ResponseTopics } from "./crossing/response_topics.ts";
-import { AmqpCounters } from "./counters.ts";
+import type { AmqpCounters } from "./counters.ts";
 import {
   type Binding,
   type BindingDestination,
   CROSSING_EXCHANGE,
   Exchange,
+  type ExchangeOptions,
 } from "./exchanges/exchange.ts";
 import { AmqpPermissions, REPLY_PREFIX } from "./permissions.ts";
 import { DeadLetters } from "./publishing/dead_letters.ts";
 import { AmqpQueue, type QueueHost, type QueueOptions } from "./queues/queue.ts";
-import { Residence } from "./queues/residence.ts";
-import { Removals } from "./queues/removals.ts";
+import type { Residence } from "./queues/residence.ts";
+import type { Removals } from "./queues/removals.ts";
 import type { ConsumerSource } from "./queues/source.ts";
-import { EMPTY_TABLE, type FieldTable } from "./wire/table.ts";
+import { EMPTY_TABLE, type FieldTable, textOf } from "./wire/table.ts";
+import { HostDefinitions } from "./definitions/host_definitions.ts";
+import {
+  ALTERNATE_EXCHANGE,
+  type AppliedPolicies,
+  effectiveArguments,
+} from "./definitions/policies.ts";
+import { prefixOf, withPrefix } from "./hosts/names.ts";
+import type { SharedState } from "./hosts/shared.ts";
+import type { AmqpChannels } from "./channel/channels.ts";
 import type { Refusals } from "./refusals.ts";
 import type { MeasuredConnection } from "./memory_use.ts";
 
@@ -47,7 +57,6 @@ const PREDECLARED = [
 ] as const;
 
 export interface HostSettings {
-  /** The name of the virtual host, from `broker.amqp.vhost`. */
   readonly name: string;
   readonly maxReady: number;
   readonly maxReadyBytes: number | undefined;
@@ -72,7 +81,10 @@ export interface HostOptions {
 /** The details of an open AMQP connection that are shown to operators. */
 export interface OpenConnection extends MeasuredConnection {
   readonly address: string;
+  /** The user whose permissions apply. It is empty for an anonymous client. */
+  readonly user: string;
   readonly claimedUser: string;
+  readonly channels: AmqpChannels;
   readonly agreed: TuneOffer;
   readonly clientProperties: FieldTable;
   /** True while a publish of this connection is blocked because storage is full or failing. */
@@ -86,7 +98,7 @@ export interface OpenConnection extends MeasuredConnection {
 export type StoredPart = () => Promise<void>;
 
 /**
- * The broker's only virtual host, which holds the exchanges, queues and bindings in memory.
+ * One virtual host, which holds the exchanges, queues and bindings in memory.
  * `declaring/` handles declarations, and `publishing/` handles incoming messages.
  */
 export class VirtualHost implements QueueHost {
@@ -100,10 +112,15 @@ export class VirtualHost implements QueueHost {
   readonly log: Log;
   readonly ids: Ids;
   readonly removals: Removals;
-  readonly residence = new Residence();
+  readonly residence: Residence;
   readonly alarm: Alarm;
   readonly refusals: Refusals;
-  readonly counters = new AmqpCounters();
+  readonly counters: AmqpCounters;
+  readonly definitions = new HostDefinitions();
+  /** The text that makes the names of this host's queues and exchanges unique across all hosts. */
+  readonly prefix: string;
+  /** True once an operator has begun to delete the host. */
+  deleted = false;
   readonly responseTopics = new ResponseTopics();
   readonly connections = new Set<OpenConnection>();
   readonly exchanges = new Map<string, Exchange>();
@@ -128,13 +145,18 @@ export class VirtualHost implements QueueHost {
   /** The exclusive queues of each connection. */
   readonly #owned = new Map<object, Set<AmqpQueue>>();
   #bindingCount = 0;
-  #seq = 0;
-  #queueId = 0;
   readonly #changes = new Serial();
   #due = new Set<{ pump(): void }>();
 
-  constructor(readonly settings: HostSettings, options: HostOptions) {
+  constructor(
+    readonly settings: HostSettings,
+    options: HostOptions,
+    readonly shared: SharedState,
+    /** True for the host that `broker.amqp.vhost` names. Only this host is connected to MQTT. */
+    readonly isDefault: boolean,
+  ) {
     this.name = settings.name;
+    this.prefix = isDefault ? "" : prefixOf(this.name);
     this.clock = options.clock;
     this.permissions = new AmqpPermissions(this, options.access, options.routes);
     this.provider = options.provider;
@@ -143,20 +165,33 @@ export class VirtualHost implements QueueHost {
     this.log = options.log;
     this.ids = options.ids;
     this.refusals = options.refusals;
-    this.alarm = new Alarm(this.store, this.timers, this.log);
-    this.removals = new Removals(this.store, options.drain, () => this.alarm.roomMade());
+    this.alarm = shared.alarm;
+    this.removals = shared.removals;
+    this.residence = shared.residence;
+    this.counters = shared.counters;
     for (const [name, type] of PREDECLARED) {
       const flags = { durable: true, autoDelete: false, internal: false };
-      this.exchanges.set(
-        name,
-        new Exchange(name, { ...flags, type, args: EMPTY_TABLE, declaredBy: null }),
-      );
+      this.addExchange(name, { ...flags, type, args: EMPTY_TABLE, declaredBy: null });
     }
   }
 
-  /** The number of queues, exchanges and bindings, which `broker.amqp.max_objects` limits. */
+  /** The host's name in storage. It is empty for the default host, whose name is configured. */
+  get storedName(): string {
+    return this.isDefault ? "" : this.name;
+  }
+
+  /**
+   * Writes a change of this host's objects to storage.
+   * @throws StorageFailure
+   */
+  save(change: AmqpChange): Promise<void> {
+    return this.store.change(withPrefix(this.prefix, change));
+  }
+
+  /** The number of this host's queues, exchanges, bindings, policies and permissions. */
   get objectCount(): number {
-    return this.queues.size + this.exchanges.size - PREDECLARED.length + this.#bindingCount;
+    return this.queues.size + this.exchanges.size - PREDECLARED.length + this.#bindingCount +
+      this.definitions.size;
   }
 
   /**
@@ -182,20 +217,11 @@ export class VirtualHost implements QueueHost {
 
   /** Returns the next message sequence number. All queues share one sequence. */
   nextSeq(): number {
-    return ++this.#seq;
+    return ++this.shared.lastSeq;
   }
 
   nextQueueId(): number {
-    return ++this.#queueId;
-  }
-
-  /**
-   * Makes new message sequence numbers and queue ids continue after `seq` and `queueId`, the
-   * highest values found in storage.
-   */
-  countFrom(seq: number, queueId: number): void {
-    this.#seq = seq;
-    this.#queueId = queueId;
+    return ++this.shared.lastQueueId;
   }
 
   // ------------------------------------------------------------------------------- turns of the loop
@@ -229,8 +255,15 @@ export class VirtualHost implements QueueHost {
 
   // ------------------------------------------------------------------------------------------ objects
 
+  addExchange(name: string, options: ExchangeOptions): void {
+    const exchange = new Exchange(name, options);
+    this.#applyToExchange(exchange);
+    this.exchanges.set(name, exchange);
+  }
+
   addQueue(name: string, options: QueueOptions): AmqpQueue {
     const queue = new AmqpQueue(name, options, this);
+    this.#applyToQueue(queue);
     this.queues.set(name, queue);
     const { owner } = options;
     if (owner !== undefined) {
@@ -239,6 +272,31 @@ export class VirtualHost implements QueueHost {
       else owned.add(queue);
     }
     return queue;
+  }
+
+  policiesOf({ name, policy }: AmqpQueue): AppliedPolicies {
+    return this.definitions.policiesOf(policy.quorum ? "quorum_queues" : "classic_queues", name);
+  }
+
+  /** Gives all queues and exchanges the settings of the current policies. */
+  applyPolicies(): void {
+    for (const exchange of this.exchanges.values()) this.#applyToExchange(exchange);
+    const changed = [...this.queues.values()].filter((queue) => this.#applyToQueue(queue));
+    // A lower length limit drops messages at once.
+    for (const queue of changed) queue.start();
+  }
+
+  /** Returns true if the settings of the queue have changed. */
+  #applyToQueue(queue: AmqpQueue): boolean {
+    const applied = this.policiesOf(queue);
+    const matched = (applied.policy ?? applied.operatorPolicy) !== undefined;
+    return queue.configure(matched ? effectiveArguments(queue.args, applied) : queue.args);
+  }
+
+  #applyToExchange(exchange: Exchange): void {
+    const { policy } = this.definitions.policiesOf("exchanges", exchange.name);
+    const own = exchange.args.get(ALTERNATE_EXCHANGE);
+    exchange.alternate = textOf(own ?? policy?.value.definition.get(ALTERNATE_EXCHANGE));
   }
 
   /**
@@ -294,7 +352,7 @@ export class VirtualHost implements QueueHost {
     stored.push(async () => {
       // A declaration that ran before this write may have stored a new exchange with the same name.
       if (!exchange.durable || this.exchanges.get(name)?.durable) return;
-      await this.store.change({ change: "delete-exchange", name });
+      await this.save({ change: "delete-exchange", name });
     });
     return [...exchange.bindings(), ...this.#bound.get(exchange) ?? []];
   }
@@ -322,7 +380,7 @@ export class VirtualHost implements QueueHost {
     // Pending dead letters still need their rows.
     await this.deadLetters.of(queue);
     while (await this.store.clear(id));
-    await this.store.change({ change: "delete-queue", id });
+    await this.save({ change: "delete-queue", id });
   }
 
   unused(queue: AmqpQueue): void {
@@ -380,7 +438,6 @@ export class VirtualHost implements QueueHost {
    * Stops the queues and stores the pending acknowledgements. All connections must be closed first.
    */
   async stop(): Promise<void> {
-    this.alarm.stop();
     await this.changed();
     await Promise.all(this.deadLetters.caused());
     await this.deadLetters.stop();

@@ -31,6 +31,7 @@ import { CONFIGURATION_FILE } from "./init_template.ts";
 import { missingFolders } from "../server/folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
+import { parseDefinitions } from "../amqp/definitions/document.ts";
 import { bindingWarnings } from "../auth/acl/binding_warnings.ts";
 
 export interface Dependencies {
@@ -208,6 +209,12 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
     if (provider.type === "postgresql" && provider.passwordFile) {
       files.read(provider.passwordFile, readFile, findings);
     }
+  }
+  const definitionsFile = loading.configuration.amqp?.definitionsFile;
+  if (definitionsFile !== undefined) {
+    const bytes = files.read(definitionsFile, readFile, findings);
+    const definitions = bytes && parseDefinitions(bytes);
+    if (typeof definitions === "string") files.refuse(definitionsFile, definitions, findings);
   }
   checkTlsFiles(loading.configuration, readFile, findings);
   return { ...loading, credentials, findings: findings.empty ? "" : findings.report(file) };

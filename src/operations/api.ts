@@ -26,10 +26,20 @@ export interface ApiRoute {
   /** Returns true if the request changes state. By default every method except GET does. */
   readonly acts?: (body: JsonObject) => boolean;
   readonly showsPayloads?: boolean;
+  /**
+   * Returns the name of a secret that the answer would show, such as `password hashes`. The caller
+   * must then be an operator who may see message payloads.
+   */
+  readonly secret?: (names: Record<string, string>) => string | undefined;
   readonly answer: (
     call: { names: Record<string, string>; body: JsonObject; query: URLSearchParams },
   ) => Promise<
-    { readonly status: number; readonly json?: object; readonly rows?: Iterable<JsonObject> }
+    {
+      readonly status: number;
+      readonly json?: object;
+      readonly rows?: Iterable<JsonObject>;
+      readonly location?: string;
+    }
   >;
 }
 
@@ -60,23 +70,24 @@ export function apiRoute(
     if ("status" in bytes) return failure(bytes.status, bytes.reason);
     const body = objectIn(bytes);
     if (body === undefined) return failure(400, "the body is not a JSON object");
+    const names = namesIn(levels, route.path)!;
     const work = async () => {
       const { query } = request;
-      const { status, json, rows } = await route.answer({
-        names: namesIn(levels, route.path)!,
-        body,
-        query,
-      });
+      const { status, json, rows, location } = await route.answer({ names, body, query });
+      if (location !== undefined) return textResponse(status, "", [["Location", location]]);
       if (rows !== undefined) return await list(rows, request, new Pace(clock));
       return json === undefined
         ? textResponse(status, "")
         : jsonResponse(status, columns(json, status === 200 ? query : undefined));
     };
     if (route.acts?.(body) ?? route.method !== "GET") return actions.run(request, operator, work);
-    if (!route.showsPayloads || (caller ? actions.lookAs(request, caller) : unguarded())) {
+    const secret = route.secret?.(names);
+    if (!route.showsPayloads && secret === undefined) return work();
+    if (caller ? actions.lookAs(request, caller) : secret === undefined && unguarded()) {
       return work();
     }
-    const reason = "messages are shown to an operator of broker.operations.password_file " +
+    const reason =
+      `${secret ?? "messages"} are shown to an operator of broker.operations.password_file ` +
       `who has no scopes, or ${PAYLOAD_SCOPE} among them`;
     return jsonResponse(403, { error: "not_authorised", reason });
   };

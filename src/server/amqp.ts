@@ -4,6 +4,8 @@
  */
 import { Amqp } from "../amqp/amqp.ts";
 import { ListenerLogins } from "../amqp/connection/access.ts";
+import { type DefinitionsFile, parseDefinitions } from "../amqp/definitions/document.ts";
+import { importDefinitions } from "../amqp/definitions/import.ts";
 import { AmqpListener } from "../amqp/listener.ts";
 import type { ListenerAccess } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -35,10 +37,12 @@ export class AmqpService {
   readonly #listeners: readonly AmqpListener[];
   /** The login handler of each AMQP listener, in the order of the listeners. */
   readonly #logins: readonly ListenerLogins[];
+  /** The content of `broker.amqp.definitions_file`, until it has been imported. */
+  #definitions: DefinitionsFile | undefined;
   #amqp: Amqp | undefined;
 
   /**
-   * Reads the TLS certificate files of every listener.
+   * Reads the TLS certificate files of every listener, and the definitions file.
    * @throws Error that names the listener, the configuration key and the file
    */
   constructor(
@@ -53,6 +57,20 @@ export class AmqpService {
       new ListenerLogins(this.#accessAt(listener), checker, mayConnect)
     );
     this.#listeners = listeners.map((listener, i) => new AmqpListener(listener, this.#logins[i]));
+    const { definitionsFile: file } = configuration;
+    const definitions = file === undefined ? undefined : parseDefinitions(Deno.readFileSync(file));
+    if (typeof definitions === "string") {
+      throw new Error(`broker.amqp.definitions_file "${file}" ${definitions}`);
+    }
+    this.#definitions = definitions;
+  }
+
+  /** Whether a password file or an ACL file decides who an AMQP client is, on any listener. */
+  get #loginsByFile(): boolean {
+    return this.identities.access.acl !== undefined ||
+      this.#logins.some(({ listener }) =>
+        listener.passwords !== undefined || !listener.allowAnonymous
+      );
   }
 
   /** The bound address of each listener, in the order of the configuration. */
@@ -109,14 +127,18 @@ export class AmqpService {
   }
 
   /**
-   * Restores the stored AMQP state. Call it after the storage providers are open and before the
+   * Restores the stored AMQP state and imports the definitions file. Call it after the storage providers are open and before the
    * broker restores MQTT sessions, because restoring a session can publish a Will.
    * @throws StorageFailure
    */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const provider = providers.get(this.configuration.storage)!;
     this.#amqp = await Amqp.open(this.configuration, broker.context, provider, broker);
-    countAmqp(this.#amqp.host);
+    const { hosts } = this.#amqp;
+    countAmqp(hosts);
+    if (this.#definitions === undefined) return;
+    await importDefinitions(hosts, this.#definitions, { loginsByFile: this.#loginsByFile });
+    this.#definitions = undefined;
   }
 
   /** Returns true if a client has declared an AMQP queue with this name. */
@@ -142,7 +164,7 @@ export class AmqpService {
    * called at startup.
    */
   get api(): readonly ApiRoute[] {
-    return managementRoutes(this.#amqp!, this.all.brokerId);
+    return managementRoutes(this.#amqp!, this.all.brokerId, () => this.#loginsByFile);
   }
 
   serve(context: Context, admission: Admission): void {

@@ -6,8 +6,8 @@ import { withCounters } from "../operations/metrics/counter_families.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
 import { type Scrape, single, type Type } from "../operations/metrics/family.ts";
 
-export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
-  const { counters } = host;
+export function amqpFamilies({ hosts }: Amqp): readonly Family<Scrape>[] {
+  const { counters } = hosts.shared;
   // Each stored queue has its own series. Queues that are not stored are often short-lived, so they
   // share one series with an empty `queue` label.
   const perQueue = (
@@ -23,15 +23,15 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
     labels: ["queue", label],
     help,
     samples: (_scrape, add) => {
-      const queues = [...host.queues.values()];
+      const queues = [...hosts.queues()];
       const passing = queues.filter(({ stored }) => !stored);
       for (const [label, value] of values) {
         add(passing.reduce((sum, queue) => sum + value(queue), ofGone()), "", label);
       }
       const stored = queues.filter(({ stored }) => stored)
-        .sort((a, b) => a.name < b.name ? -1 : 1);
+        .sort((a, b) => a.uniqueName < b.uniqueName ? -1 : 1);
       for (const queue of stored) {
-        for (const [label, value] of values) add(value(queue), queue.name, label);
+        for (const [label, value] of values) add(value(queue), queue.uniqueName, label);
       }
     },
   });
@@ -52,7 +52,7 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       "saguin_amqp_dead_letters_waiting",
       "gauge",
       "Dead letters that have not reached a queue yet.",
-      () => host.queues.values().reduce((sum, { dying }) => sum + dying.count, 0),
+      () => hosts.queues().reduce((sum, { dying }) => sum + dying.count, 0),
     ),
     {
       name: "saguin_crossing_skipped_total",

@@ -20,14 +20,14 @@ import { refuse, Reply } from "../amqp/reply.ts";
 import { textOf } from "../amqp/wire/table.ts";
 import type { AmqpView, SuspendedBindingRow, WaitingMessage } from "../operations/views.ts";
 
-export function amqpView({ host }: Amqp): AmqpView {
+export function amqpView({ hosts }: Amqp): AmqpView {
   return {
-    counters: host.counters,
+    counters: hosts.shared.counters,
     counterTable: AMQP_COUNTERS,
-    alarm: () => host.alarm.reason,
+    alarm: () => hosts.shared.alarm.reason,
     queues: () =>
-      host.queues.values().map((queue) => ({
-        queue: queue.name,
+      hosts.queues().map((queue) => ({
+        queue: queue.uniqueName,
         stored: queue.stored,
         ready: queue.messageCount,
         unacked: queue.unackedCount,
@@ -35,13 +35,16 @@ export function amqpView({ host }: Amqp): AmqpView {
         dropped: queue.dropped,
         missed: queue.missed,
       })),
-    suspendedBindings: () => [...host.suspendedBindings.keys()].map(suspendedRow),
+    suspendedBindings: () =>
+      [...hosts.all()].flatMap(({ prefix, suspendedBindings }) =>
+        [...suspendedBindings.keys()].map((binding) => suspendedRow(prefix, binding))
+      ),
     delays(name) {
-      const { deadLetterExchange, messageTtlMs } = host.queues.get(name)!.policy;
+      const { deadLetterExchange, messageTtlMs } = hosts.findQueue(name)!.queue.policy;
       return deadLetterExchange !== undefined && messageTtlMs !== Infinity;
     },
     connections: () =>
-      host.connections.values().map((
+      hosts.connections().map((
         { name, claimedUser, channels, blocked, clientProperties },
       ) => ({
         connection: name,
@@ -52,13 +55,15 @@ export function amqpView({ host }: Amqp): AmqpView {
         blocked,
       })),
     disconnect(name) {
-      const connection = host.connections.values().find((each) => each.name === name);
+      const connection = hosts.connections().find((each) => each.name === name);
       connection?.raise(refuse(Reply.ConnectionForced, "closed by an operator"), undefined);
       return connection !== undefined;
     },
     messages(name) {
-      const queue = host.queues.get(name);
-      return queue && {
+      const found = hosts.findQueue(name);
+      if (found === undefined) return undefined;
+      const { host, queue } = found;
+      return {
         total: queue.messageCount,
         async *batches(only, most) {
           for await (const batch of batchesOf(host, queue, entriesOf(queue, only, most))) {
@@ -72,13 +77,13 @@ export function amqpView({ host }: Amqp): AmqpView {
   };
 }
 
-function suspendedRow(binding: Binding): SuspendedBindingRow {
+function suspendedRow(prefix: string, binding: Binding): SuspendedBindingRow {
   const { exchange, destination, routingKey } = binding;
   const type = destination instanceof Exchange ? "exchange" : "queue";
   return {
-    id: JSON.stringify([exchange.name, type, destination.name, propertiesKey(binding)]),
-    exchange: exchange.name,
-    destination: destination.name,
+    id: JSON.stringify([prefix + exchange.name, type, destination.name, propertiesKey(binding)]),
+    exchange: prefix + exchange.name,
+    destination: prefix + destination.name,
     destination_type: type,
     routing_key: routingKey,
   };

@@ -57,6 +57,12 @@ export interface AmqpDropRow extends AmqpPosition {
 
 export type AmqpRow = AmqpCopyRow | AmqpDropRow;
 
+/**
+ * Begins the stored name of each queue and exchange outside the default virtual host. No client can
+ * declare such a name, because `amq.` is reserved.
+ */
+export const VHOST_PREFIX = "amq.vhost/";
+
 export interface StoredExchange {
   readonly name: string;
   readonly type: string;
@@ -94,7 +100,21 @@ export interface StoredBinding {
   readonly boundBy: string | null;
 }
 
+/**
+ * A virtual host, a policy, a user or a permission. The store does not interpret `kind` and
+ * `value`.
+ */
+export interface StoredDefinition {
+  /** The name of the virtual host. It is empty for the default host and for a user. */
+  readonly vhost: string;
+  readonly kind: string;
+  readonly name: string;
+  /** The content, as JSON text. */
+  readonly value: string;
+}
+
 export interface StoredAmqpObjects {
+  readonly definitions: readonly StoredDefinition[];
   readonly exchanges: readonly StoredExchange[];
   readonly queues: readonly StoredAmqpQueue[];
   readonly bindings: readonly StoredBinding[];
@@ -173,7 +193,12 @@ export type AmqpChange =
    * updated.
    */
   | { readonly change: "bind"; readonly binding: StoredBinding }
-  | { readonly change: "unbind"; readonly binding: StoredBinding };
+  | { readonly change: "unbind"; readonly binding: StoredBinding }
+  /** Stores a definition, or replaces the one with the same virtual host, kind and name. */
+  | { readonly change: "define"; readonly definition: StoredDefinition }
+  | { readonly change: "undefine"; readonly definition: Omit<StoredDefinition, "value"> }
+  /** Deletes all definitions of a virtual host. Its queues and exchanges are deleted earlier. */
+  | { readonly change: "delete-vhost"; readonly vhost: string };
 
 /**
  * A batch of updates to stored AMQP messages, written in one transaction. Each update deletes a

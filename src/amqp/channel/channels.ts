@@ -17,6 +17,10 @@ export class AmqpChannels {
     return this.#open.size;
   }
 
+  all(): AmqpChannel[] {
+    return [...this.#open.values()];
+  }
+
   /** Whether no channel uses publisher confirms or has unacknowledged deliveries. */
   get onlyPublish(): boolean {
     return this.#open.values().every((channel) => channel.onlyPublishes);

@@ -124,6 +124,14 @@ export class Deliveries {
     private readonly responseTopics: ResponseTopics,
   ) {}
 
+  get consumerList(): Consumer[] {
+    return [...this.#consumers.values()];
+  }
+
+  get unackedCount(): number {
+    return this.#unacked.size;
+  }
+
   get user(): string {
     return this.link.user;
   }

@@ -14,7 +14,7 @@ import { Handshake, type HandshakeEvents } from "./handshake.ts";
 import { type FrameConsumer, Inbound } from "./inbound.ts";
 import { Intake } from "./intake.ts";
 import type { Publishing } from "../publishing/publishing.ts";
-import { type AmqpRefusal, refuse, Reply, replyText } from "../reply.ts";
+import { type AmqpRefusal, isRefusal, refuse, Reply, replyText } from "../reply.ts";
 import { PublishPace } from "./publish_pace.ts";
 import { Outbound } from "./outbound.ts";
 import type { TuneOffer } from "./tuning.ts";
@@ -62,8 +62,9 @@ interface Held {
  * - the client does not read what the broker sends
  */
 export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEvents, Closable {
-  readonly host: VirtualHost;
-  readonly publishing: Publishing;
+  /** The connection's virtual host. It is the default host until connection.open is accepted. */
+  host: VirtualHost;
+  publishing: Publishing;
   readonly partial: PartialBytes;
   readonly memoryPace: MemoryPace;
   readonly consumers = { count: 0 };
@@ -111,7 +112,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   ) {
     const { host, clock, access, offer } = context;
     this.host = host;
-    this.publishing = context.publishing;
+    this.publishing = context.publishingOf(host);
     this.maxMessageBytes = context.maxMessageBytes;
     this.maxUnacked = context.maxUnacked;
     this.address = arrival.address;
@@ -155,7 +156,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
       refuse: () => this.raise(NO_AMQP_MEMORY, "basic.publish"),
     }, timers);
     const { proved } = arrival;
-    this.#handshake = new Handshake({ access, offer, vhost: host.name, proved, timers }, this);
+    this.#handshake = new Handshake({ access, offer, proved, timers }, this);
     this.#handshakeTimer = timers.after(context.handshakeTimeoutMs, () => {
       this.#log("an AMQP client did not complete its handshake in time", "info");
       this.cut();
@@ -359,6 +360,14 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.channels.most = tuned.channelMax;
     this.#inbound.maximumPayload = tuned.frameMax;
     this.outbound.frames.frameMax = tuned.frameMax;
+  }
+
+  enter(vhost: string): AmqpRefusal | undefined {
+    const host = this.context.hosts.open(vhost, this.user);
+    if (isRefusal(host)) return host;
+    this.host = host;
+    this.publishing = this.context.publishingOf(host);
+    return undefined;
   }
 
   opened(): void {

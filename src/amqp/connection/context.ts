@@ -3,12 +3,15 @@ import type { Access } from "./login.ts";
 import type { Publishing } from "../publishing/publishing.ts";
 import type { Rates } from "./publish_pace.ts";
 import type { TuneOffer } from "./tuning.ts";
+import type { VirtualHosts } from "../hosts/hosts.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 
 /** The dependencies and limits that all connections of one AMQP listener share. */
 export interface AmqpConnectionContext {
+  /** The default virtual host. A connection uses it until the client has opened a host. */
   readonly host: VirtualHost;
-  readonly publishing: Publishing;
+  readonly hosts: VirtualHosts;
+  publishingOf(host: VirtualHost): Publishing;
   readonly access: Access;
   readonly rates: Rates;
   readonly clock: Clock;

@@ -35,6 +35,8 @@ export interface HandshakeEvents {
   readonly over: boolean;
   tuned(tuned: TuneOffer): void;
   refusedLogin(user: string, why: string, detail: string): void;
+  /** Joins the virtual host that the client asks for. Returns a refusal if that is not possible. */
+  enter(vhost: string): AmqpRefusal | undefined;
   /** Called after connection.open was accepted and open-ok was written. */
   opened(): void;
 }
@@ -42,7 +44,6 @@ export interface HandshakeEvents {
 export interface HandshakeOptions {
   readonly access: Access;
   readonly offer: TuneOffer;
-  readonly vhost: string;
   /** The user name from the client's verified certificate, if any. */
   readonly proved: string | undefined;
   readonly timers: Timers;
@@ -150,10 +151,8 @@ export class Handshake {
   }
 
   #open({ method, virtualHost }: MethodOf<"connection.open">): void {
-    if (virtualHost !== this.options.vhost) {
-      const detail = `vhost ${virtualHost} not found`;
-      return this.events.raise(refuse(Reply.NotAllowed, detail), method);
-    }
+    const refusal = this.events.enter(virtualHost);
+    if (refusal !== undefined) return this.events.raise(refusal, method);
     this.events.write("connection.open-ok", {});
     this.events.opened();
   }

@@ -28,7 +28,9 @@ export function bind(
     const found = exchange.find(binding);
     const refusal = host.permissions.toBind(binding) ?? matchRefusal(binding);
     if (refusal !== undefined || found?.boundBy === boundBy) return refusal;
-    const failure = (found ? undefined : noRoom(host)) ?? await store(rowOf(host, "bind", binding));
+    if (found !== undefined && asker.keepsOwners) return undefined;
+    const failure = (found ? undefined : noRoom(host)) ??
+      await store(bindingWrites(host, "bind", binding));
     // The source or destination may have been deleted during the write, which also deletes the row.
     if (failure !== undefined || destination.deleted || exchange.deleted) return failure;
     if (found === undefined) host.addBinding(binding);
@@ -58,7 +60,7 @@ export function unbind(
     // A user may remove its own binding, even if it could not create that binding again.
     const denied = found.boundBy === asker.user ? undefined : host.permissions.toBind(like);
     if (denied !== undefined) return denied;
-    const stored = rowOf(host, "unbind", found);
+    const stored = bindingWrites(host, "unbind", found);
     host.removeBindings([found], stored);
     return store(stored);
   });
@@ -93,7 +95,11 @@ function matchRefusal({ exchange, args }: Binding): AmqpRefusal | undefined {
  * Returns the storage operation that saves or deletes a binding. A binding is saved only if its
  * source exchange and its destination both survive a restart.
  */
-function rowOf(host: VirtualHost, change: "bind" | "unbind", of: Binding): StoredPart[] {
+export function bindingWrites(
+  host: VirtualHost,
+  change: "bind" | "unbind",
+  of: Binding,
+): StoredPart[] {
   const { exchange, destination: to, routingKey, boundBy } = of;
   if (!exchange.durable || !(to instanceof Exchange ? to.durable : to.stored)) return [];
   const destination = to instanceof Exchange ? to.name : to.id;
@@ -104,5 +110,5 @@ function rowOf(host: VirtualHost, change: "bind" | "unbind", of: Binding): Store
     args: encodeTable(of.args),
     boundBy,
   };
-  return [() => host.store.change({ change, binding })];
+  return [() => host.save({ change, binding })];
 }

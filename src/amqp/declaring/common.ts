@@ -19,6 +19,8 @@ import { AMQP_BYTES, AMQP_OBJECTS, NO_AMQP_MEMORY } from "../memory_use.ts";
  */
 export interface Asker {
   readonly user: string | null;
+  /** True for an import of definitions, which never changes the owner of an existing object. */
+  readonly keepsOwners?: boolean;
 }
 
 const RESERVED_PREFIX = "amq.";
@@ -93,7 +95,8 @@ export function comparedArgument(
 /** Returns a refusal if there is no room for one more queue, exchange or binding. */
 export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
   const { maxObjects } = host.settings;
-  if (host.objectCount < maxObjects) {
+  if (host.deleted) return refuse(Reply.NotFound, `vhost '${host.name}' was deleted`);
+  if (host.shared.countObjects() < maxObjects) {
     const admitted = memory.admits(AMQP_OBJECTS, AMQP_BYTES.object, "broker", AMQP_OBJECTS);
     return admitted ? undefined : NO_AMQP_MEMORY;
   }

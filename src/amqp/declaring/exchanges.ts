@@ -1,7 +1,7 @@
 /** Checks and performs exchange.declare and exchange.delete. */
 import {
   DEFAULT_EXCHANGE,
-  Exchange,
+  type Exchange,
   EXCHANGE_TYPES,
   isExchangeType,
 } from "../exchanges/exchange.ts";
@@ -26,7 +26,7 @@ const ALTERNATE = "alternate-exchange";
 export function declareExchange(
   host: VirtualHost,
   request: Omit<Arguments<"exchange.declare">, "noWait">,
-  { user }: Asker,
+  { user, keepsOwners }: Asker,
 ): Promise<AmqpRefusal | undefined> {
   return host.inTurn(async () => {
     const { exchange: name, type, durable, autoDelete, internal } = request;
@@ -53,16 +53,16 @@ export function declareExchange(
         ["auto_delete", autoDelete, found.autoDelete],
         ["internal", internal, found.internal],
         comparedArgument(ALTERNATE, args, found.args),
-      ]) ?? await takeOver(host, found, user);
+      ]) ?? (keepsOwners ? undefined : await takeOver(host, found, user));
     }
     const options = { type, autoDelete, internal, declaredBy: user };
     const exchange = { ...options, name, args: encodeTable(args) };
     const failure = reserved ?? noRoom(host) ??
       await store(
-        durable ? [() => host.store.change({ change: "declare-exchange", exchange })] : [],
+        durable ? [() => host.save({ change: "declare-exchange", exchange })] : [],
       );
     if (failure !== undefined) return failure;
-    host.exchanges.set(name, new Exchange(name, { ...options, durable, args }));
+    host.addExchange(name, { ...options, durable, args });
     return undefined;
   });
 }
@@ -73,11 +73,12 @@ export function declareExchange(
  * owner's permissions, so this lets them flow again.
  */
 async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
-  const { name, type, durable, autoDelete, internal, args, declaredBy, alternate } = found;
+  const { name, type, durable, autoDelete, internal, args, declaredBy } = found;
+  const alternate = textOf(args.get(ALTERNATE));
   if (declaredBy === user || !host.permissions.isAbandoned(declaredBy, alternate)) return undefined;
   const exchange = { name, type, autoDelete, internal, args: encodeTable(args), declaredBy: user };
   const failure = await store(
-    durable ? [() => host.store.change({ change: "declare-exchange", exchange })] : [],
+    durable ? [() => host.save({ change: "declare-exchange", exchange })] : [],
   );
   if (failure === undefined) found.declaredBy = user;
   return failure;

@@ -15,6 +15,7 @@ import {
   EMPTY_TABLE,
   encodeTable,
   type FieldTable,
+  textField,
   textOf,
 } from "../wire/table.ts";
 import {
@@ -46,10 +47,11 @@ const JOB_QUEUE = { exclusive: false, durable: true, autoDelete: false, args: EM
 
 export function declareQueue(
   host: VirtualHost,
-  request: Declare,
+  asked: Declare,
   asker: Asker,
 ): Promise<DeclaredQueue | AmqpRefusal> {
   return host.inTurn(async () => {
+    const request = withDefaultType(host, asked);
     const name = request.queue || GENERATED_PREFIX + host.ids.token(GENERATED_NAME_BYTES);
     if (name === DIRECT_REPLY) return { name, messageCount: 0, consumerCount: 1 };
     if (name.startsWith(REPLY_PREFIX)) {
@@ -65,6 +67,29 @@ export function declareQueue(
     host.queues.get(name)?.used();
     return host.source(name) ?? notFound("queue", name, host.name);
   });
+}
+
+/**
+ * Makes a declaration without `x-queue-type` ask for a quorum queue, if that is the default type of
+ * the virtual host. An existing queue keeps its type.
+ */
+function withDefaultType(host: VirtualHost, request: Declare): Declare {
+  if (host.definitions.settings.default_queue_type !== "quorum") return request;
+  const { queue, durable, exclusive, autoDelete, arguments: args } = request;
+  const found = host.source(queue);
+  const quorum = found === undefined || found.policy?.quorum === true;
+  if (!quorum || args.has("x-queue-type") || queue === "" || !durable || exclusive || autoDelete) {
+    return request;
+  }
+  return { ...request, arguments: new Map([...args, ["x-queue-type", textField("quorum")]]) };
+}
+
+function tooManyQueues(host: VirtualHost, name: string): AmqpRefusal | undefined {
+  const most = host.definitions.limit("max-queues");
+  return host.queues.size < most ? undefined : refuse(
+    Reply.PreconditionFailed,
+    `cannot declare queue '${name}': queue limit in vhost '${host.name}' (${most}) is reached`,
+  );
 }
 
 function argumentRefusal(
@@ -119,14 +144,14 @@ function keptArguments(request: Declare): FieldTable {
 }
 
 async function create(host: VirtualHost, name: string, request: Declare, asker: Asker) {
-  const refusal = reservedName("queue", request.queue) ?? noRoom(host);
+  const refusal = reservedName("queue", request.queue) ?? tooManyQueues(host, name) ?? noRoom(host);
   if (refusal !== undefined) return refusal;
   const { durable, autoDelete, exclusive } = request;
   const args = keptArguments(request);
   const id = durable && !exclusive ? host.nextQueueId() : 0;
   const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: asker.user };
   const failure = await store(
-    id === 0 ? [] : [() => host.store.change({ change: "declare-queue", queue })],
+    id === 0 ? [] : [() => host.save({ change: "declare-queue", queue })],
   );
   if (failure !== undefined) return failure;
   host.addQueue(name, { ...queue, durable, args, owner: exclusive ? asker : undefined });
@@ -138,17 +163,18 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
  * permission to publish its dead letters. Dead letters are published with the owner's permissions,
  * so this lets them flow again.
  */
-async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
+async function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: Asker) {
   const found = host.queues.get(name);
-  if (found === undefined || found.declaredBy === user) return undefined;
-  const { id, autoDelete, args, declaredBy, policy } = found;
+  if (found === undefined || found.declaredBy === user || keepsOwners) return undefined;
+  const { id, autoDelete, args, declaredBy } = found;
+  const policy = policyOf(args);
   const passes =
     host.permissions.isAbandoned(declaredBy, policy.deadLetterExchange, policy.deadLetterKey) ||
     deadLettersLackTopic(host, found, declaredBy) && !deadLettersLackTopic(host, found, user);
   if (!passes) return undefined;
   const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: user };
   const failure = await store(
-    found.stored ? [() => host.store.change({ change: "declare-queue", queue })] : [],
+    found.stored ? [() => host.save({ change: "declare-queue", queue })] : [],
   );
   if (failure === undefined) found.declaredBy = user;
   return failure;
@@ -159,7 +185,7 @@ async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
  * when published as `user`.
  */
 function deadLettersLackTopic(host: VirtualHost, queue: AmqpQueue, user: string | null): boolean {
-  const { deadLetterExchange: exchange, deadLetterKey: key } = queue.policy;
+  const { deadLetterExchange: exchange, deadLetterKey: key } = policyOf(queue.args);
   const { permissions } = host;
   const guard = permissions.guardOf({ user, rules: permissions.rulesOf(user) }, false);
   if (exchange === undefined || guard === undefined) return false;

@@ -65,8 +65,8 @@ export class Exchange implements ExchangeOptions {
   readonly internal: boolean;
   readonly args: FieldTable;
   declaredBy: string | null;
-  /** The name of the alternate exchange, which gets the messages that match no binding. */
-  readonly alternate: string | undefined;
+  /** The name of the alternate exchange, which gets the messages that match no binding. A policy can set it. */
+  alternate: string | undefined;
   deleted = false;
   readonly #bindings = new Map<string, Binding>();
   readonly #topics = new TopicKeys<Binding>();
@@ -87,6 +87,11 @@ export class Exchange implements ExchangeOptions {
     this.args = options.args;
     this.declaredBy = options.declaredBy;
     this.alternate = textOf(options.args.get("alternate-exchange"));
+  }
+
+  /** The user who set the alternate exchange. It is null if an operator set it with a policy. */
+  get alternateSetBy(): string | null {
+    return this.args.has("alternate-exchange") ? this.declaredBy : null;
   }
 
   get bindingCount(): number {

@@ -228,7 +228,8 @@ function walk(
     }
     const { alternate, declaredBy } = exchange;
     if (taken || alternate === undefined) continue;
-    if (topology.permissions.passesOn(declaredBy, alternate)) goOnTo(alternate, name, declaredBy);
+    const permitted = topology.permissions.passesOn(exchange.alternateSetBy, alternate);
+    if (permitted) goOnTo(alternate, name, declaredBy);
     else if (trace !== undefined) trace.skipped = true;
   }
   return queues.length > 1 ? [...new Set(queues)] : queues;

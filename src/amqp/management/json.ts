@@ -139,7 +139,8 @@ export function propertiesFrom(json: unknown): BasicProperties {
   const properties: BasicProperties = {};
   for (const [given, value] of entriesOf(json)) {
     const name = PROPERTY_NAMES.find((each) => each === given);
-    if (name === undefined) throw new ApiError(400, `a message has no property '${given}'`);
+    // RabbitMQ ignores an unknown property too, and tools rely on that.
+    if (name === undefined) continue;
     if (name === "headers") properties.headers = encodeTable(tableFrom(value));
     else if (name in NUMBERS) {
       const bytes = Buffer.alloc(8);

@@ -4,58 +4,49 @@
  */
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Amqp } from "../amqp.ts";
-import { bind, type BindRequest, unbind } from "../declaring/bindings.ts";
+import { bind, unbind } from "../declaring/bindings.ts";
 import { channelQueue } from "../declaring/common.ts";
 import { declareExchange, deleteExchange } from "../declaring/exchanges.ts";
 import { declareQueue, deleteQueue, purgeQueue, sourceFor } from "../declaring/queues.ts";
 import { Exchange } from "../exchanges/exchange.ts";
+import type { VirtualHosts } from "../hosts/hosts.ts";
 import { DEFAULT_EXCHANGE_ALIAS } from "../permissions.ts";
 import { AmqpQueue } from "../queues/queue.ts";
 import { type ObjectKind, refuse, Reply } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
-import { ApiError, flagFrom, type Json, shortFrom, tableFrom } from "./json.ts";
+import { canonicalTable } from "../wire/table.ts";
+import { type Call, CREATED, DONE, found, type Handlers, listed } from "./call.ts";
+import { definitionRoutes } from "./definition_routes.ts";
+import { ApiError, flagFrom, type Json, shortFrom } from "./json.ts";
 import { getMessages, granted, OPERATOR, publishMessage, takesMessages } from "./messages.ts";
+import { bindingKeys, exchangeRequest, queueRequest } from "./requests.ts";
 import { DEFAULT_EXCHANGE_SHOWN, propertiesKey, Views } from "./views.ts";
 
-interface Call {
-  readonly names: Record<string, string>;
-  readonly body: Json;
-  readonly query: URLSearchParams;
-}
-
-interface ApiResponse {
-  readonly status?: number;
-  readonly json?: object;
-  readonly rows?: Iterable<Json>;
-}
-
-/** The request handlers, keyed by HTTP method and path. */
-type Handlers = Record<string, (call: Call) => ApiResponse | Promise<ApiResponse>>;
-
-const CREATED = { status: 201 };
-const DONE = { status: 204 };
 const GET_MESSAGES = "POST queues/{vhost}/{name}/get";
 
-export function managementRoutes(amqp: Amqp, brokerId: string) {
-  const { host } = amqp;
-  const views = new Views(host, brokerId);
+/** @param loginsByFile returns true if a password file or an ACL file decides who an AMQP client is */
+export function managementRoutes(amqp: Amqp, brokerId: string, loginsByFile: () => boolean) {
+  const { hosts } = amqp;
+  const views = new Views(hosts, brokerId);
   const handlers = {
-    ...brokerRoutes(host, views),
-    ...queueRoutes(host, views),
+    ...brokerRoutes(hosts, views),
+    ...clientRoutes(hosts, views),
+    ...definitionRoutes(hosts, views, loginsByFile),
+    ...queueRoutes(hosts, views),
     ...exchangeRoutes(amqp, views),
-    ...listed("bindings", () => views.bindings()),
-    ...bindingRoutes(host, views, "queue"),
-    ...bindingRoutes(host, views, "exchange"),
+    ...listed(hosts, "bindings", (host) => views.bindings(host)),
+    ...bindingRoutes(views, "queue"),
+    ...bindingRoutes(views, "exchange"),
   };
   return Object.entries(handlers).map(([route, handler]) => {
     const [method, path] = route.split(" ");
-    const answer = async (call: Call) => {
+    const answer = async (call: Omit<Call, "host">) => {
       try {
         for (const [what, name] of Object.entries(call.names)) {
           if (what !== "key") shortFrom(name, what);
         }
-        if ((call.names.vhost ?? host.name) !== host.name) found(undefined);
-        const answered = await handler(call);
+        const host = found(hosts.get(call.names.vhost ?? hosts.default.name));
+        const answered = await handler({ ...call, host });
         if (method !== "GET") await host.everythingSettled();
         return { status: 200, ...answered };
       } catch (error) {
@@ -68,7 +59,14 @@ export function managementRoutes(amqp: Amqp, brokerId: string) {
       method,
       path,
       answer,
-      ...route === GET_MESSAGES && { acts: takesMessages, showsPayloads: true },
+      ...route === GET_MESSAGES && {
+        acts: takesMessages,
+        showsPayloads: true,
+        secret: ({ vhost }: Call["names"]) =>
+          hosts.get(vhost)?.definitions.settings.restricted ? "messages" : undefined,
+      },
+      ...route === "GET definitions" &&
+        { secret: () => hosts.users.size > 0 ? "password hashes" : undefined },
     };
   });
 }
@@ -79,93 +77,85 @@ const ERRORS: Record<number, string> = {
   503: "unavailable",
 };
 
-function found<T>(object: T | undefined): T {
-  if (object === undefined) throw new ApiError(404, "Not Found");
-  return object;
-}
-
-/**
- * Creates the two GET routes that list one kind of object, such as queues. One route has the
- * virtual host in its path and the other does not.
- */
-function listed(name: string, rows: () => Iterable<Json>): Handlers {
-  const handler = () => ({ rows: rows() });
-  return { [`GET ${name}`]: handler, [`GET ${name}/{vhost}`]: handler };
-}
-
-function brokerRoutes(host: VirtualHost, views: Views): Handlers {
+function brokerRoutes(hosts: VirtualHosts, views: Views): Handlers {
   const health = () => {
-    const { reason } = host.alarm;
+    const { reason } = hosts.shared.alarm;
     return reason === undefined
       ? { json: { status: "ok" } }
       : { status: 503, json: { status: "failed", reason } };
   };
-  const connections = () => ({
-    rows: [...host.connections].values().map((each) => views.connection(each)),
-  });
-  const connection = ({ names }: Call) =>
-    found(host.connections.values().find(({ name }) => name === names.name));
   return {
     "GET overview": () => ({ json: views.overview() }),
     "GET nodes": () => ({ rows: [views.node()] }),
-    "GET vhosts": () => ({ rows: [views.vhost()] }),
-    "GET vhosts/{vhost}": () => ({ json: views.vhost() }),
     "GET aliveness-test/{vhost}": health,
     "GET healthchecks/node": health,
     "GET health/checks/alarms": health,
     "GET health/checks/local-alarms": health,
     "GET health/checks/virtual-hosts": health,
-    "GET connections": connections,
-    "GET vhosts/{vhost}/connections": connections,
-    "GET connections/{name}": (call) => ({ json: views.connection(connection(call)) }),
-    "DELETE connections/{name}": (call) => {
-      connection(call).raise(refuse(Reply.ConnectionForced, "closed by an operator"), undefined);
+  };
+}
+
+/** Creates the routes for connections, channels and consumers. */
+function clientRoutes(hosts: VirtualHosts, views: Views): Handlers {
+  const connections = (host: VirtualHost) =>
+    [...host.connections].values().map((each) => views.connection(host, each));
+  const channels = (host: VirtualHost) => views.channels(host);
+  const named = (rows: (host: VirtualHost) => Iterable<Json>) => ({ names }: Call) => ({
+    json: found(hosts.all().flatMap(rows).find(({ name }) => name === names.name)),
+  });
+  return {
+    ...listed(hosts, "connections", connections, "vhosts/{vhost}/connections"),
+    ...listed(hosts, "channels", channels, "vhosts/{vhost}/channels"),
+    ...listed(hosts, "consumers", (host) => views.consumers(host)),
+    "GET channels/{name}": named(channels),
+    "GET connections/{name}": named(connections),
+    "DELETE connections/{name}": ({ names }) => {
+      found(hosts.connections().find(({ name }) => name === names.name))
+        .raise(refuse(Reply.ConnectionForced, "closed by an operator"), undefined);
       return DONE;
     },
   };
 }
 
-/** Reads the fields that the declarations of queues and exchanges have in common. */
-function declared(body: Json) {
-  return {
-    passive: false,
-    durable: flagFrom(body.durable ?? true, "durable"),
-    autoDelete: flagFrom(body.auto_delete, "auto_delete"),
-    arguments: tableFrom(body.arguments),
-  };
-}
-
-function bindingsWith(views: Views, wanted: Json): ApiResponse {
+function bindingsWith(views: Views, host: VirtualHost, wanted: Json) {
   const fields = Object.entries(wanted);
   return {
-    rows: views.bindings().filter((row) => fields.every(([name, value]) => row[name] === value)),
+    rows: views.bindings(host).filter((row) =>
+      fields.every(([name, value]) => row[name] === value)
+    ),
   };
 }
 
-function queueRoutes(host: VirtualHost, views: Views): Handlers {
-  const source = ({ names }: Call) => found(host.source(names.name));
+function queueRoutes(hosts: VirtualHosts, views: Views): Handlers {
+  const source = ({ host, names }: Call) => found(host.source(names.name));
   return {
-    ...listed("queues", () => host.sources().values().map((each) => views.queue(each))),
-    "GET queues/{vhost}/{name}": (call) => ({ json: views.queue(source(call)) }),
+    ...listed(
+      hosts,
+      "queues",
+      (host) => host.sources().values().map((each) => views.queue(host, each)),
+    ),
+    "GET queues/{vhost}/{name}": (call) => ({ json: views.queue(call.host, source(call)) }),
     "GET queues/{vhost}/{name}/bindings": (call) =>
-      bindingsWith(views, { destination_type: "queue", destination: source(call).name }),
-    "PUT queues/{vhost}/{name}": async ({ names: { name: queue }, body }) => {
-      const before = host.source(queue);
-      granted(await declareQueue(host, { ...declared(body), queue, exclusive: false }, OPERATOR));
+      bindingsWith(views, call.host, { destination_type: "queue", destination: source(call).name }),
+    "PUT queues/{vhost}/{name}": async ({ host, names: { name }, body }) => {
+      const before = host.source(name);
+      granted(await declareQueue(host, queueRequest(name, body), OPERATOR));
       return before ? DONE : CREATED;
     },
     "DELETE queues/{vhost}/{name}": async (call) => {
       const [ifEmpty, ifUnused] = ["if-empty", "if-unused"].map((name) =>
         flagFrom(call.query.get(name), name)
       );
-      granted(await deleteQueue(host, { queue: source(call).name, ifEmpty, ifUnused }, OPERATOR));
+      granted(
+        await deleteQueue(call.host, { queue: source(call).name, ifEmpty, ifUnused }, OPERATOR),
+      );
       return DONE;
     },
-    "DELETE queues/{vhost}/{name}/contents": async ({ names }) => {
+    "DELETE queues/{vhost}/{name}/contents": async ({ host, names }) => {
       granted(await purgeQueue(host, names.name, OPERATOR));
       return DONE;
     },
-    [GET_MESSAGES]: async ({ names: { name }, body }) => {
+    [GET_MESSAGES]: async ({ host, names: { name }, body }) => {
       const queue = granted(sourceFor(host, name, OPERATOR));
       if (queue instanceof AmqpQueue) return { json: await getMessages(host, queue, body) };
       throw new ApiError(400, channelQueue(name, "read here; see /v1/operations/queues").detail);
@@ -174,67 +164,75 @@ function queueRoutes(host: VirtualHost, views: Views): Handlers {
 }
 
 function exchangeRoutes(amqp: Amqp, views: Views): Handlers {
-  const { host } = amqp;
-  const exchange = ({ names: { name } }: Call) =>
+  const exchange = ({ host, names: { name } }: Call) =>
     name === DEFAULT_EXCHANGE_ALIAS || name === ""
       ? DEFAULT_EXCHANGE_SHOWN
       : found(host.exchanges.get(name));
-  const all = () => [DEFAULT_EXCHANGE_SHOWN, ...host.exchanges.values()].values();
+  const all = (host: VirtualHost) =>
+    [DEFAULT_EXCHANGE_SHOWN, ...host.exchanges.values()].values().map((each) =>
+      views.exchange(host, each)
+    );
   return {
-    ...listed("exchanges", () => all().map((each) => views.exchange(each))),
-    "GET exchanges/{vhost}/{name}": (call) => ({ json: views.exchange(exchange(call)) }),
+    ...listed(amqp.hosts, "exchanges", all),
+    "GET exchanges/{vhost}/{name}": (call) => ({ json: views.exchange(call.host, exchange(call)) }),
     "GET exchanges/{vhost}/{name}/bindings/source": (call) =>
-      bindingsWith(views, { source: exchange(call).name }),
+      bindingsWith(views, call.host, { source: exchange(call).name }),
     "GET exchanges/{vhost}/{name}/bindings/destination": (call) =>
-      bindingsWith(views, { destination_type: "exchange", destination: exchange(call).name }),
-    "PUT exchanges/{vhost}/{name}": async ({ names: { name }, body }) => {
+      bindingsWith(views, call.host, {
+        destination_type: "exchange",
+        destination: exchange(call).name,
+      }),
+    "PUT exchanges/{vhost}/{name}": async ({ host, names: { name }, body }) => {
       const before = host.exchanges.has(name);
-      const kind = {
-        type: shortFrom(body.type, "type"),
-        internal: flagFrom(body.internal, "internal"),
-      };
-      granted(
-        await declareExchange(host, { ...declared(body), ...kind, exchange: name }, OPERATOR),
-      );
+      granted(await declareExchange(host, exchangeRequest(name, body), OPERATOR));
       return before ? DONE : CREATED;
     },
     "DELETE exchanges/{vhost}/{name}": async (call) => {
       const ifUnused = flagFrom(call.query.get("if-unused"), "if-unused");
-      granted(await deleteExchange(host, { exchange: exchange(call).name, ifUnused }, OPERATOR));
+      granted(
+        await deleteExchange(call.host, { exchange: exchange(call).name, ifUnused }, OPERATOR),
+      );
       return DONE;
     },
-    "POST exchanges/{vhost}/{name}/publish": async (call) => ({
-      json: { routed: await publishMessage(amqp, exchange(call).name, call.body) },
-    }),
+    "POST exchanges/{vhost}/{name}/publish": async (call) => {
+      const to = { publishing: amqp.publishingOf(call.host), maxMessageSize: amqp.maxMessageSize };
+      return { json: { routed: await publishMessage(to, exchange(call).name, call.body) } };
+    },
   };
 }
 
-function bindingRoutes(host: VirtualHost, views: Views, kind: ObjectKind): Handlers {
+function bindingRoutes(views: Views, kind: ObjectKind): Handlers {
   const path = `bindings/{vhost}/e/{source}/${kind[0]}/{destination}`;
+  const binding = ({ host, names: { source, destination, key } }: Call) => {
+    const between = [...found(host.exchanges.get(source)).bindings()].filter((each) =>
+      each.destination instanceof Exchange === (kind === "exchange") &&
+      each.destination.name === destination
+    );
+    return found(
+      between.find((each) => propertiesKey(each) === key) ??
+        between.find(({ args, routingKey }) => args.size === 0 && routingKey === key),
+    );
+  };
   return {
-    [`GET ${path}`]: ({ names }) => bindingsWith(views, { ...names, destination_type: kind }),
-    [`POST ${path}`]: async ({ names: { source, destination }, body }) => {
-      const routingKey = shortFrom(body.routing_key ?? "", "routing_key");
-      const request: BindRequest = {
-        source,
-        kind,
-        destination,
-        routingKey,
-        arguments: tableFrom(body.arguments),
-      };
-      granted(await bind(host, request, OPERATOR));
-      return CREATED;
+    [`GET ${path}`]: ({ host, names }) =>
+      bindingsWith(views, host, { ...names, destination_type: kind }),
+    [`POST ${path}`]: async ({ host, names: { source, destination }, body }) => {
+      const keys = bindingKeys(body);
+      granted(await bind(host, { source, kind, destination, ...keys }, OPERATOR));
+      const key = propertiesKey({ ...keys, args: canonicalTable(keys.arguments) });
+      // As in RabbitMQ, the address is relative to the request, and the key is encoded once more.
+      return { ...CREATED, location: [destination, key].map(encodeURIComponent).join("/") };
     },
-    [`DELETE ${path}/{key}`]: async ({ names: { source, destination, key } }) => {
-      const { routingKey, args } = found(
-        [...found(host.exchanges.get(source)).bindings()].find((binding) =>
-          binding.destination instanceof Exchange === (kind === "exchange") &&
-          binding.destination.name === destination &&
-          (propertiesKey(binding) === key || binding.args.size === 0 && binding.routingKey === key)
-        ),
-      );
+    [`GET ${path}/{key}`]: (call) => ({ json: views.binding(call.host, binding(call)) }),
+    [`DELETE ${path}/{key}`]: async (call) => {
+      const { routingKey, args } = binding(call);
+      const { source, destination } = call.names;
       granted(
-        await unbind(host, { source, kind, destination, routingKey, arguments: args }, OPERATOR),
+        await unbind(
+          call.host,
+          { source, kind, destination, routingKey, arguments: args },
+          OPERATOR,
+        ),
       );
       return DONE;
     },

@@ -6,6 +6,8 @@ import { createHash } from "node:crypto";
 import { VERSION } from "../../version.ts";
 import { RABBITMQ_VERSION } from "../connection/tuning.ts";
 import { type Binding, DEFAULT_EXCHANGE, Exchange, EXCHANGE_TYPES } from "../exchanges/exchange.ts";
+import { type AppliedPolicies, effectiveDefinition } from "../definitions/policies.ts";
+import type { VirtualHosts } from "../hosts/hosts.ts";
 import { AmqpQueue } from "../queues/queue.ts";
 import type { ConsumerSource } from "../queues/source.ts";
 import type { OpenConnection, VirtualHost } from "../virtual_host.ts";
@@ -24,13 +26,14 @@ export const DEFAULT_EXCHANGE_SHOWN = new Exchange(DEFAULT_EXCHANGE, {
 export class Views {
   readonly #node: string;
 
-  constructor(private readonly host: VirtualHost, brokerId: string) {
+  constructor(private readonly hosts: VirtualHosts, brokerId: string) {
     this.#node = `saguin@${brokerId}`;
   }
 
   overview(): Json {
-    const { counters, exchanges, connections } = this.host;
-    const sources = this.host.sources();
+    const { counters } = this.hosts.shared;
+    const hosts = [...this.hosts.all()];
+    const sources = hosts.flatMap((host) => host.sources());
     return {
       product_name: "saguin",
       product_version: VERSION,
@@ -47,9 +50,9 @@ export class Views {
       },
       queue_totals: totals(sources),
       object_totals: {
-        connections: connections.size,
+        connections: hosts.reduce((sum, { connections }) => sum + connections.size, 0),
         channels: counters.channels,
-        exchanges: exchanges.size + 1,
+        exchanges: hosts.reduce((sum, { exchanges }) => sum + exchanges.size + 1, 0),
         queues: sources.length,
         consumers: sources.reduce((sum, { consumerCount }) => sum + consumerCount, 0),
       },
@@ -57,7 +60,7 @@ export class Views {
   }
 
   node(): Json {
-    const disk_free_alarm = this.host.alarm.reason !== undefined;
+    const disk_free_alarm = this.hosts.shared.alarm.reason !== undefined;
     return {
       name: this.#node,
       type: "disc",
@@ -67,15 +70,17 @@ export class Views {
     };
   }
 
-  vhost(): Json {
-    return { name: this.host.name, ...totals(this.host.sources()) };
+  vhost(host: VirtualHost): Json {
+    const { description, tags, default_queue_type, restricted } = host.definitions.settings;
+    const metadata = { description, tags, default_queue_type };
+    return { name: host.name, ...metadata, metadata, restricted, ...totals(host.sources()) };
   }
 
-  queue(source: ConsumerSource): Json {
+  queue(host: VirtualHost, source: ConsumerSource): Json {
     const queue = source instanceof AmqpQueue ? source : undefined;
     return {
       name: source.name,
-      vhost: this.host.name,
+      vhost: host.name,
       node: this.#node,
       state: "running",
       type: queue?.policy.quorum ? "quorum" : "classic",
@@ -83,6 +88,7 @@ export class Views {
       auto_delete: queue?.autoDelete ?? false,
       exclusive: queue?.exclusive ?? false,
       arguments: tableJson(queue?.args ?? EMPTY_TABLE),
+      ...queue && policyFields(host.policiesOf(queue)),
       consumers: source.consumerCount,
       ...totals([source]),
       message_bytes_ready: queue?.readyBytes,
@@ -91,11 +97,13 @@ export class Views {
     };
   }
 
-  exchange({ name, type, durable, autoDelete, internal, args }: Exchange): Json {
-    const vhost = this.host.name;
+  exchange(host: VirtualHost, { name, type, durable, autoDelete, internal, args }: Exchange): Json {
     return {
       name,
-      vhost,
+      vhost: host.name,
+      policy: name === DEFAULT_EXCHANGE
+        ? undefined
+        : host.definitions.policiesOf("exchanges", name).policy?.name,
       type,
       durable,
       auto_delete: autoDelete,
@@ -105,31 +113,34 @@ export class Views {
   }
 
   /** Yields all bindings, beginning with the implicit bindings of the default exchange. */
-  *bindings(): Generator<Json> {
-    for (const destination of this.host.sources()) {
-      yield this.#binding({
+  *bindings(host: VirtualHost): Generator<Json> {
+    for (const destination of host.sources()) {
+      yield this.#binding(host, {
         exchange: DEFAULT_EXCHANGE_SHOWN,
         routingKey: destination.name,
         args: EMPTY_TABLE,
       }, destination);
     }
-    for (const binding of [...this.host.bindings()]) {
-      const reason = this.host.suspendedBindings.get(binding);
-      yield {
-        ...this.#binding(binding, binding.destination),
-        ...reason !== undefined &&
-          { suspended: true, suspended_reason: reason, user: binding.boundBy },
-      };
-    }
+    for (const binding of [...host.bindings()]) yield this.binding(host, binding);
+  }
+
+  binding(host: VirtualHost, binding: Binding): Json {
+    const reason = host.suspendedBindings.get(binding);
+    return {
+      ...this.#binding(host, binding, binding.destination),
+      ...reason !== undefined &&
+        { suspended: true, suspended_reason: reason, user: binding.boundBy },
+    };
   }
 
   #binding(
+    host: VirtualHost,
     binding: Pick<Binding, "exchange" | "routingKey" | "args">,
     to: ConsumerSource | Exchange,
   ): Json {
     return {
       source: binding.exchange.name,
-      vhost: this.host.name,
+      vhost: host.name,
       destination: to.name,
       destination_type: to instanceof Exchange ? "exchange" : "queue",
       routing_key: binding.routingKey,
@@ -138,17 +149,51 @@ export class Views {
     };
   }
 
-  connection(connection: OpenConnection): Json {
+  *channels(host: VirtualHost): Generator<Json> {
+    for (const connection of [...host.connections]) {
+      for (const { number, deliveries } of connection.channels.all()) {
+        yield {
+          ...channelDetails(connection, number),
+          vhost: host.name,
+          node: this.#node,
+          state: connection.blocked ? "blocked" : "running",
+          connection_details: { name: connection.name },
+          consumer_count: deliveries.consumerList.length,
+          messages_unacknowledged: deliveries.unackedCount,
+        };
+      }
+    }
+  }
+
+  *consumers(host: VirtualHost): Generator<Json> {
+    for (const connection of [...host.connections]) {
+      for (const { number, deliveries } of connection.channels.all()) {
+        for (const { tag, source, noAck, exclusive, limit, priority } of deliveries.consumerList) {
+          yield {
+            consumer_tag: tag,
+            queue: { name: source.name, vhost: host.name },
+            channel_details: channelDetails(connection, number),
+            ack_required: !noAck,
+            exclusive,
+            prefetch_count: limit,
+            arguments: priority === 0 ? {} : { "x-priority": priority },
+          };
+        }
+      }
+    }
+  }
+
+  connection(host: VirtualHost, connection: OpenConnection): Json {
     const { name, address, claimedUser, channels, agreed, clientProperties, blocked } = connection;
-    const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
+    const [, peer, port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
     return {
       name,
-      vhost: this.host.name,
+      vhost: host.name,
       node: this.#node,
       user: claimedUser,
       protocol: "AMQP 0-9-1",
       state: blocked ? "blocked" : "running",
-      peer_host: host,
+      peer_host: peer,
       peer_port: port && Number(port),
       channels: channels.size,
       channel_max: agreed.channelMax,
@@ -167,6 +212,19 @@ export function propertiesKey({ routingKey, args }: Pick<Binding, "routingKey" |
   const key = encodeURIComponent(routingKey).replaceAll("~", "%7E");
   if (args.size === 0) return key || "~";
   return `${key}~${createHash("sha256").update(encodeTable(args)).digest("hex").slice(0, 16)}`;
+}
+
+function channelDetails({ name, claimedUser }: OpenConnection, number: number): Json {
+  return { name: `${name} (${number})`, number, user: claimedUser, connection_name: name };
+}
+
+function policyFields({ policy, operatorPolicy }: AppliedPolicies): Json {
+  return {
+    policy: policy?.name,
+    operator_policy: operatorPolicy?.name,
+    effective_policy_definition: (policy ?? operatorPolicy) &&
+      tableJson(effectiveDefinition({ policy, operatorPolicy })),
+  };
 }
 
 function totals(sources: readonly ConsumerSource[]): Json {

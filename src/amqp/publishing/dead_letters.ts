@@ -227,6 +227,11 @@ class DeadLetterBacklog {
    */
   #post({ entry, reason }: PendingDeadLetter, publications: Publication[]): boolean {
     const { queue, host } = this;
+    // The policy that set the dead-letter exchange may have been deleted in the meantime.
+    if (queue.policy.deadLetterExchange === undefined) {
+      host.counters.deadLettersDropped++;
+      return true;
+    }
     const now = host.clock.wall() / 1_000_000_000n;
     const { message, keys, circle } = deadLetterOf(entry.message!, queue, reason, now);
     const notes = notesOf(message);
@@ -246,7 +251,7 @@ class DeadLetterBacklog {
     );
     const { keepsDeadLetters, deadLetterKey } = queue.policy;
     const permitted =
-      host.permissions.passesOn(queue.declaredBy, message.exchange, deadLetterKey) &&
+      host.permissions.passesOn(queue.deadLettersSetBy, message.exchange, deadLetterKey) &&
       (routed.length > 0 || unauthorized === undefined);
     const fields = {
       queue: queue.name,

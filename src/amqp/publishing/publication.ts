@@ -162,7 +162,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
    */
   offer(queue: AmqpQueue, slack?: number): void {
     const bound = queue.boundReached(bodyBytes(this.message), this.notes.persistent, slack);
-    if (queue.isLarge) this.largeQueue = queue.name;
+    if (queue.isLarge) this.largeQueue = queue.uniqueName;
     if (bound === undefined) return this.enter(queue);
     (this.#full ??= []).push({ queue, bound });
     reportFull(this.host, queue, bound);

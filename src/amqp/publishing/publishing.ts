@@ -114,6 +114,8 @@ export class Publishing {
   #addressRefusal(publish: AcceptedPublish): AmqpRefusal | undefined {
     const { host, elsewhere } = this;
     const { message: { exchange: name }, user } = publish;
+    const withheld = host.permissions.byStored(user, "write", "exchange", name);
+    if (withheld !== undefined) return withheld;
     if (name === CROSSING_EXCHANGE) return elsewhere.objection(publish);
     if (name === DEFAULT_EXCHANGE) {
       let refusal = elsewhere.objection(publish);

@@ -64,13 +64,20 @@ const FORMS: Readonly<Record<string, Form>> = {
  */
 export const QUEUE_ARGUMENTS = Object.keys(FORMS);
 
+/** Returns why `field` is invalid as the value of a supported argument, or undefined if it is valid. */
+export function invalidValue(name: string, field: FieldValue): string | undefined {
+  const { fits, wanted } = FORMS[name];
+  return fits(field) ? undefined : `'${fieldText(field)}' is not ${wanted}`;
+}
+
 /** Returns the name of the first invalid argument and the reason, or undefined if all are valid. */
 export function invalidArgument(args: FieldTable): [name: string, why: string] | undefined {
   const type = textOf(args.get("x-queue-type")) ?? "classic";
-  for (const [name, { fits, wanted, only = type }] of Object.entries(FORMS)) {
+  for (const [name, { only = type }] of Object.entries(FORMS)) {
     const field = args.get(name);
     if (field === undefined) continue;
-    if (!fits(field)) return [name, `'${fieldText(field)}' is not ${wanted}`];
+    const why = invalidValue(name, field);
+    if (why !== undefined) return [name, why];
     if (only !== type) return [name, `only a ${only} queue has it`];
   }
   if (args.has("x-dead-letter-routing-key") && !args.has("x-dead-letter-exchange")) {

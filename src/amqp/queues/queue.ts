@@ -45,6 +45,7 @@ export interface QueueOptions {
 /** The dependencies that all queues of a virtual host share. */
 export interface QueueHost {
   readonly settings: { readonly maxReady: number; readonly maxReadyBytes: number | undefined };
+  readonly prefix: string;
   readonly store: AmqpStore;
   readonly removals: Removals;
   readonly residence: Residence;
@@ -88,7 +89,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   readonly args: FieldTable;
   readonly owner: object | undefined;
   declaredBy: string | null;
-  readonly policy: QueuePolicy;
+  /** The name that identifies the queue across all virtual hosts. */
+  readonly uniqueName: string;
+  /** The settings in force, from the queue's arguments and from the policies that match it. */
+  policy: QueuePolicy;
   readonly contents: Contents;
   deleted = false;
   /** The number of messages that the queue's length limit has dropped. */
@@ -109,6 +113,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   #unusedTimer: Timer | undefined;
 
   constructor(readonly name: string, options: QueueOptions, private readonly host: QueueHost) {
+    this.uniqueName = host.prefix + name;
     this.id = options.id;
     this.durable = options.durable;
     this.autoDelete = options.autoDelete;
@@ -122,6 +127,24 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
       this.#die(entry, "expired");
       this.#ready.strike(entry);
     });
+  }
+
+  /** Takes the queue's settings from `args`. Returns true if a setting has changed. */
+  configure(args: FieldTable): boolean {
+    const before = Object.values(this.policy);
+    this.policy = policyOf(args);
+    return Object.values(this.policy).some((value, i) => value !== before[i]);
+  }
+
+  /**
+   * The user who needs permission to write to the dead-letter exchange. It is null if an operator
+   * chose the destination with a policy. The default exchange without a fixed routing key is no
+   * such choice, because the publisher's keys then name the destination queues.
+   */
+  get deadLettersSetBy(): string | null {
+    const { deadLetterExchange, deadLetterKey } = this.policy;
+    const open = deadLetterExchange === "" && deadLetterKey === undefined;
+    return open || this.args.has("x-dead-letter-exchange") ? this.declaredBy : null;
   }
 
   get exclusive(): boolean {
@@ -215,7 +238,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     if (full) return "broker.amqp.max_ready_bytes";
     // A dead letter only moves between queues, so it needs no new memory.
     if (slack > 1 || this.#passesOn) return undefined;
-    return memory.admits(AMQP_MESSAGES, AMQP_BYTES.entry, "queue", this.name)
+    return memory.admits(AMQP_MESSAGES, AMQP_BYTES.entry, "queue", this.uniqueName)
       ? undefined
       : "broker.limits.memory";
   }
@@ -229,7 +252,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   /** Whether memory is near its limit and this queue is among the largest users. */
   get isLarge(): boolean {
-    return memory.isLarge(AMQP_MESSAGES, "queue", this.name) && !this.#passesOn;
+    return memory.isLarge(AMQP_MESSAGES, "queue", this.uniqueName) && !this.#passesOn;
   }
 
   /** The estimated memory of the queue's messages in bytes, without cached stored contents. */
@@ -326,7 +349,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     this.#expiry.watch(entry);
   }
 
-  /** Begins to apply TTLs and length limits. Called after all queues are restored. */
+  /** Begins to apply TTLs and length limits. Called after all queues are restored, and after a policy has changed. */
   start(): void {
     this.#expiry.run(Infinity);
     this.#trim();

@@ -29,6 +29,12 @@ const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
  */
 export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
 
+/** A virtual host. Rules without `vhost:` and implicit permissions apply only to the default host. */
+export interface RuledHost {
+  readonly name: string;
+  readonly isDefault: boolean;
+}
+
 /**
  * Computes users' permissions on AMQP queues and exchanges from the ACL file.
  *
@@ -59,7 +65,7 @@ export class AmqpRules {
    * `amqp:` rule may not declare a matching name. This stops that user from reading messages that
    * are meant for others.
    */
-  readonly #claimed: readonly Pattern[];
+  readonly #claimed: readonly { readonly names: Pattern; readonly vhost: Pattern | undefined }[];
 
   constructor(private readonly document: AclDocument) {
     const roles = [...document.roles.values()];
@@ -69,11 +75,17 @@ export class AmqpRules {
     );
     this.#hasAmqpRule = byRole.values().some((rules) => rules.length > 0);
     this.#silent = document.implicitAmqpRights && !this.#hasAmqpRule;
-    const names = document.entries.flatMap(({ roles, pattern }) =>
-      roles.flatMap((role) => byRole.get(role)!).map((rule) => amqpNames(rule, pattern.text))
-    );
-    this.#claimed = [...new Set(names)].map((text) => new Pattern(text))
-      .filter(({ literals }) => literals > 0);
+    const claimed = new Map<string, readonly [names: string, vhost: string | undefined]>();
+    for (const { roles, pattern: { text } } of document.entries) {
+      for (const rule of roles.flatMap((role) => byRole.get(role)!)) {
+        const claim = [amqpNames(rule, text), amqpHosts(rule, text)] as const;
+        claimed.set(claim.join("\0"), claim);
+      }
+    }
+    this.#claimed = [...claimed.values()].map(([names, vhost]) => ({
+      names: new Pattern(names),
+      vhost: vhost === undefined ? undefined : new Pattern(vhost),
+    })).filter(({ names }) => names.literals > 0);
   }
 
   /**
@@ -158,9 +170,24 @@ export class AmqpRules {
   /**
    * Whether the queue or exchange `name` is reserved, because it matches an `amqp:` rule of some
    * user in the ACL file. The pattern `*` alone reserves no names.
+   * @param defaultHost the name of the default virtual host, which holds the queue or exchange
    */
-  claims(name: string): boolean {
-    return this.#claimed.some((names) => names.matches(name));
+  claims(name: string, defaultHost: string): boolean {
+    return this.#claimed.some(({ names, vhost }) =>
+      names.matches(name) && (vhost?.matches(defaultHost) ?? true)
+    );
+  }
+
+  /**
+   * Whether the ACL file lets the user open a virtual host. The default host is closed only to a
+   * user who has no topic rule and whose `amqp:` rules all name other hosts.
+   */
+  opens(entry: UserEntry | undefined, user: string, host: RuledHost): boolean {
+    const roles = entry?.roles ?? [];
+    const rules = rulesOf(roles);
+    if (rules.some((rule) => appliesIn(host, rule, user))) return true;
+    return host.isDefault &&
+      (rules.length === 0 || roles.some(({ rules }) => rules.some(isTopicGrant)));
   }
 
   /**
@@ -170,15 +197,19 @@ export class AmqpRules {
   grant(
     entry: UserEntry | undefined,
     user: string,
+    host: RuledHost,
     limit: Implicit = Implicit.EveryTopic,
   ): AmqpGrant {
+    if (!host.isDefault) limit = Implicit.Nothing;
     if (this.#silent && limit >= Implicit.EveryName) return () => true;
     if (entry === undefined && !this.#silent) return () => false;
     const rules = rulesOf(entry?.roles ?? []);
     if (rules.length === 0 && this.document.implicitAmqpRights && limit >= Implicit.OwnNames) {
-      return (_verb, name, own) => own && !this.claims(name);
+      return (_verb, name, own) => own && !this.claims(name, host.name);
     }
-    const granted = rules.filter((rule) => !amqpRuleWithheld(rule, user))
+    const granted = rules.filter((rule) =>
+      appliesIn(host, rule, user) && !amqpRuleWithheld(rule, user)
+    )
       .map((rule) => ({ verbs: rule.verbs, names: new Pattern(amqpNames(rule, user)) }));
     return (verb, name) =>
       granted.some(({ verbs, names }) => verbs.includes(verb) && names.matches(name));
@@ -244,8 +275,19 @@ export function amqpNames({ written }: AmqpRule, user: string): string {
  * Whether an `amqp:` rule must be ignored for this user, because the user name cannot safely
  * replace `%u`. An empty name, or a name with `*`, would make the rule match too much.
  */
-export function amqpRuleWithheld({ written }: AmqpRule, user: string): boolean {
-  return written.includes("%u") && (user === "" || user.includes("*"));
+export function amqpRuleWithheld({ written, vhost = "" }: AmqpRule, user: string): boolean {
+  return (written.includes("%u") || vhost.includes("%u")) && (user === "" || user.includes("*"));
+}
+
+/** Returns the rule's pattern for virtual hosts, with `%u` replaced by `user`. */
+export function amqpHosts({ vhost }: AmqpRule, user: string): string | undefined {
+  return vhost?.replaceAll("%u", () => user);
+}
+
+function appliesIn(host: RuledHost, rule: AmqpRule, user: string): boolean {
+  const hosts = amqpHosts(rule, user);
+  if (hosts === undefined) return host.isDefault;
+  return !amqpRuleWithheld(rule, user) && new Pattern(hosts).matches(host.name);
 }
 
 function rulesOf(roles: Iterable<Role>): AmqpRule[] {

@@ -63,7 +63,9 @@ function missingRules(
   const unread = usable.filter((rule) => rule.verbs.includes("write") && !isRead(rule, reads));
   if (!silent) {
     const names = rules.flatMap((rule) =>
-      rule.kind === "amqp" && rule.verbs.includes("read") ? new Pattern(rule.written) : []
+      rule.kind === "amqp" && rule.vhost === undefined && rule.verbs.includes("read")
+        ? new Pattern(rule.written)
+        : []
     );
     const namesTopics = names.some((each) => each.literals > 0 && each.matches("amq.topic"));
     if (reads.length > 0 || !(namesTopics || names.length > 0 && unread.length > 0)) return [];

@@ -77,6 +77,11 @@ export interface AmqpRule {
    * placeholder `%u` is not yet replaced.
    */
   readonly written: string;
+  /**
+   * The pattern for the names of the virtual hosts that the rule applies to. It is undefined if the
+   * rule applies to the default host.
+   */
+  readonly vhost?: string;
   readonly verbs: readonly AmqpVerb[];
 }
 

@@ -4,7 +4,7 @@
  */
 import type { PublishRates } from "../publish_rates.ts";
 import type { Acl } from "./acl.ts";
-import { amqpNames, amqpRuleWithheld } from "./amqp_rules.ts";
+import { amqpHosts, amqpNames, amqpRuleWithheld } from "./amqp_rules.ts";
 import type { Feature, Rule, TopicRule, UserEntry, Verb } from "./document.ts";
 import {
   forEveryName,
@@ -111,7 +111,10 @@ function fileUsesClientId({ document }: Acl): boolean {
 }
 
 function rows(role: string, rule: Rule, subject: Subject): GrantRow[] {
-  if (rule.kind === "amqp") return [row(role, rule, amqpNames(rule, subject.user))];
+  if (rule.kind === "amqp") {
+    const { user } = subject;
+    return [row(role, rule, inHosts(amqpNames(rule, user), amqpHosts(rule, user)))];
+  }
   if (!("filters" in rule) || rule.filters.length === 0) return [row(role, rule, written(rule))];
   return rule.filters.map((filter) => row(role, rule, named(rule, substitute(filter, subject))));
 }
@@ -129,13 +132,18 @@ function written(rule: Rule): string {
     case "channel":
       return rule.written === undefined ? rule.channel : named(rule, rule.written);
     case "topic":
-    case "amqp":
       return rule.written;
+    case "amqp":
+      return inHosts(rule.written, rule.vhost);
     case "broker":
       return rule.subject;
     case "features":
       return "features";
   }
+}
+
+function inHosts(names: string, vhost: string | undefined): string {
+  return vhost === undefined ? names : `${names} (vhost ${vhost})`;
 }
 
 function named(rule: Rule, filter: string): string {

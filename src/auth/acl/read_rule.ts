@@ -28,7 +28,7 @@ import {
 import { below, entriesOf, fieldsOf, suggestion, textOf, textsOf } from "./nodes.ts";
 
 const SUBJECTS = ["channel", "topic", "broker", "amqp"] as const;
-const KEYS = [...SUBJECTS, "filter", "allow", "deny"];
+const KEYS = [...SUBJECTS, "filter", "allow", "deny", "vhost"];
 const BROKER_SUBJECTS = ["sessions", "features", "amqp"];
 
 /**
@@ -80,6 +80,12 @@ export class RuleReader {
       return undefined;
     }
     const subject = fields.get(subjects[0])!;
+    if (fields.has("vhost") && subjects[0] !== "amqp") {
+      const says =
+        "belongs only to an amqp: rule; topics and channels are in the default virtual host";
+      this.findings.add(fields.get("vhost")!.value.place, below(path, "vhost"), says);
+      return undefined;
+    }
     switch (subjects[0]) {
       case "channel":
         return this.#channelRule(subject, fields, node.place, path);
@@ -99,21 +105,31 @@ export class RuleReader {
   ): AmqpRule | undefined {
     this.#refuseDeny(fields, path);
     this.#refuseFilter(fields, path);
-    const subject = fields.get("amqp")!;
     const words = this.#words(fields, path, "allow", AMQP_VERBS, "a queue or an exchange") ?? [];
-    const written = this.#text(
-      subject,
-      path,
-      "a name of queues and exchanges, with * for any part",
-    );
+    const written = this.#namePattern(fields, "amqp", path, "queues and exchanges");
+    if (written === undefined) return undefined;
+    const verbs = AMQP_VERBS.filter((verb) => words.some(({ text }) => text === verb));
+    if (!fields.has("vhost")) return { kind: "amqp", place, written, verbs };
+    const vhost = this.#namePattern(fields, "vhost", path, "virtual hosts");
+    return vhost === undefined ? undefined : { kind: "amqp", place, written, vhost, verbs };
+  }
+
+  /** Reads the name pattern under `key`. `named` says what the names belong to. */
+  #namePattern(
+    fields: ReadonlyMap<string, MapEntry>,
+    key: string,
+    path: string,
+    named: string,
+  ): string | undefined {
+    const subject = fields.get(key)!;
+    const written = this.#text(subject, path, `a name of ${named}, with * for any part`);
     if (written === undefined) return undefined;
     if (/%c|^\^|^\.\*$|^#$/.test(written)) {
       const says = "is no pattern of names; write * for any run of characters and %u for the user";
-      this.findings.add(subject.value.place, below(path, "amqp"), says, written);
+      this.findings.add(subject.value.place, below(path, key), says, written);
       return undefined;
     }
-    const verbs = AMQP_VERBS.filter((verb) => words.some(({ text }) => text === verb));
-    return { kind: "amqp", place, written, verbs };
+    return written;
   }
 
   // ------------------------------------------------------------------------------------- channels

@@ -3,7 +3,7 @@ import { widthFault, zoneFault } from "../../platform/buckets.ts";
 import { amqpListenerKeys } from "./listeners.ts";
 import { DEFAULT_PERIOD } from "./channels.ts";
 import type { Key } from "./key.ts";
-import { block, count, filter, flag, listeners, optionalBlock, provider } from "./kinds.ts";
+import { block, count, file, filter, flag, listeners, optionalBlock, provider } from "./kinds.ts";
 import { seconds, size, text, word } from "./kinds.ts";
 import { DEFAULT_PROVIDER } from "./storage.ts";
 
@@ -31,7 +31,13 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.vhost",
     kind: text,
     default: "/",
-    doc: "The name of the only virtual host.",
+    doc:
+      "The name of the default virtual host. MQTT topics and `queue` channels belong to this host.",
+  },
+  {
+    path: "broker.amqp.definitions_file",
+    kind: file,
+    doc: "A `definitions.json` of RabbitMQ or saguin. The broker imports it at every start.",
   },
   {
     path: "broker.amqp.channel_max",

@@ -1,4 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
+import { VHOST_PREFIX } from "../amqp.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { partVersion } from "../sqlite/workers/upgrade.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
@@ -10,7 +11,9 @@ const MESSAGES = "SELECT 'queue ' || queue_id || ', position ' || seq AS place F
  * exchanges always exist and are not stored.
  */
 const unknown = (column: string) =>
-  `${column} NOT GLOB 'amq.*' AND ${column} NOT IN (SELECT name FROM amqp_exchange)`;
+  `(${column} NOT GLOB 'amq.*' OR
+    ${column} GLOB '${VHOST_PREFIX}*' AND ${column} NOT GLOB '${VHOST_PREFIX}*/amq.*')
+   AND ${column} NOT IN (SELECT name FROM amqp_exchange)`;
 
 const FAULTS: readonly (readonly [sinceVersion: number, kind: string, select: string])[] = [
   [1, "has messages of no queue", `${MESSAGES} queue_id NOT IN (SELECT id FROM amqp_queue)`],
@@ -37,6 +40,11 @@ const FAULTS: readonly (readonly [sinceVersion: number, kind: string, select: st
     2,
     "has messages with a priority, a time to live or a delivery count out of range",
     `${MESSAGES} priority NOT BETWEEN 0 AND 255 OR ttl_ms < 0 OR deliveries < 0`,
+  ],
+  [
+    3,
+    "has definitions that are not JSON",
+    `SELECT kind || ' ' || name AS place FROM saguin_amqp_definition WHERE NOT json_valid(value)`,
   ],
   [
     3,

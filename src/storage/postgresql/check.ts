@@ -2,6 +2,7 @@
  * Checks that the tables of a schema are consistent with each other. The check reads one snapshot
  * and writes nothing.
  */
+import { VHOST_PREFIX } from "../amqp.ts";
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { quoted } from "../../config/ingest_names.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
@@ -28,7 +29,9 @@ const LOG_NEXT = `(SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`;
 const CURSOR = `(SELECT "offset" FROM positions WHERE ${LOG} AND reader = 'mqtt:' || t.client)`;
 const none = (rows: string) => `NOT EXISTS (SELECT FROM ${rows})`;
 const noExchange = (column: string) =>
-  `NOT ${column} ^@ 'amq.' AND ${none(`amqp_exchange WHERE name = ${column}`)}`;
+  `regexp_replace(${column}, '^${VHOST_PREFIX}[^/]*/', '') !~ '^amq[.]' AND ${
+    none(`amqp_exchange WHERE name = ${column}`)
+  }`;
 
 /**
  * The definition of one consistency check. Each row of `table` that meets the SQL `condition` is

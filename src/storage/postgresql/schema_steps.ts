@@ -2,7 +2,7 @@
  * The upgrade steps of the PostgreSQL schema. A new schema is created in version 1 and then takes
  * the same steps as an old one. Never edit a step that has been released.
  */
-import { FLOWING, type TableDefinition } from "./table_settings.ts";
+import { FLOWING, KEY, type TableDefinition } from "./table_settings.ts";
 
 /** The changes that raise the schema's version by one. */
 export interface PostgresqlStep {
@@ -55,6 +55,11 @@ export const POSTGRESQL_STEPS: readonly PostgresqlStep[] = [{
   to: 2,
   tables: {
     saguin_amqp_body: ["id bigint, body bytea NOT NULL", "id", FLOWING],
+    saguin_amqp_definition: [
+      `vhost ${KEY}, kind ${KEY}, name ${KEY}, value text NOT NULL`,
+      "vhost, kind, name",
+      FLOWING,
+    ],
   },
   statements: [...OLDER_BROKERS, ...SHARED_BODIES],
 }];

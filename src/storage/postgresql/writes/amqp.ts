@@ -140,6 +140,20 @@ export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement
     }
     case "delete-queue":
       return plan([deleteQueue("id = $1"), write.id]);
+    case "define":
+    case "undefine": {
+      const { vhost, kind, name } = write.definition;
+      const key = [vhost, kind, name];
+      const undefine: Statement = [
+        "DELETE FROM saguin_amqp_definition WHERE (vhost, kind, name) = ($1, $2, $3)",
+        ...key,
+      ];
+      if (write.change === "undefine") return plan(undefine);
+      const insert = "INSERT INTO saguin_amqp_definition VALUES ($1, $2, $3, $4)";
+      return plan(undefine, [insert, ...key, write.definition.value]);
+    }
+    case "delete-vhost":
+      return plan(["DELETE FROM saguin_amqp_definition WHERE vhost = $1", write.vhost]);
     case "bind":
     case "unbind": {
       const { exchange, destination, routingKey, args, boundBy } = write.binding;
@@ -197,12 +211,14 @@ const LOAD: Statement[] = [
   ["SELECT exchange, queue_id, rkey, args, bound_by FROM amqp_bind"],
   ["SELECT exchange, destination, rkey, args, bound_by FROM saguin_amqp_exchange_bind"],
   ["SELECT coalesce(max((SELECT max(seq) FROM amqp_msg WHERE queue_id = id)), 0) FROM amqp_queue"],
+  ["SELECT vhost, kind, name, value FROM saguin_amqp_definition"],
 ];
 
 function loaded(
-  [orphans, exchanges, queues, toQueues, toExchanges, [[lastSeq]]]: Rows[],
+  [orphans, exchanges, queues, toQueues, toExchanges, [[lastSeq]], definitions]: Rows[],
 ): StoredAmqpObjects {
   return {
+    definitions: definitions.map(([vhost, kind, name, value]) => ({ vhost, kind, name, value })),
     exchanges: exchanges.map(([name, type, autoDelete, internal, args, declaredBy]) => (
       { name, type, autoDelete, internal, args: new Uint8Array(args), declaredBy }
     )),

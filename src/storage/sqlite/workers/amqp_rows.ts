@@ -9,6 +9,7 @@ import {
   type StoredAmqpObjects,
   type StoredAmqpQueue,
   type StoredBinding,
+  type StoredDefinition,
   type StoredExchange,
 } from "../../amqp.ts";
 import type { AmqpWrite } from "../../database/amqp_messages.ts";
@@ -42,6 +43,9 @@ const SQL = {
     (exchange, destination, rkey, args, bound_by) VALUES (?, ?, ?, ?, ?)`,
   unbindExchange: `DELETE FROM saguin_amqp_exchange_bind
     WHERE exchange = ? AND destination = ? AND rkey = ? AND args = ?`,
+  define: "INSERT OR REPLACE INTO saguin_amqp_definition VALUES (?, ?, ?, ?)",
+  undefine: "DELETE FROM saguin_amqp_definition WHERE vhost = ? AND kind = ? AND name = ?",
+  deleteVhost: "DELETE FROM saguin_amqp_definition WHERE vhost = ?",
   // Inserts a temporary row to test whether the database has space again. The row has an empty
   // name, which no stored exchange has.
   insertProbe: `INSERT INTO amqp_exchange (name, type, auto_delete, args)
@@ -109,6 +113,19 @@ export class AmqpRows {
       case "delete-queue":
         sql.deleteQueue.run(write.id);
         break;
+      case "define": {
+        const { vhost, kind, name, value } = write.definition;
+        sql.define.run(vhost, kind, name, value);
+        break;
+      }
+      case "undefine": {
+        const { vhost, kind, name } = write.definition;
+        sql.undefine.run(vhost, kind, name);
+        break;
+      }
+      case "delete-vhost":
+        sql.deleteVhost.run(write.vhost);
+        break;
       case "bind": {
         const { exchange, destination, routingKey, args, boundBy } = write.binding;
         const bind = typeof destination === "number" ? sql.bindQueue : sql.bindExchange;
@@ -169,7 +186,10 @@ export class AmqpRows {
        UNION ALL SELECT exchange, destination, rkey, args, bound_by FROM saguin_amqp_exchange_bind`,
     ).all().map((row) => ({ ...row }) as unknown as StoredBinding);
     const { last } = database.prepare("SELECT coalesce(max(seq), 0) AS last FROM amqp_msg").get()!;
+    const definitions = database.prepare("SELECT * FROM saguin_amqp_definition").all()
+      .map((row) => ({ ...row }) as unknown as StoredDefinition);
     return {
+      definitions,
       exchanges,
       queues,
       bindings,

@@ -90,6 +90,17 @@ BEGIN
         AND NOT EXISTS (SELECT 1 FROM amqp_msg WHERE body_id = old.body_id);
 END`,
       ],
+    }, {
+      what: "AMQP virtual hosts, policies and permissions",
+      statements: [
+        `CREATE TABLE saguin_amqp_definition (
+    vhost TEXT NOT NULL,
+    kind TEXT NOT NULL,
+    name TEXT NOT NULL,
+    value TEXT NOT NULL,
+    PRIMARY KEY (vhost, kind, name)
+) STRICT`,
+      ],
     }],
   }],
 };

@@ -1,0 +1,31 @@
+/** Compiles the regular expressions of RabbitMQ's policies and permissions. */
+import { ApiError } from "../management/json.ts";
+
+/** The escapes that mean the same in RabbitMQ (PCRE) and in JavaScript. */
+const SAME_ESCAPE = /^\\(?:[dDwWsSbBnrtf]|x[0-9a-fA-F]{2}|[^0-9A-Za-z])/;
+
+/** The anchors of PCRE that JavaScript writes differently. */
+const ANCHORS: Readonly<Record<string, string>> = { "\\A": "^", "\\z": "$", "\\Z": "$" };
+
+/** Finds the escapes, the POSIX classes and the classes that begin with `]`. */
+const SPECIAL = /\\x[0-9a-fA-F]{2}|\\.|\[:\^?[a-z]+:\]|\[\^?\]/gs;
+
+/**
+ * Compiles a regular expression that was written for RabbitMQ. The function refuses syntax that
+ * JavaScript would accept with another meaning.
+ * @throws ApiError if the expression is invalid or not supported
+ */
+export function expressionFrom(source: unknown, what: string): RegExp {
+  if (typeof source !== "string") throw new ApiError(400, `${what} is not a text`);
+  const ignoresCase = source.startsWith("(?i)");
+  const translated = source.slice(ignoresCase ? 4 : 0).replace(SPECIAL, (part) => {
+    if (SAME_ESCAPE.test(part) || part in ANCHORS) return ANCHORS[part] ?? part;
+    throw new ApiError(400, `${what} '${source}' uses ${part}, which saguin does not support`);
+  });
+  try {
+    return new RegExp(translated, ignoresCase ? "i" : "");
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw new ApiError(400, `${what} '${source}' is not a regular expression that saguin supports`);
+  }
+}

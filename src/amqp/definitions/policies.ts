@@ -1,0 +1,150 @@
+/** Reads policies, and combines them with the arguments of queues and exchanges. */
+import { ApiError, type Json, tableFrom, tableJson, wordFrom } from "../management/json.ts";
+import { invalidValue, NAME, QUEUE_ARGUMENTS } from "../queues/arguments.ts";
+import { type FieldTable, type FieldValue, integerOf, textOf } from "../wire/table.ts";
+import { expressionFrom } from "./expressions.ts";
+import type { DefinitionEntry, DefinitionTable, Parsed } from "./table.ts";
+
+/** The kinds of object that a policy can apply to. */
+export type PolicyTarget = "exchanges" | "classic_queues" | "quorum_queues";
+
+const APPLY_TO = ["all", "queues", "exchanges", "classic_queues", "quorum_queues", "streams"];
+
+export const ALTERNATE_EXCHANGE = "alternate-exchange";
+
+/** The keys that set a limit. If a queue argument sets the same limit, the lower value applies. */
+const LIMIT_KEYS = [
+  "message-ttl",
+  "expires",
+  "max-length",
+  "max-length-bytes",
+  "delivery-limit",
+  "consumer-timeout",
+].filter((key) => QUEUE_ARGUMENTS.includes(`x-${key}`));
+
+/** The keys that set a queue argument. The argument's name is the key with `x-` before it. */
+const QUEUE_KEYS = [
+  ...LIMIT_KEYS,
+  "overflow",
+  "dead-letter-exchange",
+  "dead-letter-routing-key",
+  "dead-letter-strategy",
+];
+
+/** The keys that apply only to quorum queues. */
+const QUORUM_KEYS = ["delivery-limit", "dead-letter-strategy"];
+
+/** Matches the keys that tune RabbitMQ's storage and replication. They change nothing here. */
+export const TUNING_KEY =
+  /^(ha-.+|queue-(mode|version|master-locator|leader-locator)|target-group-size|max-in-memory-.+)$/;
+
+export interface Policy {
+  readonly pattern: RegExp;
+  readonly applyTo: string;
+  readonly priority: number;
+  readonly definition: FieldTable;
+}
+
+/** The policies that apply to one queue or exchange. */
+export interface AppliedPolicies {
+  readonly policy: DefinitionEntry<Policy> | undefined;
+  readonly operatorPolicy: DefinitionEntry<Policy> | undefined;
+}
+
+/**
+ * Reads one policy. Keys without an effect are kept, so that an export returns them.
+ * @throws ApiError if the policy is invalid
+ */
+export function policyFrom(json: Json): Parsed<Policy> {
+  const pattern = expressionFrom(json.pattern, "pattern");
+  const applyTo = wordFrom(json["apply-to"], "apply-to", APPLY_TO);
+  // `rabbitmqadmin` sends the priority as a text.
+  const given = json.priority ?? 0;
+  const priority = typeof given === "string" && /^-?\d+$/.test(given) ? Number(given) : given;
+  if (typeof priority !== "number" || !Number.isSafeInteger(priority)) {
+    throw new ApiError(400, "priority is not a whole number");
+  }
+  if (json.definition === undefined) throw new ApiError(400, "the policy has no definition");
+  const definition = tableFrom(json.definition);
+  for (const [key, field] of definition) {
+    const why = QUEUE_KEYS.includes(key)
+      ? invalidValue(`x-${key}`, field)
+      : key === ALTERNATE_EXCHANGE && !NAME.fits(field) && `it is not ${NAME.wanted}`;
+    if (why) throw new ApiError(400, `the policy key '${key}' is invalid: ${why}`);
+  }
+  return {
+    json: {
+      pattern: json.pattern,
+      "apply-to": applyTo,
+      definition: tableJson(definition),
+      priority,
+    },
+    value: { pattern, applyTo, priority, definition },
+  };
+}
+
+/** Returns the keys of a policy that have no effect in saguin. */
+export function idleKeys({ definition }: Policy): string[] {
+  return [...definition.keys()].filter((key) =>
+    key !== ALTERNATE_EXCHANGE && !QUEUE_KEYS.includes(key)
+  );
+}
+
+export function matches({ pattern, applyTo }: Policy, target: PolicyTarget, name: string): boolean {
+  const applies = applyTo === "all" || applyTo === target ||
+    applyTo === "queues" && target !== "exchanges";
+  return applies && pattern.test(name);
+}
+
+/** Returns the matching policy with the highest priority. In a tie, the lowest name wins. */
+export function bestPolicy(
+  policies: DefinitionTable<Policy>,
+  target: PolicyTarget,
+  name: string,
+): DefinitionEntry<Policy> | undefined {
+  let best: DefinitionEntry<Policy> | undefined;
+  for (const each of policies.all()) {
+    const lead = best === undefined ? 1 : each.value.priority - best.value.priority;
+    if ((lead > 0 || lead === 0 && each.name < best!.name) && matches(each.value, target, name)) {
+      best = each;
+    }
+  }
+  return best;
+}
+
+/**
+ * Combines the keys of a policy and an operator policy. If both set a limit, the lower value
+ * applies. For any other key, the operator policy wins.
+ */
+export function effectiveDefinition({ policy, operatorPolicy }: AppliedPolicies): FieldTable {
+  const effective = new Map(operatorPolicy?.value.definition);
+  for (const [key, field] of policy?.value.definition ?? []) {
+    if (replaces(key, field, effective.get(key))) effective.set(key, field);
+  }
+  return effective;
+}
+
+/**
+ * Returns the arguments that are in force for a queue. If an argument and a policy set the same
+ * limit, the lower value applies. For any other key, the argument wins.
+ */
+export function effectiveArguments(args: FieldTable, applied: AppliedPolicies): FieldTable {
+  const quorum = textOf(args.get("x-queue-type")) === "quorum";
+  const effective = new Map(args);
+  for (const [key, field] of effectiveDefinition(applied)) {
+    if (!QUEUE_KEYS.includes(key) || QUORUM_KEYS.includes(key) && !quorum) continue;
+    if (replaces(key, field, args.get(`x-${key}`))) effective.set(`x-${key}`, field);
+  }
+  return effective;
+}
+
+/** Whether `field` applies instead of `stronger`, which is the same key's value from a stronger source. */
+function replaces(key: string, field: FieldValue, stronger: FieldValue | undefined): boolean {
+  return stronger === undefined || LIMIT_KEYS.includes(key) && limitOf(field) < limitOf(stronger);
+}
+
+/** Reads the value of a limit. A negative number means that there is no limit. */
+function limitOf(field: FieldValue): number {
+  const limit = integerOf(field)!;
+  return limit < 0 ? Infinity : limit;
+}

@@ -1,0 +1,68 @@
+import { ApiError, type Json } from "../management/json.ts";
+
+/** The size limit of one stored definition, in characters of JSON. */
+const LONGEST_DEFINITION = 16_384;
+
+/** A checked definition in two forms: as normalized JSON, and as the value that the broker uses. */
+export interface Parsed<T> {
+  readonly json: Json;
+  readonly value: T;
+}
+
+export interface DefinitionEntry<T> extends Parsed<T> {
+  readonly name: string;
+  /** The JSON text that is stored. */
+  readonly text: string;
+}
+
+/**
+ * Holds the definitions of one kind by name, such as the policies of a virtual host. `VirtualHosts`
+ * writes them to storage.
+ */
+export class DefinitionTable<T> {
+  readonly #entries = new Map<string, DefinitionEntry<T>>();
+
+  /** @param read checks the JSON of one definition, and throws an ApiError if it is invalid */
+  constructor(readonly kind: string, private readonly read: (json: Json) => Parsed<T>) {}
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** The approximate size of all definitions in memory, in bytes. */
+  get bytes(): number {
+    return this.all().reduce((sum, { text }) => sum + 2 * text.length, 0);
+  }
+
+  get(name: string): T | undefined {
+    return this.#entries.get(name)?.value;
+  }
+
+  all(): IteratorObject<DefinitionEntry<T>> {
+    return this.#entries.values();
+  }
+
+  /**
+   * Checks a definition, without adding it to the table.
+   * @throws ApiError if the definition is invalid
+   */
+  parse(name: string, json: Json): DefinitionEntry<T> {
+    const parsed = this.read(json);
+    const text = JSON.stringify(parsed.json);
+    if (text.length <= LONGEST_DEFINITION) return { ...parsed, name, text };
+    throw new ApiError(400, `a definition may have at most ${LONGEST_DEFINITION} characters`);
+  }
+
+  /** Whether the table already has an equal definition. */
+  holds({ name, text }: DefinitionEntry<T>): boolean {
+    return this.#entries.get(name)?.text === text;
+  }
+
+  set(entry: DefinitionEntry<T>): void {
+    this.#entries.set(entry.name, entry);
+  }
+
+  delete(name: string): void {
+    this.#entries.delete(name);
+  }
+}

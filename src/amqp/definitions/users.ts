@@ -1,0 +1,41 @@
+/** Reads the users of a definitions file, and checks passwords against RabbitMQ's hashes. */
+import { Buffer } from "node:buffer";
+import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
+import { ApiError, type Json, wordFrom } from "../management/json.ts";
+import type { Parsed } from "./table.ts";
+
+const ALGORITHM_PREFIX = "rabbit_password_hashing_";
+const ALGORITHMS = ["sha256", "sha512", "md5"].map((name) => ALGORITHM_PREFIX + name);
+
+/** The length of the salt that begins each of RabbitMQ's password hashes. */
+const SALT_BYTES = 4;
+
+/** Returns true if a password is the user's password. */
+export type PasswordTest = (password: Uint8Array) => boolean;
+
+/**
+ * Reads one user. A user without a password hash has no valid password.
+ * @throws ApiError if the hash or its algorithm is invalid
+ */
+export function userFrom(json: Json): Parsed<PasswordTest> {
+  const hashing_algorithm = wordFrom(json.hashing_algorithm, "hashing_algorithm", ALGORITHMS);
+  const hashed = (salt: Uint8Array, password: Uint8Array | string) =>
+    Buffer.concat([
+      salt,
+      createHash(hashing_algorithm.slice(ALGORITHM_PREFIX.length)).update(salt).update(password)
+        .digest(),
+    ]);
+  const password_hash = json.password_hash ??
+    (typeof json.password === "string"
+      ? hashed(randomBytes(SALT_BYTES), json.password).toString("base64")
+      : "");
+  if (typeof password_hash !== "string") throw new ApiError(400, "password_hash is not a text");
+  const hash = Buffer.from(password_hash, "base64");
+  return {
+    json: { password_hash, hashing_algorithm },
+    value(password) {
+      const given = hashed(hash.subarray(0, SALT_BYTES), password);
+      return given.length === hash.length && timingSafeEqual(given, hash);
+    },
+  };
+}
