@@ -4,6 +4,11 @@ import { NOT_BLACK_BOX, SHARED_EXCEPTIONS } from "./first_two_releases.ts";
 import type { Release } from "./release.ts";
 
 const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
+  file: "amqp/management/api_test.ts",
+  reason: "input that is newly accepted",
+  detail: "The management API has policies, so another route stands for a missing one.",
+  replace: [[`[404, "GET policies"]`, `[404, "GET shovels"]`]],
+}, {
   file: "ingest/questions_test.ts",
   reason: "input that is newly accepted",
   detail: "An answer of more than 200,000 points is streamed, and is no longer refused.",

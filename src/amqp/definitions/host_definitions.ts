@@ -125,8 +125,6 @@ function topicPermissionFrom({ write, read }: Json): Parsed<readonly AmqpVerb[]>
     throw new ApiError(400, "write and read must be texts");
   }
   const json = { write, read };
-  const limited = (["write", "read"] as const).filter((verb) =>
-    !EVERY_KEY.test(json[verb])
-  );
+  const limited = (["write", "read"] as const).filter((verb) => !EVERY_KEY.test(json[verb]));
   return { json, value: limited };
 }

@@ -100,7 +100,7 @@ Deno.test("A71 an action takes an operator without scopes and no foreign page, a
     [400, "DELETE queues/%2F/q?if-empty=true"],
     [404, "GET queues/other"],
     [404, "DELETE queues/%2F/r"],
-    [404, "GET policies"],
+    [404, "GET shovels"],
     [405, "DELETE overview"],
   ];
   for (const [status, request, body] of cases) {

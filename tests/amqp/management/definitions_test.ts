@@ -9,8 +9,19 @@ import { AmqpClient } from "../support/client.ts";
 import { managedBroker } from "../support/managed.ts";
 import { persistent, reject } from "../support/shortcuts.ts";
 
-const queue = (vhost: string, name: string, args = {}) => ({ vhost, name, durable: true, arguments: args });
-const permission = (user: string, vhost: string, all: string) => ({ user, vhost, configure: all, write: all, read: all });
+const queue = (vhost: string, name: string, args = {}) => ({
+  vhost,
+  name,
+  durable: true,
+  arguments: args,
+});
+const permission = (user: string, vhost: string, all: string) => ({
+  user,
+  vhost,
+  configure: all,
+  write: all,
+  read: all,
+});
 
 const SHOP = {
   users: ["ann", "bob", "eve"].map((name) => ({ name, password: `${name}'s`, tags: [] })),
@@ -19,10 +30,21 @@ const SHOP = {
     permission("ann", "shop/eu", ".*"),
     { ...permission("bob", "shop/eu", "^(bob-|amq\\.topic)"), read: "[[:alpha:]]" },
   ],
-  topic_permissions: [{ user: "bob", vhost: "shop/eu", exchange: "amq.topic", write: "^bob", read: ".*" }],
+  topic_permissions: [{
+    user: "bob",
+    vhost: "shop/eu",
+    exchange: "amq.topic",
+    write: "^bob",
+    read: ".*",
+  }],
   parameters: [{ vhost: "shop/eu", component: "shovel", name: "old", value: {} }],
   policies: [
-    { vhost: "shop/eu", name: "weak", pattern: ".", definition: { "max-length": 1, "ha-mode": "all" } },
+    {
+      vhost: "shop/eu",
+      name: "weak",
+      pattern: ".",
+      definition: { "max-length": 1, "ha-mode": "all" },
+    },
     {
       vhost: "shop/eu",
       name: "strong",
@@ -35,10 +57,19 @@ const SHOP = {
     { vhost: "shop/eu", name: "dead", type: "fanout" },
     { vhost: "shop/eu", name: "later", type: "x-delayed-message" },
   ],
-  queues: [queue("shop/eu", "tasks"), queue("shop/eu", "failed"), queue("shop/eu", "log", { "x-queue-type": "stream" })],
+  queues: [
+    queue("shop/eu", "tasks"),
+    queue("shop/eu", "failed"),
+    queue("shop/eu", "log", { "x-queue-type": "stream" }),
+  ],
   bindings: [
     { vhost: "shop/eu", source: "dead", destination: "failed", destination_type: "queue" },
-    { vhost: "shop/eu", source: "amq.direct", destination: "amq.fanout", destination_type: "exchange" },
+    {
+      vhost: "shop/eu",
+      source: "amq.direct",
+      destination: "amq.fanout",
+      destination_type: "exchange",
+    },
   ],
 };
 
@@ -47,13 +78,17 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
   const { api, port, process } = broker;
   const connect = (vhost: string, user = "ann", password = `${user}'s`) =>
     AmqpClient.connected(port, { vhost, user, password });
-  const isRefused = (...login: Parameters<typeof connect>) => assert.rejects(connect(...login), /530|NOT_ALLOWED/);
+  const isRefused = (...login: Parameters<typeof connect>) =>
+    assert.rejects(connect(...login), /530|NOT_ALLOWED/);
   const crash = async () => {
     await process.kill();
     const from = process.lines.length;
     await process.startAgain();
     await until("the start", () => api("GET overview").then(() => true, () => false));
-    await until("AMQP", () => process.lines.slice(from).some((line) => /listening for AMQP/.test(line)));
+    await until(
+      "AMQP",
+      () => process.lines.slice(from).some((line) => /listening for AMQP/.test(line)),
+    );
   };
 
   await t.step("A92 an import names what it cannot carry over", async () => {
@@ -61,90 +96,122 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     assert.equal(status, 200);
     assert.deepEqual(
       json.not_carried_over.map(({ kind, name }: Record<string, string>) => `${kind} ${name}`),
-      ["topic_permission bob", "permission bob", "parameter old", "policy weak", "exchange later", "queue log"],
+      [
+        "topic_permission bob",
+        "permission bob",
+        "parameter old",
+        "policy weak",
+        "exchange later",
+        "queue log",
+      ],
     );
     await process.line(/not carried over.*name=later/);
     assert.equal((await api("POST definitions", { queues: {} })).status, 400);
     assert.equal((await api("POST definitions/%2F", SHOP)).status, 400);
   });
 
-  await t.step("A92 an import is never more open than the original, after a crash too", async () => {
-    await crash();
-    await isRefused("shop/eu", "ann", "wrong");
-    await isRefused("shop/eu", "eve");
-    await isRefused("nobody");
-    await isRefused("missing");
-    using bob = await connect("shop/eu", "bob");
-    await bob.declare("bob-1");
-    for (
-      const method of [
-        amqp.queueDeclare(1, "tasks", { durable: true }),
-        amqp.queueDeclare(1, ""),
-        amqp.get(1, "bob-1", true),
-        amqp.publish(1, "", "bob-1", "m"),
-        amqp.publish(1, "amq.topic", "ann", "m"),
-        amqp.publish(1, "dead", "", "m"),
-      ]
-    ) {
-      await bob.send(method);
-      await bob.expectChannelClose(403);
-      await bob.openChannel(1);
-    }
-    assert.equal((await api("DELETE permissions/shop%2Feu/bob")).status, 204);
-    await bob.expectClose(530);
-    assert.equal((await api("GET definitions", undefined, basic("watcher", "w"))).status, 403);
-  });
+  await t.step(
+    "A92 an import is never more open than the original, after a crash too",
+    async () => {
+      await crash();
+      await isRefused("shop/eu", "ann", "wrong");
+      await isRefused("shop/eu", "eve");
+      await isRefused("nobody");
+      await isRefused("missing");
+      using bob = await connect("shop/eu", "bob");
+      await bob.declare("bob-1");
+      for (
+        const method of [
+          amqp.queueDeclare(1, "tasks", { durable: true }),
+          amqp.queueDeclare(1, ""),
+          amqp.get(1, "bob-1", true),
+          amqp.publish(1, "", "bob-1", "m"),
+          amqp.publish(1, "amq.topic", "ann", "m"),
+          amqp.publish(1, "dead", "", "m"),
+        ]
+      ) {
+        await bob.send(method);
+        await bob.expectChannelClose(403);
+        await bob.openChannel(1);
+      }
+      assert.equal((await api("DELETE permissions/shop%2Feu/bob")).status, 204);
+      await bob.expectClose(530);
+      assert.equal((await api("GET definitions", undefined, basic("watcher", "w"))).status, 403);
+    },
+  );
 
-  await t.step("A91 the policy with the highest priority applies, and a change applies at once", async () => {
-    using ann = await connect("shop/eu");
-    await ann.declare("tasks", { durable: true });
-    await ann.send(...["1", "2", "3", "4"].map((body) => persistent("tasks", body)));
-    await reject(ann, "tasks");
-    await ann.declare("tasks", { passive: true });
-    assert.deepEqual(await ann.drain("failed"), ["2"]);
-    assert.equal((await api("GET queues/shop%2Feu/tasks")).json.policy, "strong");
-    assert.equal((await api("DELETE policies/shop%2Feu/strong")).status, 204);
-    assert.equal((await api("GET queues/shop%2Feu/tasks")).json.messages, 1);
-    for (const definition of [{ "max-lenght": 1 }, { "message-ttl": -1 }, { overflow: "x" }]) {
-      assert.equal((await api("PUT policies/%2F/p", { pattern: "", definition })).status, 400);
-    }
-  });
+  await t.step(
+    "A91 the policy with the highest priority applies, and a change applies at once",
+    async () => {
+      using ann = await connect("shop/eu");
+      await ann.declare("tasks", { durable: true });
+      await ann.send(...["1", "2", "3", "4"].map((body) => persistent("tasks", body)));
+      await reject(ann, "tasks");
+      await ann.declare("tasks", { passive: true });
+      assert.deepEqual(await ann.drain("failed"), ["2"]);
+      assert.equal((await api("GET queues/shop%2Feu/tasks")).json.policy, "strong");
+      assert.equal((await api("DELETE policies/shop%2Feu/strong")).status, 204);
+      assert.equal((await api("GET queues/shop%2Feu/tasks")).json.messages, 1);
+      for (const definition of [{ "max-lenght": 1 }, { "message-ttl": -1 }, { overflow: "x" }]) {
+        assert.equal((await api("PUT policies/%2F/p", { pattern: "", definition })).status, 400);
+      }
+    },
+  );
 
   await t.step("A91 policies set a TTL, a delivery limit and an alternate exchange", async () => {
     const dead = { "dead-letter-exchange": "amq.direct", "dead-letter-routing-key": "unbound" };
     const { status } = await api("POST definitions/%2F", {
       policies: [
         { name: "ttl", pattern: "^short$", definition: { ...dead, "message-ttl": 0 } },
-        { name: "limit", pattern: "", "apply-to": "quorum_queues", definition: { ...dead, "delivery-limit": 0 } },
+        {
+          name: "limit",
+          pattern: "",
+          "apply-to": "quorum_queues",
+          definition: { ...dead, "delivery-limit": 0 },
+        },
         { name: "other", pattern: "direct", definition: { "alternate-exchange": "amq.fanout" } },
       ],
-      queues: [queue("", "short", { "x-message-ttl": 3_600_000 }), { name: "poison", type: "quorum" }, { name: "rest" }],
+      queues: [queue("", "short", { "x-message-ttl": 3_600_000 }), {
+        name: "poison",
+        type: "quorum",
+      }, { name: "rest" }],
       bindings: [{ source: "amq.fanout", destination: "rest" }],
     });
     assert.equal(status, 204);
     using client = await connect("/");
     await client.send(persistent("short", "expired"), persistent("poison", "poison"));
     await client.send(amqp.reject(1, (await client.get("poison")).delivery, true));
-    await until("the dead letters", async () => (await api("GET queues/%2F/rest")).json.messages === 2);
+    await until(
+      "the dead letters",
+      async () => (await api("GET queues/%2F/rest")).json.messages === 2,
+    );
     assert.deepEqual((await client.drain("rest")).sort(), ["expired", "poison"]);
   });
 
-  await t.step("A90 queues of one name in two hosts stay apart, in storage and in the metrics", async () => {
-    {
+  await t.step(
+    "A90 queues of one name in two hosts stay apart, in storage and in the metrics",
+    async () => {
+      {
+        using other = await connect("/");
+        await other.declare("tasks", { durable: true });
+        await other.send(persistent("tasks", "default"));
+        await other.declare("tasks", { passive: true });
+      }
+      await crash();
+      const response = await fetch(`http://127.0.0.1:${broker.http}/metrics`, {
+        headers: basic("guest", "guest"),
+      });
+      const metrics = await response.text();
+      for (const name of ["tasks", "amq.vhost/shop%2Feu/tasks"]) {
+        assert.ok(
+          metrics.includes(`saguin_amqp_queue_messages{queue="${name}",state="ready"} 1`),
+          name,
+        );
+      }
       using other = await connect("/");
-      await other.declare("tasks", { durable: true });
-      await other.send(persistent("tasks", "default"));
-      await other.declare("tasks", { passive: true });
-    }
-    await crash();
-    const response = await fetch(`http://127.0.0.1:${broker.http}/metrics`, { headers: basic("guest", "guest") });
-    const metrics = await response.text();
-    for (const name of ["tasks", "amq.vhost/shop%2Feu/tasks"]) {
-      assert.ok(metrics.includes(`saguin_amqp_queue_messages{queue="${name}",state="ready"} 1`), name);
-    }
-    using other = await connect("/");
-    assert.deepEqual(await other.drain("tasks"), ["default"]);
-  });
+      assert.deepEqual(await other.drain("tasks"), ["default"]);
+    },
+  );
 
   await t.step("A90 a deleted host leaves nothing, and its export restores it", async () => {
     const exported = (await api("GET definitions")).json;
@@ -164,7 +231,9 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
 
   await t.step("A90 a host has limits and a default queue type", async () => {
     await api("PUT vhosts/small", { default_queue_type: "quorum" });
-    for (const limit of ["queues", "connections"]) await api(`PUT vhost-limits/small/max-${limit}`, { value: 1 });
+    for (const limit of ["queues", "connections"]) {
+      await api(`PUT vhost-limits/small/max-${limit}`, { value: 1 });
+    }
     using client = await connect("small");
     await isRefused("small");
     await client.declare("one", { durable: true });
@@ -175,18 +244,29 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
   await t.step("the Location of a new binding leads to the binding", async () => {
     const url = `http://127.0.0.1:${broker.http}/api/bindings/%2F/e/amq.topic/q/rest`;
     const headers = basic("guest", "guest");
-    for (const binding of [{ routing_key: "a/#" }, { routing_key: "" }, { routing_key: "k", arguments: { b: 1, a: 2 } }]) {
+    for (
+      const binding of [{ routing_key: "a/#" }, { routing_key: "" }, {
+        routing_key: "k",
+        arguments: { b: 1, a: 2 },
+      }]
+    ) {
       const made = await fetch(url, { method: "POST", headers, body: JSON.stringify(binding) });
       await made.body?.cancel();
-      const found = await (await fetch(new URL(made.headers.get("location")!, url), { headers })).json();
-      assert.deepEqual([found.routing_key, found.arguments], [binding.routing_key, binding.arguments ?? {}]);
+      const found = await (await fetch(new URL(made.headers.get("location")!, url), { headers }))
+        .json();
+      assert.deepEqual([found.routing_key, found.arguments], [
+        binding.routing_key,
+        binding.arguments ?? {},
+      ]);
     }
   });
 });
 
 Deno.test("a definitions file is read as Windows saves it, and a broken one is explained", () => {
   const text = '{"queues": [{"name": "grüße"}]}';
-  const utf16 = new Uint8Array(Uint16Array.from(`\ufeff${text}`, (each) => each.charCodeAt(0)).buffer);
+  const utf16 = new Uint8Array(
+    Uint16Array.from(`\ufeff${text}`, (each) => each.charCodeAt(0)).buffer,
+  );
   const read = (text: string) => parseDefinitions(new TextEncoder().encode(text));
   for (const definitions of [parseDefinitions(utf16), read(`\ufeff${text}\r\n`)]) {
     assert.deepEqual((definitions as { queues: unknown }).queues, [{ name: "grüße" }]);
