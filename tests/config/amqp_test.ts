@@ -24,6 +24,7 @@ Deno.test("C1 a listener alone gives AMQP every default of the table", () => {
     }],
     storage: "disk",
     vhost: "/",
+    definitionsFile: undefined,
     channelMax: 2_047,
     frameMax: 131_072,
     heartbeatMs: 60_000,
@@ -63,6 +64,7 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
   const { listeners: _, storage: __, ...rest } = amqp!;
   assert.deepEqual(rest, {
     vhost: "plant",
+    definitionsFile: undefined,
     channelMax: 10,
     frameMax: 4_096,
     heartbeatMs: undefined,
