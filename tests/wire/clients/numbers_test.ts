@@ -17,14 +17,12 @@ jobs:
 `;
 
 rules("numbers", { channels: CHANNELS }, {
-  "06 15 new jobs and new workers are served on a tick of 200 ms": async (house) => {
+  "06 15 D14.7 a new job reaches an idle worker while no time passes": async (house) => {
     using writer = await house.client({ clientId: "15w" });
     using worker = await house.client({ clientId: "15" });
     await subscribed(worker, "$saguin/queue/jobs");
     await house.time.pass(1_000);
     await published(writer, "jobs/15", "work");
-    await nothingMore(worker);
-    await house.time.pass(200);
     const { properties } = await worker.expectPublish("jobs/15", "work");
 
     // The last attempt of a job that is returned: its dead letter is there at once.
