@@ -49,6 +49,12 @@ export class Hearing {
   /** What was last sent under a packet identifier, by client. */
   readonly #sent = new Map<string, Map<number, Outstanding["kind"]>>();
 
+  /**
+   * The connections that were taken over since the broker was last idle. A job that the broker sent
+   * before the takeover can arrive after the new CONNACK, because two sockets have no common order.
+   */
+  readonly takenOver = new Set<Peer>();
+
   constructor(private readonly model: Model, private readonly now: () => number) {}
 
   /** A delivery to a client of the schedule. */
@@ -56,6 +62,8 @@ export class Hearing {
     const { model } = this;
     const session = model.session(peer.client);
     if (session?.connection !== peer.number) {
+      // The client does not acknowledge this job, so the broker must offer the job again.
+      if (this.takenOver.has(peer) && isQueue(channelOf(packet.topic))) return;
       throw new Broken("17", `${packet.topic} came to a connection that ${peer.client} lost`);
     }
     const mark = utf8.decode(packet.payload);

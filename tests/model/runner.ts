@@ -94,6 +94,7 @@ export class Runner {
     await this.testBroker.settle();
     this.#check();
     this.#disturbed.clear();
+    this.hearing.takenOver.clear();
     this.#reckonNexts();
     this.model.settled(this.#now);
   }
@@ -257,7 +258,10 @@ export class Runner {
     peer.connected = true;
     if (!present) this.hearing.fresh(peer.client);
     const old = this.#peers.get(peer.client);
-    if (old !== undefined && !old.closed && old.connected) this.hearing.gone(old);
+    if (old !== undefined && !old.closed && old.connected) {
+      this.hearing.gone(old);
+      this.hearing.takenOver.add(old);
+    }
     this.model.connected(asked, present, peer.number, this.#now);
     this.#peers.set(peer.client, peer);
   }

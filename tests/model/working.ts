@@ -11,7 +11,7 @@ export interface Offered {
   readonly deliveryId: string;
 }
 
-/** Ticks of 200 ms and a little: an idle worker and a job that is there meet within this. */
+/** The time within which a waiting job must reach an idle worker. */
 export const MEET_MS = 600;
 
 export class Working {
