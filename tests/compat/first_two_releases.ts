@@ -16,6 +16,16 @@ export const NOT_BLACK_BOX = {
 
 export const SHARED_EXCEPTIONS: readonly Exception[] = [
   {
+    file: "ingest/process_test.ts",
+    reason: "input that is newly accepted",
+    detail: "A reload adds an ingest route, so the new table gets rows before the restart.",
+    replace: [
+      ['others")).status, 404', 'others")).status, 200'],
+      [`"readings"} 2',`, `"readings"} 2', 'saguin_ingest_rows_total{table="others"} 1',`],
+      ['others").get()!.n, 1', 'others").get()!.n, 2'],
+    ],
+  },
+  {
     file: "cli/named_files_test.ts",
     reason: "a test that forbids additions",
     detail: "--check-config warns of the anonymous listener on :1883, with the same exit code.",

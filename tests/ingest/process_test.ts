@@ -12,7 +12,7 @@ async function publish(broker: BrokerProcess, topic: string): Promise<void> {
   await client.expectPuback(1);
 }
 
-Deno.test("C5, C6, N12 the start says its routes, the scrape its rows, and a reload changes none of it", async () => {
+Deno.test("C5, C6, N12 the start says its routes, the scrape its rows, and a reload adds a route", async () => {
   const port = freePort();
   const text = (routes: string) => (place: Parameters<typeof configurationText>[0]) =>
     configurationText(place, {
@@ -40,16 +40,17 @@ Deno.test("C5, C6, N12 the start says its routes, the scrape its rows, and a rel
     JSON.parse(body).rows.map(({ topic }: { topic: string }) => topic),
     ["plant/b", "plant/a"],
   );
-  assert.equal((await get("/v1/operations/ingest/others")).status, 404);
+  assert.equal((await get("/v1/operations/ingest/others")).status, 200);
   const scrape = (await get("/metrics")).body.split("\n");
   assert.deepEqual(scrape.filter((line) => line.startsWith("saguin_ingest")), [
     'saguin_ingest_rows_total{table="readings"} 2',
+    'saguin_ingest_rows_total{table="others"} 1',
   ]);
   assert.deepEqual(await broker.stop(), { code: 0, signal: null });
   await broker.startAgain();
   await publish(broker, "other/c");
   using database = openDatabase(broker.database, { readOnly: true });
-  assert.equal(database.prepare("SELECT count(*) AS n FROM others").get()!.n, 1);
+  assert.equal(database.prepare("SELECT count(*) AS n FROM others").get()!.n, 2);
   assert.equal(database.prepare("SELECT count(*) AS n FROM readings").get()!.n, 2);
 });
 
