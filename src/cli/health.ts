@@ -3,10 +3,14 @@
  * waits counts as healthy, because a restart would not help it.
  */
 import { Buffer } from "node:buffer";
-import type { Address, Configuration } from "../config/configuration.ts";
+import type {
+  Address,
+  Configuration,
+  OperationsListenerConfiguration,
+} from "../config/configuration.ts";
 import { plain } from "../config/finding.ts";
 import { reason } from "../config/walk.ts";
-import { healthSocketName, plainHttpListener } from "../server/health_socket.ts";
+import { healthSocketName } from "../server/health_socket.ts";
 
 /** The time that the broker has to answer. It is longer than the broker's own limit for `/health`. */
 const ANSWER_MS = 8_000;
@@ -40,22 +44,68 @@ export async function health(configuration: Configuration, on: HealthStreams): P
   return 1;
 }
 
+/** The configuration of an MQTT listener or of an operations listener. */
+type ProbedListener = Configuration["mqtt"]["listeners"][number] | OperationsListenerConfiguration;
+
+function addressOf(listener: ProbedListener): Address | string {
+  return listener.kind === "unix" ? listener.socket : listener.address;
+}
+
 async function statusOf(configuration: Configuration): Promise<string> {
-  const http = plainHttpListener(configuration);
+  const operations = configuration.operations?.listeners ?? [];
+  const http = operations.find(servesPlainHttp);
   if (http !== undefined) {
-    using connection = await connect(http.kind === "unix" ? http.socket : http.address);
+    using connection = await connect(addressOf(http));
     await connection.write(new TextEncoder().encode(REQUEST));
     return await readStatus(connection);
   }
   const socket = healthSocketName(configuration);
   if (socket !== undefined) {
-    using connection = await connect(socket);
-    return await readStatus(connection);
+    try {
+      using connection = await connect(socket);
+      return await readStatus(connection);
+    } catch (error) {
+      // A standby closes this socket when it takes over.
+      if (!(error instanceof Deno.errors.ConnectionRefused) && !isReset(error)) throw error;
+    }
   }
-  // Without abstract sockets, an open MQTT listener is the only sign of a running broker.
-  const [mqtt] = configuration.mqtt.listeners;
-  (await connect(mqtt.kind === "unix" ? mqtt.socket : mqtt.address)).close();
-  return "ok";
+  try {
+    await probe(configuration.mqtt.listeners);
+    return "ok";
+  } catch (error) {
+    if (!configuration.standby || operations.length === 0) throw error;
+    // A waiting standby opens only its operations listeners.
+    await probe(operations);
+    return "standby";
+  }
+}
+
+/** Tells whether a listener answers HTTP on a known address, without TLS or a PROXY header. */
+function servesPlainHttp(listener: OperationsListenerConfiguration): boolean {
+  if (listener.kind === "unix") return !listener.proxyProtocol;
+  const { port, trustedProxies } = listener.address;
+  return listener.tls === undefined && port !== 0 && trustedProxies === undefined;
+}
+
+/**
+ * Connects to the first listener with a known address, sends nothing, and waits until the broker
+ * closes the connection. The system accepts connections for a frozen broker too, but does not close
+ * them.
+ */
+async function probe(listeners: readonly ProbedListener[]): Promise<void> {
+  const to = listeners.map(addressOf).find((it) => typeof it === "string" || it.port !== 0);
+  if (to === undefined) throw new Error("no listener has a fixed port");
+  using connection = await connect(to);
+  try {
+    await connection.closeWrite();
+    await connection.read(new Uint8Array(1));
+  } catch (error) {
+    if (!isReset(error)) throw error;
+  }
+}
+
+function isReset(error: unknown): boolean {
+  return error instanceof Deno.errors.ConnectionReset || error instanceof Deno.errors.NotConnected;
 }
 
 /** Connects to a listener of this machine. A listener on all interfaces is reached over loopback. */

@@ -1,33 +1,20 @@
 /**
- * Lets `saguin --health` ask a broker that has no plain HTTP listener. Such a broker reports its
- * state on an abstract Unix socket, which needs no file and no port. Only Linux has these sockets.
+ * Lets `saguin --health` find a waiting standby that has no operations listener. Such a standby has
+ * no open listener, so it answers on an abstract Unix socket until it takes over. A broker that
+ * serves clients opens only its configured listeners. Only Linux has abstract sockets.
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path/posix";
-import type { Broker } from "../broker/broker.ts";
-import { health } from "../operations/health.ts";
-import { unconfirmed } from "../operations/standby.ts";
-import type { Configuration, OperationsListenerConfiguration } from "../config/configuration.ts";
+import type { Configuration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log.ts";
 
-/** Returns the first operations listener that answers HTTP without TLS and without a PROXY header. */
-export function plainHttpListener(
-  { operations }: Configuration,
-): OperationsListenerConfiguration | undefined {
-  return operations?.listeners.find((listener) =>
-    listener.kind === "unix"
-      ? !listener.proxyProtocol
-      : listener.tls === undefined && listener.address.port !== 0 &&
-        listener.address.trustedProxies === undefined
-  );
-}
-
 /**
- * Returns the name of the broker's socket, or undefined if the system has no abstract sockets. The
+ * Returns the name of the standby's socket, or undefined if this broker opens no such socket. The
  * name depends on the configuration's path and on the MQTT addresses, which tell brokers apart.
  */
-export function healthSocketName({ file, mqtt }: Configuration): string | undefined {
-  if (Deno.build.os !== "linux") return undefined;
+export function healthSocketName(configuration: Configuration): string | undefined {
+  const { file, mqtt, operations, standby } = configuration;
+  if (Deno.build.os !== "linux" || !standby || operations?.listeners.length) return undefined;
   const addresses = mqtt.listeners.map((it) => it.kind === "unix" ? it.socket : it.address.text);
   const hash = createHash("sha256").update(JSON.stringify([resolve(file), addresses]));
   return `\0saguin-health-${hash.digest("hex").slice(0, 32)}`;
@@ -35,31 +22,13 @@ export function healthSocketName({ file, mqtt }: Configuration): string | undefi
 
 export class HealthSocket {
   #listener: Deno.UnixListener | undefined;
-  #status: () => Promise<string> = () => Promise.resolve("starting");
 
   constructor(private readonly configuration: Configuration, private readonly log: Log) {}
 
-  /** Reports from now on that the broker waits as a standby. */
+  /** Reports that the broker waits as a standby, until `close` is called. */
   standBy(): void {
-    this.#report(() => Promise.resolve("standby"));
-  }
-
-  /** Reports from now on what the HTTP route `/health` would report. */
-  serve(broker: Broker): void {
-    const { clock, timers } = broker.context;
-    this.#report(async () => {
-      if (this.configuration.standby && unconfirmed(broker.providers.values())) {
-        return "unconfirmed";
-      }
-      const { status } = await health(() => broker.publishTurn(), clock, timers);
-      return status === 200 ? "ok" : "unavailable";
-    });
-  }
-
-  #report(status: () => Promise<string>): void {
-    this.#status = status;
     const path = healthSocketName(this.configuration);
-    if (this.#listener || path === undefined || plainHttpListener(this.configuration)) return;
+    if (path === undefined) return;
     try {
       this.#listener = Deno.listen({ transport: "unix", path });
     } catch (error) {
@@ -81,7 +50,7 @@ export class HealthSocket {
       try {
         using connection = await listener.accept();
         await connection.write(
-          new TextEncoder().encode(JSON.stringify({ status: await this.#status() })),
+          new TextEncoder().encode(JSON.stringify({ status: "standby" })),
         );
       } catch (error) {
         if (this.#listener !== listener) return;

@@ -164,6 +164,7 @@ export async function startBroker(
       operations?.standBy();
       health.standBy();
       if (!await standBy(providers, configuration.pidFile, stop.requested, log)) return STOPPED;
+      health.close();
       bind();
       for (const socket of sockets) socket.bindFurther(log);
     }
@@ -218,7 +219,6 @@ export async function startBroker(
     followClockSteps([...providers.values()], timers, log);
     stop.progress = () => stopProgress(providers);
     stop.running();
-    health.serve(broker);
     if (!settings.complete) {
       (await import("./banner.ts")).printBanner(broker, configuration, {
         mqtt: listeners.map((listener) => listener.address),

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readArguments } from "../../src/cli/arguments.ts";
 import { FLAGS, helpText } from "../../src/cli/flags.ts";
 import { configurationText, temporaryPlace } from "../support/broker_process.ts";
+import { listening } from "../support/listening.ts";
 import { freePort } from "../support/ports.ts";
 import { linkExecutable, ShellBroker, typed } from "../support/shell_broker.ts";
 import { WireClient } from "../support/wire.ts";
@@ -81,6 +82,8 @@ Deno.test("--health is 0 for a broker and a standby without an operations listen
   );
   assert.equal(await active.end(), 0);
   await waiting.prints(/is running/);
+  const pid = Number(/pid=(\d+)/.exec(waiting.output)[1]);
+  assert.match(listening(pid).join(), /^tcp 127\.0\.0\.1:\d+$/);
   const [stopped, serving] = await Promise.all(
     ["a", "b"].map((name) => typed(`./saguin --health -c ${name}.yaml`, shell)),
   );
