@@ -40,6 +40,12 @@ export function unpack({ commit, exceptions }: Release): string {
   Deno.removeSync(`${folder}.tar`);
   Deno.symlinkSync(resolve(executable()), `${folder}/bin/saguin`);
   Deno.symlinkSync(`${ROOT}.interop`, `${folder}/.interop`);
+  // Deno resolves packages only for files below the release's folder. A released test therefore
+  // imports today's providers through these links.
+  Deno.mkdirSync(`${folder}/today`);
+  for (const name of ["src", "tests", "worker.ts", "deno.json"]) {
+    Deno.symlinkSync(`${ROOT}${name}`, `${folder}/today/${name}`);
+  }
   for (const { file, replace } of exceptions) {
     const path = `${folder}/tests/${file}`;
     let source = Deno.readTextFileSync(path);

@@ -3,6 +3,9 @@ import { type Exception, fewer } from "./exception.ts";
 import { NOT_BLACK_BOX, SHARED_EXCEPTIONS } from "./first_two_releases.ts";
 import type { Release } from "./release.ts";
 
+const STORED_FILES = import.meta.resolve("./stored_files.ts");
+const POSTGRESQL_SUPPORT = "../../../today/tests/interop/postgresql/support/";
+
 const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
   file: "amqp/management/api_test.ts",
   reason: "input that is newly accepted",
@@ -43,6 +46,40 @@ const CHANGES_OF_THE_TESTS: readonly Exception[] = [
       `name.startsWith("saguin_bridge_")`,
       "BRIDGE_CATALOGUE.some(([known]) => known === name)",
     ]],
+  },
+  {
+    file: "interop/postgresql/support/subject.ts",
+    reason: "a step that uses the release's own source",
+    detail: "Today's --check-storage checks the schemas that today's executable wrote.",
+    replace: [[
+      "export async function findingsIn(",
+      `export { findingsIn } from "${STORED_FILES}";
+async function releasedFindingsIn(`,
+    ]],
+  },
+  {
+    file: "interop/postgresql/moving_test.ts",
+    reason: "a step that uses the release's own source",
+    detail: "The release writes the first file, and today's providers read the moved copies.",
+    replace: [[
+      "const server = await",
+      `import * as todaysSubject from "${POSTGRESQL_SUPPORT}subject.ts";
+import * as todaysTwins from "${POSTGRESQL_SUPPORT}twins.ts";
+const server = await`,
+    ], [
+      "openProvider(server, { ...EXTENSIONS, schema })",
+      "todaysSubject.openProvider(server, { ...todaysTwins.EXTENSIONS, schema })",
+    ], ["openFile(second)", "todaysTwins.openFile(second)"]],
+  },
+  {
+    file: "upgrade/upgrade_test.ts",
+    reason: "a step that uses the release's own source",
+    detail: "The log line of an upgrade names today's schema version.",
+    replace: [[
+      "const FIXTURES =",
+      `import { SCHEMA_VERSION as TODAYS_SCHEMA } from "${STORED_FILES}";
+const FIXTURES =`,
+    ], ["to=${SCHEMA_VERSION}", "to=${TODAYS_SCHEMA}"]],
   },
   fewer("crash/dead_letters_test.ts", "KILLS", "10", "3"),
   fewer("crash/groups_test.ts", "RECORDS", "100_000", "20_000"),
