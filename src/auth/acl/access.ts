@@ -15,7 +15,7 @@ export class AccessControl {
   readonly implicitLimits = new ImplicitLimits();
   #acl: Acl | undefined;
   #version = 0;
-  #open!: ClientRules;
+  #open: ClientRules;
   readonly #onReplaced: (() => void)[] = [];
 
   /**
@@ -32,12 +32,12 @@ export class AccessControl {
     readonly lapse: (login: Login) => Lapse | undefined = () => undefined,
   ) {
     this.#acl = acl;
-    this.setChannels(aclContext);
+    this.#open = everythingAllowed(aclContext);
   }
 
   /** Sets the channels that a client may use if there is no ACL file. A reload can add channels. */
   setChannels(aclContext: AclContext): void {
-    this.#open = new EverythingAllowed(channelsByName(aclContext.channels), broadRates(aclContext));
+    this.#open = everythingAllowed(aclContext);
     this.#version++;
   }
 
@@ -132,4 +132,9 @@ export class ClientAccess {
   get rates(): PublishRates {
     return this.rules.rates;
   }
+}
+
+/** Returns the rules of every client of a broker that has no ACL file. */
+function everythingAllowed(context: AclContext): ClientRules {
+  return new EverythingAllowed(channelsByName(context.channels), broadRates(context));
 }
