@@ -52,8 +52,8 @@ function connected(): PacketWriter {
   return packets;
 }
 
-Deno.test("D18.4 a batch unpacks into the packets that it stands for, in their order", () => {
-  fc.assert(
+Deno.test("D18.4 a batch unpacks into the packets that it stands for, in their order", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.oneof(RECORD, RECORD, fc.constant("other"))), (steps) => {
       const [plain, batched] = [connected(), connected()];
       const writer = new BatchWriter(batched, () => {});
@@ -76,14 +76,14 @@ Deno.test("D18.4 a batch unpacks into the packets that it stands for, in their o
   );
 });
 
-Deno.test("D18.4 a damaged batch, or one that unpacks beyond the bound, is a malformed packet", () => {
+Deno.test("D18.4 a damaged batch, or one that unpacks beyond the bound, is a malformed packet", async () => {
   const read = (payload: Uint8Array) => {
     const reader = new BatchReader(false);
     for (reader.open(payload); reader.pending;) reader.next();
   };
   const large = Uint8Array.of(1, 0, ...deflateRawSync(new Uint8Array(1_000_000)));
   assert.throws(() => read(large), (error) => /at most 65536 bytes/.test(error.reason));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(1), fc.uint8Array({ max: 20, maxLength: 40 }), (mode, bytes) => {
       try {
         read(Uint8Array.of(mode, 0, ...bytes));
