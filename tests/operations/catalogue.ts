@@ -130,7 +130,6 @@ export const CERTIFICATE_CATALOGUE: readonly Metric[] = [
 
 /** Families that print nothing until their event has happened. */
 export const ON_EVENT: readonly string[] = [
-  "saguin_memory_held_bytes",
   "saguin_provider_estimated_memory_bytes",
   "saguin_wills_published_total",
   "saguin_connections_refused_total",
