@@ -72,6 +72,15 @@ const server = await`,
     ], ["openFile(second)", "todaysTwins.openFile(second)"]],
   },
   {
+    file: "interop/postgresql/support/twins.ts",
+    reason: "a test that forbids additions",
+    detail: "Today's AMQP store also loads definitions, which are empty in a release's file.",
+    replace: [[
+      "store.load(),\n    store.index(",
+      "store.load().then((loaded) => ({ definitions: [], ...loaded })),\n    store.index(",
+    ]],
+  },
+  {
     file: "upgrade/upgrade_test.ts",
     reason: "a step that uses the release's own source",
     detail: "The log line of an upgrade names today's schema version.",
