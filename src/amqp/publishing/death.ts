@@ -1,4 +1,4 @@
-/** Builds dead letters with RabbitMQ's `x-death` and `x-first-death-*` headers. */
+/** Builds dead letters with RabbitMQ's `x-death`, `x-first-death-*` and `x-last-death-*` headers. */
 import type { DeathReason } from "../counters.ts";
 import type { AmqpMessage } from "../message.ts";
 import type { QueuePolicy } from "../queues/arguments.ts";
@@ -59,10 +59,10 @@ export function deadLetterOf(
   const deaths = history(headers.get("x-death"), death);
   const changes = new Map<string, FieldValue | undefined>();
   changes.set("x-death", { type: "A", value: deaths.map((value) => ({ type: "F", value })) });
-  if (!headers.has("x-first-death-reason")) {
-    for (const part of ["exchange", "queue", "reason"]) {
-      changes.set(`x-first-death-${part}`, death.get(part));
-    }
+  const isFirst = !headers.has("x-first-death-reason");
+  for (const part of ["exchange", "queue", "reason"]) {
+    if (isFirst) changes.set(`x-first-death-${part}`, death.get(part));
+    changes.set(`x-last-death-${part}`, death.get(part));
   }
   if (policy.deadLetterKey !== undefined) changes.set("CC", undefined);
   properties.headers = changeHeaders(properties.headers, changes);

@@ -9,8 +9,15 @@ const DIFFERENCES: Record<string, readonly [rabbitmq: unknown, saguin: unknown]>
   "arguments, queue_type 'stream'": ["ok", [540, "x-queue-type", "stream"]],
   // Every invalid argument is told in the same words.
   "arguments, dead_letter_exchange 1": [[406, "invalid", "type"], [406, "invalid", "arg"]],
-  // A reply that was delivered is not called unroutable as well.
-  "direct_reply, mandatory": ["returned", "ack"],
+  // The broker continues the `x-death` header that a client publishes, as RabbitMQ 3 did.
+  "dead_letters, history when published again": [
+    [[["wait", 1]], ["wait", "expired"]],
+    [[["wait", 4], ["work", 3]], ["work", "rejected"]],
+  ],
+  // The first delivery from a quorum queue also has a delivery count.
+  "quorum, headers 0": [null, { "x-delivery-count": 0 }],
+  // A dead-letter routing key replaces all keys of the message, so the broker removes `CC`.
+  "ttl, CC with a dead-letter routing key": [["other"], null],
   // On one node nothing stands against a prefetch for the whole channel.
   "quorum, global prefetch": [[540, "queue", "'poison'"], "ok"],
   // A message expires at its time, and not only once it is the first of its queue.

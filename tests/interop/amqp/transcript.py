@@ -171,7 +171,9 @@ def direct_reply(s):
 def ttl(s):
     s.with_dead("short", message_ttl=20)
     s.put("short", expiration="600000", message_id="id", priority=3, headers={"CC": ["other"]})
-    s.say("of the queue", s.get("short.dead"))
+    dead = s.get("short.dead")
+    s.say("CC with a dead-letter routing key", dead["headers"].pop("CC", None))
+    s.say("of the queue", dead)
     s.with_dead("long", message_ttl=600000)
     s.put("long", expiration="20")
     s.say("of the message", s.get("long.dead"))
@@ -219,7 +221,11 @@ def dead_letters(s):
     s.say("own keys", [s.get("dead.keys"), s.drain("dead.copy", 3)])
     s.say("BCC", bool(s.drain("dead.blind")))
     s.put("wait", headers=kept)
-    s.say("published again", s.get("work"))
+    again = s.get("work")
+    deaths = [[death["queue"], death["count"]] for death in again["headers"].pop("x-death")]
+    first = [again["headers"].pop("x-first-death-" + part) for part in ("queue", "reason")]
+    s.say("published again", again)
+    s.say("history when published again", [deaths, first])
     s.with_dead("purged")
     for end in s.k.queue_purge, s.k.queue_delete:
         s.put("purged")
@@ -240,7 +246,9 @@ def quorum(s):
     s.with_dead("poison", queue_type="quorum", delivery_limit=2)
     s.put("poison")
     for round in range(3):
-        s.say(f"delivery {round}", s.get("poison"))
+        got = s.get("poison")
+        s.say(f"headers {round}", got.pop("headers", None))
+        s.say(f"delivery {round}", got)
         s.k.basic_nack(s.tag)
     s.say("limit", s.get("poison.dead"))
     s.attempt("global prefetch", lambda k: [k.basic_qos(0, 1, True), k.basic_consume("poison", print)])
