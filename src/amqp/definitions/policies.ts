@@ -1,6 +1,6 @@
 /** Reads policies, and combines them with the arguments of queues and exchanges. */
 import { ApiError, type Json, tableFrom, tableJson, wordFrom } from "../management/json.ts";
-import { invalidValue, NAME, QUEUE_ARGUMENTS } from "../queues/arguments.ts";
+import { invalidValue, NAME } from "../queues/arguments.ts";
 import { type FieldTable, type FieldValue, integerOf, textOf } from "../wire/table.ts";
 import { expressionFrom } from "./expressions.ts";
 import type { DefinitionEntry, DefinitionTable, Parsed } from "./table.ts";
@@ -13,14 +13,7 @@ const APPLY_TO = ["all", "queues", "exchanges", "classic_queues", "quorum_queues
 export const ALTERNATE_EXCHANGE = "alternate-exchange";
 
 /** The keys that set a limit. If a queue argument sets the same limit, the lower value applies. */
-const LIMIT_KEYS = [
-  "message-ttl",
-  "expires",
-  "max-length",
-  "max-length-bytes",
-  "delivery-limit",
-  "consumer-timeout",
-].filter((key) => QUEUE_ARGUMENTS.includes(`x-${key}`));
+const LIMIT_KEYS = ["message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit"];
 
 /** The keys that set a queue argument. The argument's name is the key with `x-` before it. */
 const QUEUE_KEYS = [
