@@ -43,6 +43,7 @@ export function settingsInForce(
   );
   next.overrides = running.settings.overrides;
   next.complete = running.settings.complete;
+  next.emptyFile = now.settings.emptyFile;
   const [broker, written] = [next.block("broker"), now.settings.block("broker")];
   take(broker, written, ["log_level"]);
   take(broker.block("storage"), written.block("storage"), [
@@ -92,9 +93,14 @@ function take(block: Block, written: Block, keys: readonly string[]): void {
  * that block. A changed or removed `password_file` needs a restart.
  */
 function takeFirstPasswordFiles(broker: Block, written: Block): void {
+  const [mqtt, writtenMqtt] = [broker.block("mqtt"), written.block("mqtt")];
+  // Another `acl_file` needs a restart. Until then nothing would limit newly admitted anonymous clients.
+  const aclWaits = mqtt.text("acl_file") !== writtenMqtt.text("acl_file");
+  if (aclWaits && writesAnonymous(written)) return;
+  const amqpInherits = isFirstPasswordFile(mqtt, writtenMqtt);
   const visit = (block: Block, other: Block | undefined, guarded: boolean) => {
     if (other === undefined) return;
-    if (block.text("password_file") === undefined && other.text("password_file") !== undefined) {
+    if (isFirstPasswordFile(block, other)) {
       take(block, other, ["password_file"]);
       guarded = true;
     }
@@ -108,8 +114,18 @@ function takeFirstPasswordFiles(broker: Block, written: Block): void {
   };
   for (const part of ["mqtt", "amqp", "operations"]) {
     const block = broker.blocks.get(part);
-    if (block !== undefined) visit(block, written.blocks.get(part), false);
+    if (block !== undefined) visit(block, written.blocks.get(part), part === "amqp" && amqpInherits);
   }
+}
+
+function isFirstPasswordFile(running: Block, written: Block): boolean {
+  return running.text("password_file") === undefined && written.text("password_file") !== undefined;
+}
+
+/** Returns true if the block, or any block below it, has `allow_anonymous: true`. */
+function writesAnonymous(block: Block): boolean {
+  const below = [...block.blocks.values(), ...[...block.lists.values()].flat()];
+  return block.flag("allow_anonymous") === true || below.some(writesAnonymous);
 }
 
 /** Takes the retention of the running channels, and the new channels that can start at once. */

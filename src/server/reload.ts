@@ -75,6 +75,11 @@ export async function reload(
     log.error("nothing was reloaded: the configuration is invalid", { file });
     return;
   }
+  // A failed copy leaves an empty file, and that file would remove every bridge.
+  if (loading.settings.emptyFile && !running.inForce.settings.emptyFile) {
+    log.error("nothing was reloaded", { error: `${file} is empty` });
+    return;
+  }
   const settings = settingsInForce(running.inForce, loading, room);
   const next = resolve(settings, file);
   const changes: PreparedReload[] = [];

@@ -41,3 +41,40 @@ Deno.test("02b 17.3 a first password file closes its listeners, and no others", 
   await late.connect();
   await late.expectConnack(0x86);
 });
+
+Deno.test("02b 17.3 a first password file closes AMQP too, and a reload opens nothing early", async () => {
+  const [closed, amqp] = [freePort(), freePort()];
+  const file = (mqtt: object, listener: object, anonymousAmqp: boolean) => (place: Place) => {
+    const users = `${place.directory}/users`;
+    Deno.writeTextFileSync(users, `ann:${cheapHash("secret")}\n`);
+    Deno.writeTextFileSync(`${place.directory}/acl.yaml`, "roles: {}\nusers: {}\n");
+    const tcp = [
+      { name: "open", address: `127.0.0.1:${place.port}` },
+      { name: "closed", address: `127.0.0.1:${closed}`, password_file: users, ...listener },
+    ];
+    const anonymous = anonymousAmqp ? { allow_anonymous: true } : {};
+    return JSON.stringify({
+      broker: {
+        mqtt: { ...mqtt, listen: { tcp } },
+        amqp: { listen: { tcp: { address: `127.0.0.1:${amqp}`, ...anonymous } } },
+        operations: { listen: { tcp: { address: "127.0.0.1:0" } } },
+      },
+    });
+  };
+  await using broker = await BrokerProcess.start(file({}, {}, true));
+  using guest = await AmqpClient.connected(amqp);
+
+  // The ACL file needs a restart, so the anonymous clients that it would limit have to wait too.
+  const limited = { password_file: "users", acl_file: "acl.yaml" };
+  const opened = file(limited, { allow_anonymous: true }, true);
+  assert.match(await reloaded(broker, opened), /waits for a restart/);
+  using early = await WireClient.open(closed);
+  await early.connect();
+  await early.expectConnack(0x86);
+
+  assert.match(await reloaded(broker, () => ""), /nothing was reloaded/);
+
+  const guarded = file({ password_file: "users" }, {}, false);
+  assert.doesNotMatch(await reloaded(broker, guarded), /waits for a restart/);
+  await guest.expectClose(320);
+});
