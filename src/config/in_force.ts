@@ -114,7 +114,9 @@ function takeFirstPasswordFiles(broker: Block, written: Block): void {
   };
   for (const part of ["mqtt", "amqp", "operations"]) {
     const block = broker.blocks.get(part);
-    if (block !== undefined) visit(block, written.blocks.get(part), part === "amqp" && amqpInherits);
+    if (block !== undefined) {
+      visit(block, written.blocks.get(part), part === "amqp" && amqpInherits);
+    }
   }
 }
 

@@ -83,6 +83,8 @@ Deno.test("--backup and --restore", async (t) => {
     const bad = `${directory}/bad.db`;
     Deno.writeTextFileSync(bad, "");
     await refused(/is empty/, "--restore", bad, database);
+    Deno.writeTextFileSync(bad, "channels: {}\n");
+    await refused(/is a text file/, "--restore", copy, bad);
     Deno.copyFileSync(copy, bad);
     using damaged = new DatabaseSync(bad);
     damaged.exec("DELETE FROM records WHERE channel = 'log' AND offset = 7");

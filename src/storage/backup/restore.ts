@@ -6,6 +6,8 @@ import { BESIDE_DATABASE, lookAt, refusal, sourceDatabase } from "../migrate/pla
 import { copyChecked, type CopyProgress, type CopySummary } from "./copy.ts";
 import { fileTime } from "./names.ts";
 
+const TEXT_SAMPLE_BYTES = 4096;
+
 export interface RestoreSummary extends CopySummary {
   /** The directory that holds the replaced files. It is undefined if there was no database. */
   readonly setAside: string | undefined;
@@ -30,6 +32,9 @@ export async function restore(
   if (old !== undefined && Deno.realPathSync(file) === Deno.realPathSync(path)) {
     throw refusal(`${file} and ${database} are the same file; name the backup first`);
   }
+  if (old !== undefined && isText(path)) {
+    throw refusal(`${database} is a text file; name the database file, or move ${database} away`);
+  }
   Deno.mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const owner = old ?? Deno.statSync(dirname(path));
   const lock = ProviderLock.takeFor(`${path}.lock`, `${database} cannot be replaced`);
@@ -49,6 +54,18 @@ export async function restore(
     lock.abandon();
     throw error;
   }
+}
+
+/**
+ * Returns true if the file begins with text, as a configuration or password file does. A database
+ * has control characters in its first bytes, even if its header is damaged.
+ */
+function isText(path: string): boolean {
+  using file = Deno.openSync(path);
+  const start = new Uint8Array(TEXT_SAMPLE_BYTES);
+  const length = file.readSync(start) ?? 0;
+  // The lowest character in a text is the tab.
+  return length > 0 && start.subarray(0, length).every((byte) => byte >= 0x09);
 }
 
 /**
