@@ -69,7 +69,7 @@ Deno.test("L2 the states follow each other, and the large owner is refused befor
   const { account, use, queues, later, admits } = await accountOf();
   queues.set("large", 500 * MIB).set("small", MIB).set("tiny", 100);
   const seen = [];
-  for (const mebibytes of [600, 750, 820, 860, 920, 1000, 990, 300]) {
+  for (const mebibytes of [600, 750, 820, 860, 920, 1000, 1110, 990, 300]) {
     use.live = mebibytes * MIB;
     const state = await later();
     const slowed = account.restAfter(65_536) > 0;
@@ -83,8 +83,9 @@ Deno.test("L2 the states follow each other, and the large owner is refused befor
     ["slowing", true, "large,small,tiny"],
     ["refusing", true, "small,tiny"],
     ["refusing", true, "tiny"],
+    ["full", true, "tiny"],
     ["full", true, ""],
-    ["full", true, ""],
+    ["full", true, "tiny"],
     ["normal", false, "large,small,tiny"],
   ]);
 });

@@ -10,7 +10,7 @@
  * - `short`: caches are dropped, and garbage is collected
  * - `slowing`: connections that send much are read more slowly
  * - `refusing`: new work for the largest users of memory is refused
- * - `full`: all new work is refused
+ * - `full`: all new work is refused, except small work of small users up to a fill of 1.1
  */
 import type { Clock } from "../clock.ts";
 import type { Timer, Timers } from "../timers.ts";
@@ -31,6 +31,13 @@ const HYSTERESIS = 0.02;
 
 /** While memory is reserved, the state `full` begins later by at most this share of the limit. */
 const MOST_RESERVED_PEAK = 0.04;
+
+/**
+ * Up to this fill, the state `full` admits small work of owners that are no large users. Other
+ * clients can push the process over its limit until the next cleanup ends.
+ */
+const SMALL_WORK_UNTIL = 1.1;
+const SMALL_WORK_BYTES = 4 * 1024;
 
 /** From this fill on, every owner that holds a noticeable amount counts as a large user. */
 const ALL_ARE_LARGE_AT = 0.9;
@@ -127,7 +134,9 @@ export class MemoryAccount {
   admits(holder: string, bytes: number, kind: OwnerKind, name: string): boolean {
     this.grew(bytes);
     if (this.#level < REFUSING) return true;
-    return this.#level < FULL && !this.isLarge(holder, kind, name) || this.#refuse(holder);
+    const hasRoom = this.#level < FULL ||
+      bytes < SMALL_WORK_BYTES && this.#gauge!.pressure < SMALL_WORK_UNTIL;
+    return hasRoom && !this.isLarge(holder, kind, name) || this.#refuse(holder);
   }
 
   /**
