@@ -43,7 +43,8 @@ const SQL = {
     (exchange, destination, rkey, args, bound_by) VALUES (?, ?, ?, ?, ?)`,
   unbindExchange: `DELETE FROM saguin_amqp_exchange_bind
     WHERE exchange = ? AND destination = ? AND rkey = ? AND args = ?`,
-  define: "INSERT OR REPLACE INTO saguin_amqp_definition VALUES (?, ?, ?, ?)",
+  define: `INSERT INTO saguin_amqp_definition VALUES (?, ?, ?, ?)
+    ON CONFLICT (vhost, kind, name) DO UPDATE SET value = excluded.value`,
   undefine: "DELETE FROM saguin_amqp_definition WHERE vhost = ? AND kind = ? AND name = ?",
   deleteVhost: "DELETE FROM saguin_amqp_definition WHERE vhost = ?",
   // Inserts a temporary row to test whether the database has space again. The row has an empty
