@@ -60,6 +60,7 @@ Deno.test("T7, A59 what is declared and stored is found again, byte for byte and
     bindings: [],
     lastSeq: 0,
     orphans: 0,
+    definitions: [],
   });
   await store.change({
     change: "declare-exchange",
