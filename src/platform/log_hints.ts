@@ -7,6 +7,10 @@
  */
 export const LOG_HINTS: ReadonlyMap<string, string> = new Map([
   [
+    "reloaded; addresses, channels, routes, limits and storage change with a restart only",
+    "New channels and ingest routes apply at once. A warning names every key that needs a restart.",
+  ],
+  [
     "nothing outlives this process: every provider in use is memory without a snapshot",
     "All data and sessions are lost at a stop. Use a sqlite provider or set snapshot_dir.",
   ],
