@@ -63,6 +63,17 @@ async function releasedCheck(`,
     replace: [['return statusKiB(this.pid, "VmRSS") * 1024;', "return 0;"]],
   },
   fewer("crash/amqp_test.ts", "KILLS", "50", "4"),
+  {
+    file: "crash/amqp_test.ts",
+    reason: "a test that depends on the machine",
+    detail:
+      "Each kill waits until the worker has settled messages, which a short load may not reach.",
+    replace: [[
+      "await sleep(random.below(LONGEST_LOAD_MS));",
+      `await until("settled messages", () => worker.settled.size > round, 20_000);
+    await sleep(random.below(LONGEST_LOAD_MS));`,
+    ]],
+  },
   fewer("crash/broadcast_test.ts", "KILLS", "8", "3"),
   fewer("crash/ingest_test.ts", "KILLS", "8", "3"),
   fewer("crash/migration_test.ts", "RECORDS", "60_000", "30_000"),

@@ -278,6 +278,7 @@ Deno.test("confirmed is there, settled is not, in order and whole, over kill -9 
     await until("every publisher's first confirm", () => {
       return everybody.every(({ name, confirmed }) => confirmed > from.get(name)!);
     }, 20_000);
+    await until("settled messages", () => worker.settled.size > round, 20_000);
     await sleep(random.below(LONGEST_LOAD_MS));
     await broker.kill();
     await runs;
