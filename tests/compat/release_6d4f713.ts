@@ -39,6 +39,17 @@ const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
 
 const CHANGES_OF_THE_TESTS: readonly Exception[] = [
   {
+    file: "interop/amqp/transcript.py",
+    reason: "a test that forbids additions",
+    detail: "Dead letters also have the x-last-death headers, which Debian's RabbitMQ 3 lacks.",
+    replace: [[
+      `print(f"{self.name}, {label} => {json.dumps(seen, default=plain, sort_keys=True)}", flush=True)`,
+      `line = json.dumps(seen, default=plain, sort_keys=True)
+        line = re.sub(r', "x-last-death-[a-z]+": "[^"]*"', "", line)
+        print(f"{self.name}, {label} => {line}", flush=True)`,
+    ]],
+  },
+  {
     file: "bridge/pairs_test.ts",
     reason: "a test that forbids additions",
     detail: "Only the release's own metrics are compared.",
