@@ -4,9 +4,9 @@
  * each run at a time.
  */
 import { Buffer } from "node:buffer";
-import { deserialize, serialize } from "node:v8";
 import { TemporaryFile } from "../platform/temporary_file.ts";
 import type { Cell } from "../storage/ingest.ts";
+import { decodeBlock, encodeBlock } from "./block_text.ts";
 import { compareGroups } from "./tally.ts";
 
 const BYTES_A_WRITE = 256 * 1024;
@@ -47,7 +47,7 @@ export class SortedRuns<T> implements Disposable {
     let unwritten: Uint8Array[] = [];
     let bytes = 0;
     for (const block of blocksOf(entries, entriesPerBlock)) {
-      const encoded = serialize(block);
+      const encoded = encodeBlock(block);
       run.blocks.push(encoded.length);
       unwritten.push(encoded);
       bytes += encoded.length;
@@ -86,7 +86,7 @@ export class SortedRuns<T> implements Disposable {
     for (const run of this.#runs) {
       if (run.entries.length > 0 || run.blocks.length === 0) continue;
       const length = run.blocks.shift()!;
-      run.entries = deserialize(await this.#file!.read(run.position, length));
+      run.entries = decodeBlock(await this.#file!.read(run.position, length));
       run.position += length;
     }
     return this.#runs.filter(({ entries }) => entries.length > 0);

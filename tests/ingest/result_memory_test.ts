@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as fc from "fast-check";
+import { decodeBlock, encodeBlock } from "../../src/ingest/block_text.ts";
 import { Aggregates, type Collector, EveryRow, NewestRows } from "../../src/ingest/collectors.ts";
 import { SortedRuns } from "../../src/ingest/sorted_runs.ts";
 import { Spool } from "../../src/operations/http/spool.ts";
@@ -49,6 +50,12 @@ Deno.test("N18 a result that is merged from a file equals the result in memory",
     Aggregates,
     ({ tally }, group, [id, at, , value]) => tally.addRow(group, at - at % 3, id, at, [value]),
   );
+});
+
+Deno.test("N18 a temporary file keeps the values that JSON cannot express", () => {
+  const sparse = Object.assign(new Array(3), { 1: [-0, "\ufeff\0\ud800", '{"$":"hole"}'] });
+  const block = [sparse, [undefined, null, { sum: NaN, min: -Infinity, firstId: undefined }]];
+  assert.deepEqual(decodeBlock(encodeBlock(block)), block);
 });
 
 Deno.test("N18 unread answers take a limited amount of memory, and arrive whole", async () => {
