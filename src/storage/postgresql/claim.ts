@@ -1,5 +1,6 @@
 /** Takes ownership of a schema, so that only one broker writes to it. */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Log } from "../../platform/log.ts";
 import {
   holdersOf,
   Lock,
@@ -120,11 +121,22 @@ export async function takeNumber(
 /**
  * Upgrades the broker's tables to the newest version in one transaction. The caller must hold the
  * schema's lock, so that no older broker is using the tables.
+ * @param provider the name and the log of the provider. The log gets a line before and after an upgrade
  */
-export async function upgradeTables(session: Runner): Promise<void> {
+export async function upgradeTables(
+  session: Runner,
+  provider?: { readonly log: Log; readonly name: string },
+): Promise<void> {
   const version = await storedVersion(session);
   if (version === SCHEMA_VERSION) return;
+  const began = performance.now();
+  const fields = { provider: provider?.name, from: version, to: SCHEMA_VERSION };
+  provider?.log.info("storage is being upgraded", fields);
   // No heartbeat is sent during the upgrade. The endless lease keeps a standby from ending it.
   await takeNumber(session, "an upgrade", ENDLESS_LEASE_MS);
   await session.run([...stepsAfter(version), ["UPDATE meta SET version = $1", SCHEMA_VERSION]]);
+  provider?.log.info("storage is upgraded; an older saguin cannot open it any more", {
+    ...fields,
+    milliseconds: Math.round(performance.now() - began),
+  });
 }

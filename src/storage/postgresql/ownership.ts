@@ -99,7 +99,7 @@ export class Ownership {
       await takeLock(session, waiting);
       // An upgrade may read a large table, so it has no time limit.
       session.options = { ...kept, silenceMs: undefined };
-      await upgradeTables(session);
+      await upgradeTables(session, options);
       session.options = { ...kept, silenceMs: SILENCE_AT_START_MS };
       const owner = await takeNumber(
         session,

@@ -26,6 +26,7 @@ for (const schema of RELEASED_SCHEMAS.slice(1)) {
     assert.deepEqual([...await server.sql("saguin", "SELECT version FROM meta")], [[1]]);
     const contents = new Contents("killed", { schema, postgresql: storedIn(server) });
     await using broker = await BrokerProcess.start(contents.configuration);
+    await broker.line(/storage is upgraded.* from=1 to=\d+ /);
     await contents.find(broker);
     assert.equal((await broker.stop()).code, 0);
     const { code, stdout, stderr } = await runToEnd(["--check-storage", server.url]);
