@@ -5,15 +5,26 @@
  * A parsed setting cannot hold nested values, so each key becomes a list of strings. Each string is
  * one entry, such as `temp: REAL`. Anything nested in an entry is encoded as JSON.
  */
+import { zoneFault } from "../platform/buckets.ts";
 import type { DocumentNode, MapNode } from "./document.ts";
-import { COLUMN_TYPES, type ColumnType, type DocumentPath } from "./ingest_table.ts";
+import {
+  COLUMN_TYPES,
+  type ColumnType,
+  type DocumentPath,
+  TIME_UNITS,
+  type TimeUnit,
+} from "./ingest_table.ts";
 import { list, type RefuseItem } from "./reading.ts";
+import { timeFormatOf } from "./time_format.ts";
 import { yamlKey, yamlText } from "./yaml_text.ts";
 
 export interface WrittenColumn {
   readonly type: ColumnType;
   readonly from?: string;
   readonly decimal?: string;
+  readonly time_zone?: string;
+  readonly format?: string;
+  readonly unit?: TimeUnit;
 }
 
 const NO_TYPE = `is not a column type; write ${list(COLUMN_TYPES)}`;
@@ -28,6 +39,18 @@ const COLUMN_KEYS: ReadonlyMap<string, readonly [fits: (text: string) => boolean
     ["decimal", [
       (text: string) => /^(comma|point)$/.test(text),
       "is no decimal mark; write comma or point",
+    ]],
+    ["time_zone", [
+      (text: string) => zoneFault(text) === undefined,
+      "is no time zone; write UTC, or a name such as Europe/Berlin",
+    ]],
+    ["format", [
+      (text: string) => timeFormatOf(text) !== undefined,
+      'is no time format; write a whole date with %Y or %y, %m or %b, and %d, such as "%d.%m.%Y %H:%M:%S"',
+    ]],
+    ["unit", [
+      (text: string) => TIME_UNITS.some((unit) => unit === text),
+      `is no unit of time; write ${list(TIME_UNITS)}`,
     ]],
   ]);
 
@@ -73,6 +96,12 @@ function readColumn(name: string, node: MapNode, refuse: RefuseItem): string {
     refuse(node, `has no type; write type with ${list(COLUMN_TYPES)}`, name);
   } else if (column.decimal !== undefined && ["TEXT", "TIMESTAMP"].includes(column.type)) {
     refuse(node, "goes with REAL or INTEGER only; remove it", `${name}.decimal`);
+  } else if (column.format !== undefined && column.unit !== undefined) {
+    refuse(node, "does not go with format; remove one of the two", `${name}.unit`);
+  }
+  for (const key of ["time_zone", "format", "unit"]) {
+    if (column[key] === undefined || (column.type ?? "TIMESTAMP") === "TIMESTAMP") continue;
+    refuse(node, "goes with TIMESTAMP only; remove it", `${name}.${key}`);
   }
   return JSON.stringify(column, keys);
 }

@@ -15,8 +15,19 @@ export type ColumnType = typeof COLUMN_TYPES[number];
 /** The object keys and array indexes that lead to a value in a JSON document. */
 export type DocumentPath = readonly (string | number)[];
 
+export const TIME_UNITS = ["s", "ms", "us", "ns", "ticks"] as const;
+export type TimeUnit = typeof TIME_UNITS[number];
+
+/** The settings that tell a TIMESTAMP column how to read its values. */
+export interface TimeOptions {
+  /** The zone of times that have no UTC offset. */
+  readonly timeZone?: string;
+  readonly format?: string;
+  readonly unit?: TimeUnit;
+}
+
 export type ColumnSource =
-  | { readonly path: DocumentPath; readonly decimalComma: boolean }
+  | { readonly path: DocumentPath; readonly decimalComma: boolean } & TimeOptions
   /** The column takes its value from this level of the topic. The first level is 1. */
   | { readonly level: number };
 

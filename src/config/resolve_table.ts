@@ -26,7 +26,13 @@ export function resolveTable(name: string, routes: readonly Block[]): IngestTabl
     else {
       const path = column.from === undefined ? key.split(".") : pathOf(column.from)!;
       columns.set(key, column.type);
-      sources.set(key, { path, decimalComma: column.decimal === "comma" });
+      sources.set(key, {
+        path,
+        decimalComma: column.decimal === "comma",
+        ...column.time_zone && { timeZone: column.time_zone },
+        ...column.format && { format: column.format },
+        ...column.unit && { unit: column.unit },
+      });
     }
   }
   const table = { name, columns, index: said("index").map(itemOf<string[]>) };

@@ -50,7 +50,9 @@ export class Ingest implements Copying {
   ) {
     const { tables } = configuration;
     this.store = provider.ingest();
-    this.tables = tables.map((table) => new TableCounts(table, context.log));
+    this.tables = tables.map((table) =>
+      new TableCounts(table, context.log, this.store.longestIndexed)
+    );
     this.maintenance = new IngestMaintenance(configuration, this.store, context);
     this.queries = new TableQueries(
       this.store,
@@ -90,7 +92,7 @@ export class Ingest implements Copying {
     );
     return () => {
       for (const table of tables.slice(this.tables.length)) {
-        this.tables.push(new TableCounts(table, this.context.log));
+        this.tables.push(new TableCounts(table, this.context.log, this.store.longestIndexed));
       }
       this.#routes = routes;
       this.maintenance.reconfigure({ ...next, tables });

@@ -1,13 +1,74 @@
-import { type Column, columnsOf, type IngestTable } from "../config/ingest_table.ts";
+import {
+  type Column,
+  columnsOf,
+  type DocumentPath,
+  indexesOf,
+  type IngestTable,
+} from "../config/ingest_table.ts";
+import { toMilliseconds } from "../platform/clock.ts";
 import type { Log } from "../platform/log.ts";
-import type { Message } from "../storage/record.ts";
-import { columnValue, foundAt } from "../storage/tables/column_values.ts";
+import { type Message, utf8Length } from "../storage/record.ts";
+import { RowValues } from "../storage/tables/column_values.ts";
 import { documentOf } from "../storage/tables/document.ts";
+import { withLatin1 } from "../storage/tables/repair.ts";
+import {
+  type Advice,
+  adviceForFarTime,
+  adviceForNumber,
+  adviceForPayload,
+  adviceForTime,
+  FAR_MS,
+} from "./misfit_advice.ts";
 import { LONGEST_READ_BYTES } from "./payloads/decoders.ts";
 
+const LONGEST_EXAMPLE = 200;
+
+/** One cause for which values did not fit one column, with the newest example. */
+export interface Misfit extends Advice {
+  /** The name of the column, or `doc` for a whole payload. */
+  readonly column: string;
+  readonly count: number;
+  readonly topic: string;
+  readonly example: string;
+  /** The time at which the example arrived, in RFC 3339 form. */
+  readonly last_at: string;
+}
+
+const TOO_LARGE: Advice = {
+  kind: "too_large",
+  lost: false,
+  reason: "the payload is stored, but is too large to be checked",
+  fix: "Send payloads of at most 1 MiB.",
+  setting: null,
+};
+
+const LATIN_1: Advice = {
+  kind: "latin1",
+  lost: false,
+  reason: "the payload has bytes that are not UTF-8, which were read as Latin-1",
+  fix: "Let the device send UTF-8.",
+  setting: null,
+};
+
+const ROUNDED: Advice = {
+  kind: "long_integer",
+  lost: true,
+  reason: "it has more than 64 bits, so SQLite would round it",
+  fix: "Store the value as text, which keeps all digits.",
+  setting: "type: TEXT",
+};
+
+const LONG_TEXT: Advice = {
+  kind: "long_text",
+  lost: true,
+  reason: "it is too long for an index of PostgreSQL",
+  fix: "Remove the column from index and from unique.",
+  setting: null,
+};
+
 /**
- * Counts the messages stored in one SQL table since the broker started, and the values that did not
- * fit their column's type.
+ * Counts the messages stored in one SQL table since the broker started. It also counts the misfits,
+ * which are the values that did not fit their column, and keeps one example of each cause.
  */
 export class TableCounts {
   readonly name: string;
@@ -15,33 +76,108 @@ export class TableCounts {
   rows = 0;
   /**
    * Maps each column name to the number of values that did not fit the column's type. The special
-   * entry `doc` counts whole payloads that could not be decoded.
+   * entry `doc` counts whole payloads that could not be read.
    */
   readonly misfits = new Map<string, number>();
-  readonly #typed: readonly Column[];
+  /** Maps each TIMESTAMP column to the receipt time of the newest row that has no time in it. */
+  readonly lastWithoutTime = new Map<string, number>();
+  readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
+  readonly #columns: readonly (Column & { source: { path: DocumentPath } })[];
+  readonly #paths: readonly DocumentPath[];
+  readonly #indexed: ReadonlySet<string>;
 
-  constructor(table: IngestTable, private readonly log: Log) {
+  /** @param longestIndexed the most bytes that the database stores in an indexed text column */
+  constructor(
+    table: IngestTable,
+    private readonly log: Log,
+    private readonly longestIndexed = Infinity,
+  ) {
     this.name = table.name;
-    this.#typed = columnsOf(table).filter(({ type }) => type !== "TEXT");
+    this.#columns = columnsOf(table).flatMap(({ source, ...column }) =>
+      "path" in source ? [{ ...column, source }] : []
+    );
+    this.#paths = this.#columns.map(({ source }) => source.path);
+    this.#indexed = new Set(indexesOf(table).flatMap(({ columns }) => columns));
   }
 
-  accepted({ topic, payload }: Message): void {
+  /** Counts a stored row, and checks each of its values. */
+  accepted({ topic, payload, timestamp }: Message): void {
     this.rows++;
-    if (this.#typed.length === 0 || payload.length > LONGEST_READ_BYTES) return;
-    const { parsed } = documentOf(payload);
-    for (const column of this.#typed) {
-      const found = foundAt(column.source, topic, parsed);
-      if (found !== null && columnValue(column, found) === null) {
-        this.misfit(
-          column.name,
-          topic,
-          `it is no ${column.type === "TIMESTAMP" ? "time" : "number"}`,
-        );
-      }
+    if (this.#columns.length === 0) return;
+    const at = toMilliseconds(timestamp);
+    if (payload.length > LONGEST_READ_BYTES) {
+      return this.#count("doc", TOO_LARGE, topic, exampleOf(payload), at);
+    }
+    const { doc, parsed, wrapped, latin1 } = documentOf(payload);
+    if (latin1) this.#count("doc", LATIN_1, topic, exampleOf(payload), at);
+    const row = new RowValues(topic, doc, parsed ?? JSON.parse(doc));
+    let empty = true;
+    for (const column of this.#columns) {
+      const found = row.found(column.source);
+      if (found === null && column.type === "TIMESTAMP") this.lastWithoutTime.set(column.name, at);
+      if (found === null) continue;
+      empty = false;
+      const advice = this.#check(row, column, found, at);
+      if (advice) this.#count(column.name, advice, topic, row.text(column.source)!, at);
+    }
+    // A payload that its route could not decode has been counted already.
+    if (!empty || payload.length === 0 || !wrapped && doc.startsWith('{"payload_b64":')) return;
+    const advice = adviceForPayload(parsed, this.#paths, wrapped === true);
+    this.#count("doc", advice, topic, exampleOf(payload), at);
+  }
+
+  /** Returns the advice for a value that does not fit its column, or undefined if it fits. */
+  #check(
+    row: RowValues,
+    column: Column & { source: { path: DocumentPath } },
+    found: unknown,
+    at: number,
+  ): Advice | undefined {
+    const { name, type, source } = column;
+    if (type === "TEXT") {
+      const limited = this.longestIndexed < Infinity && this.#indexed.has(name);
+      return limited && utf8Length(row.text(source)!) > this.longestIndexed ? LONG_TEXT : undefined;
+    }
+    const cell = row.cell(column) as number | null;
+    if (type !== "TIMESTAMP") {
+      if (cell === null) return adviceForNumber(found, row.text(source)!, source.path);
+      const rounded = type === "INTEGER" && Math.abs(cell) >= 2 ** 63 && isLong(row.text(source)!);
+      return rounded ? ROUNDED : undefined;
+    }
+    if (cell === null) {
+      this.lastWithoutTime.set(name, at);
+      return adviceForTime(row.text(source)!, column, at);
+    }
+    return Math.abs(cell - at) > FAR_MS ? adviceForFarTime(row.text(source)!, at) : undefined;
+  }
+
+  /** Counts a payload that could not be decoded in the format that its route names. */
+  misfit(column: string, topic: string, reason: string, payload?: Uint8Array): void {
+    const fix = "Check that the route's payload setting names the format that the device sends.";
+    const advice = { kind: "undecoded", lost: true, reason, fix, setting: null };
+    this.#count(column, advice, topic, payload ? exampleOf(payload) : "", Date.now());
+  }
+
+  /** Returns the misfits since the broker started, with the most frequent cause first. */
+  report(): Misfit[] {
+    return [...this.#causes.values()].sort((a, b) => b.count - a.count)
+      .map(({ at, ...misfit }) => ({ ...misfit, last_at: new Date(at).toISOString() }));
+  }
+
+  /** Forgets the examples and their topics, so that the data of a deleted device is not shown. */
+  forgetExamples(): void {
+    for (const [key, cause] of this.#causes) {
+      this.#causes.set(key, { ...cause, topic: "", example: "" });
     }
   }
 
-  misfit(column: string, topic: string, reason: string): void {
+  #count(column: string, advice: Advice, topic: string, text: string, at: number): void {
+    const key = `${column} ${advice.kind}`;
+    const count = (this.#causes.get(key)?.count ?? 0) + 1;
+    // A slice would keep the whole payload in memory, so the example is copied.
+    const example = structuredClone(text.slice(0, LONGEST_EXAMPLE)).toWellFormed();
+    this.#causes.set(key, { column, ...advice, count, topic, example, at });
+    if (!advice.lost) return;
     const before = this.misfits.get(column) ?? 0;
     this.misfits.set(column, before + 1);
     if (before > 0) return;
@@ -49,7 +185,17 @@ export class TableCounts {
       table: this.name,
       column,
       topic,
-      reason,
+      reason: advice.reason,
+      try: advice.setting ?? undefined,
     });
   }
+}
+
+function exampleOf(payload: Uint8Array): string {
+  return withLatin1(payload.subarray(0, 4 * LONGEST_EXAMPLE));
+}
+
+/** Returns true if the text is an integer that does not fit in 64 bits. */
+function isLong(text: string): boolean {
+  return /^-?\d+$/.test(text) && BigInt.asIntN(64, BigInt(text)) !== BigInt(text);
 }

@@ -170,6 +170,8 @@ export interface IndexProgress {
 /** Stores and queries ingest tables. Every method rejects with a StorageFailure if it fails. */
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
+  /** The most bytes of a text in an indexed column, if the database has such a limit. */
+  readonly longestIndexed?: number;
   /**
    * Deletes one batch of an ingest table's oldest rows, to enforce the retention period. Returns
    * the number deleted, or 0 if nothing is left to delete.

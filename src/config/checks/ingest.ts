@@ -7,7 +7,7 @@ import type { Place } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";
 import { pairsOf } from "../ingest_items.ts";
 import { columnName, documentView, FIXED_COLUMNS, timeIndex, topicIndex } from "../ingest_names.ts";
-import { type ColumnType, FIXED_TYPES, indexesOf, type IngestTable } from "../ingest_table.ts";
+import { type ColumnType, indexesOf, type IngestTable, typesOf } from "../ingest_table.ts";
 import { list } from "../reading.ts";
 import { resolveTable } from "../resolve_table.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
@@ -262,7 +262,7 @@ function checkRollup({ settings }: Block, table: IngestTable, findings: Findings
       findings.add(place, path, "is empty; write a column of numbers");
     }
     for (const column of keysOf(setting)) {
-      const type = table.columns.get(column) ?? FIXED_TYPES.get(column);
+      const type = typesOf(table).get(columnName(column));
       if (type === undefined || types.includes(type)) continue;
       findings.add(place, path, `is ${type}; write a column that is ${list(types)}`, column);
     }
@@ -279,15 +279,17 @@ function keysOf(setting: Setting | undefined): readonly string[] {
  */
 function checkKeys(
   setting: Setting | undefined,
-  { columns }: IngestTable,
+  table: IngestTable,
   findings: Findings,
   keys = keysOf(setting),
 ): void {
   if (setting === undefined) return;
+  const { columns } = table;
+  const [types, names] = [typesOf(table), keys.map(columnName)];
   for (const [i, key] of keys.entries()) {
-    if (keys.indexOf(key) < i) {
+    if (names.indexOf(names[i]) < i) {
       findings.add(setting.place, setting.path, "names a column twice; write it once", key);
-    } else if (!columns.has(key) && !FIXED_TYPES.has(key)) {
+    } else if (!types.has(names[i])) {
       const says = columns.size === 0
         ? "is no column of the table; write it under columns too"
         : `is no column of the table; write ${list([...columns.keys()])}, or add the column`;

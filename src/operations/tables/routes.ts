@@ -53,7 +53,7 @@ export class TableRoutes {
 
   /**
    * The HTTP route that reads or deletes rows of an ingest table (an SQL table of published
-   * messages). It serves `ingest/<table>`, `ingest/<table>/last` and `ingest/<table>/series`.
+   * messages). It serves `ingest/<table>`, and `last`, `series` and `misfits` below it.
    */
   readonly tables: HttpRoute = {
     methods: ["GET", "DELETE"],
@@ -100,6 +100,14 @@ export class TableRoutes {
         await ingest.store.query(readQuery(place, table, query, now)),
         this.#spool,
       );
+    }
+    if (kind === "misfits") {
+      const counts = ingest.tables[place];
+      return jsonResponse(200, {
+        table: name,
+        rows: counts?.rows ?? 0,
+        misfits: counts?.report() ?? [],
+      });
     }
     if (kind !== "last" && kind !== "series") {
       return textResponse(404, "a table is asked for last or series\n");
@@ -157,6 +165,7 @@ export class TableRoutes {
         () => resolve(jsonResponse(202, { done: false })),
       );
       work.then((gone) => {
+        for (const counts of this.tablesNow()?.tables ?? []) counts.forgetExamples();
         log.info("a deletion is done", { ...fields, ...gone });
         resolve(jsonResponse(200, { done: true, ...gone }));
       }, (error) => {

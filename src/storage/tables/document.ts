@@ -1,10 +1,23 @@
 import { encodeBase64 } from "../database/base64.ts";
+import { repairedJson, withLatin1 } from "./repair.ts";
+import { Spellings } from "./spellings.ts";
 
 /**
  * The maximum JSON nesting depth. Deeper JSON is stored as text, because SQLite's own limit differs
  * between versions.
  */
 const DEEPEST = 256;
+
+/** A larger payload is not repaired, because the repair would block other work for too long. */
+const LONGEST_REPAIRED = 1024 * 1024;
+
+/**
+ * The key that takes the place of `payload` in a repaired document. The key `payload` itself holds
+ * the original text there.
+ */
+export const REPAIRED_PAYLOAD = "_payload";
+
+const BEGINS_AS_JSON = /^\s*[{[]/;
 
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -18,25 +31,60 @@ export interface Document {
    * SQLite rejects the JSON, the payload is stored as plain text.
    */
   readonly text?: string;
+  /** True if the payload is no JSON object, and could not be repaired to one. */
+  readonly wrapped?: boolean;
+  /** True if the document has values for which bytes were read as Latin-1. */
+  readonly latin1?: boolean;
 }
 
 /**
  * Converts any payload to the JSON object that is stored in an SQL table. A payload that is already
  * a JSON object keeps its original text. Other text becomes `{"payload": ...}`, and binary data
- * becomes `{"payload_b64": ...}`.
+ * becomes `{"payload_b64": ...}`. If such a payload is almost JSON, its values are added to the object.
  */
 export function documentOf(payload: Uint8Array): Document {
   let text: string;
   try {
     text = DECODER.decode(payload);
   } catch {
-    return { doc: binaryDocument(payload) };
+    const doc = binaryDocument(payload);
+    const isText = payload.length <= LONGEST_REPAIRED &&
+      BEGINS_AS_JSON.test(withLatin1(payload.subarray(0, 64)));
+    const mended = isText && repaired(withLatin1(payload), doc);
+    return mended ? { ...mended, latin1: true } : { doc, wrapped: true };
   }
   const json = text.startsWith("\u{feff}") ? text.slice(1) : text;
   const parsed = parse(json);
-  if (parsed === undefined) return { doc: textDocument(text), parsed: { payload: text } };
+  if (parsed === undefined) {
+    const doc = textDocument(text);
+    const mended = payload.length <= LONGEST_REPAIRED && BEGINS_AS_JSON.test(text) &&
+      repaired(text, doc);
+    return mended || { doc, parsed: { payload: text }, wrapped: true };
+  }
   if (/^[ \t\n\r]*\{/.test(json)) return { doc: json, parsed, text };
-  return { doc: `{"payload":${json}}`, parsed: { payload: parsed }, text };
+  return { doc: `{"payload":${json}}`, parsed: { payload: parsed }, text, wrapped: true };
+}
+
+/**
+ * Repairs a payload that is almost JSON. Returns a document with the repaired values, followed by
+ * the one member of the JSON object `original`. Returns undefined if the repair fails.
+ */
+function repaired(text: string, original: string): Document | undefined {
+  let json = repairedJson(text).trim();
+  const value = parse(json) as object | undefined;
+  if (value === undefined || Object.keys(value).length === 0) return undefined;
+  const wrapped = Array.isArray(value);
+  if (wrapped) json = `{"${REPAIRED_PAYLOAD}":${json}}`;
+  else if ("payload" in value || "payload_b64" in value) {
+    const spellings = new Spellings(json);
+    const members = Object.keys(value).map((key) => {
+      const name = key === "payload" || key === "payload_b64" ? `_${key}` : key;
+      return `${JSON.stringify(name)}:${spellings.at([key])}`;
+    });
+    json = `{${members}}`;
+  }
+  const doc = `${json.slice(0, -1)},${original.slice(1)}`;
+  return { doc, parsed: JSON.parse(doc), wrapped };
 }
 
 export function binaryDocument(payload: Uint8Array): string {

@@ -12,7 +12,7 @@ import {
 } from "../../../config/ingest_table.ts";
 import type { Cell } from "../../ingest.ts";
 import { utf8Length } from "../../record.ts";
-import { columnValue, foundAt } from "../../tables/column_values.ts";
+import { RowValues } from "../../tables/column_values.ts";
 
 /**
  * Maps each column type in the broker's configuration to a PostgreSQL type. INTEGER maps to
@@ -74,47 +74,15 @@ export function cellMaker(
 ): (topic: string, doc: string) => Cell[] {
   const indexed = new Set(indexesOf(table).flatMap((index) => index.columns));
   return (topic, doc) => {
-    const parsed = columns.length === 0 ? undefined : JSON.parse(doc);
-    let exact: unknown;
+    if (columns.length === 0) return [];
+    const row = new RowValues(topic, doc);
     return columns.map((column) => {
-      const found = foundAt(column.source, topic, parsed);
-      const cell = columnValue(column, found);
-      const number = column.type === "TEXT" ? found : column.type === "INTEGER" && cell;
-      if (Number.isInteger(number) && !Number.isSafeInteger(number)) {
-        exact ??= withDigits(doc);
-        const written = String(foundAt(column.source, topic, exact));
+      const cell = row.cell(column);
+      if (column.type === "INTEGER" && Number.isInteger(cell) && !Number.isSafeInteger(cell)) {
+        const written = row.text(column.source)!;
         if (/^-?\d+$/.test(written)) return written;
       }
       return storable(cell, indexed.has(column.name));
     });
   };
-}
-
-/** Every integer with fewer characters than this fits a JavaScript number exactly. */
-const LONG_INTEGER = 16;
-
-/**
- * Parses a valid JSON document, and returns each number that can be very large as its source text.
- * No digits are lost in this way.
- */
-function withDigits(doc: string): unknown {
-  let quoted = "";
-  let copied = 0;
-  for (let at = 0; at < doc.length; at++) {
-    if (doc[at] === '"') {
-      for (at++; doc[at] !== '"'; at++) if (doc[at] === "\\") at++;
-    } else if (doc[at] === "-" || isDigit(doc[at])) {
-      const start = at;
-      while (isDigit(doc[at + 1]) || "+-.eE".includes(doc[at + 1])) at++;
-      const number = doc.slice(start, at + 1);
-      if (number.length < LONG_INTEGER && !/e/i.test(number)) continue;
-      quoted += `${doc.slice(copied, start)}"${number}"`;
-      copied = at + 1;
-    }
-  }
-  return JSON.parse(quoted + doc.slice(copied));
-}
-
-function isDigit(character: string): boolean {
-  return character >= "0" && character <= "9";
 }

@@ -31,6 +31,8 @@ export class TableMaintenance {
    * The names of newly added columns whose values have not yet been computed for all existing rows.
    */
   unfilled: readonly string[] = [];
+  /** The unfilled columns that have values from an earlier release. Queries may read them. */
+  upgraded: readonly string[] = [];
   /** The table's indexes that are completely built, so that queries can use them. */
   indexes: TableIndex[] = [];
   #upTo = 0;
@@ -51,13 +53,15 @@ export class TableMaintenance {
       [
         [`SELECT coalesce(min(_id), 0), coalesce(max(_id), 0) FROM ${quoted(table.name)}`],
         [
-          "SELECT name, unfilled FROM saguin_columns WHERE of_table = $1 AND unfilled > 0",
+          `SELECT name, unfilled, definition LIKE '%"upgraded":true}' FROM saguin_columns
+          WHERE of_table = $1 AND unfilled > 0`,
           table.name,
         ],
       ],
     );
     const maintenance = new TableMaintenance(table, lowest, highest);
     maintenance.unfilled = unfilled.map(([name]) => name);
+    maintenance.upgraded = unfilled.filter(([, , upgraded]) => upgraded).map(([name]) => name);
     maintenance.#upTo = Math.max(0, ...unfilled.map(([, id]) => id));
     maintenance.indexes = await storedIndexes(transactions, table.name);
     if (highest - lowest > ROWS_AT_START) return maintenance;
@@ -106,7 +110,10 @@ export class TableMaintenance {
           FROM ${
             unnest(1, ["bigint", ...columns.map(({ type }) => SQL_TYPES[type])])
           } AS given (_id, ${names})
-          WHERE t._id = given._id AND t._id BETWEEN $1[cardinality($1)] AND $1[1]`,
+          WHERE t._id = given._id AND t._id BETWEEN $1[cardinality($1)] AND $1[1]
+            AND (${names.map((name) => `t.${name}`)}) IS DISTINCT FROM (${
+            names.map((name) => `given.${name}`)
+          })`,
           ...transposed(
             rows.map(([id, topic, doc]) => [id, ...cells(topic, doc)]),
             1 + names.length,

@@ -16,6 +16,7 @@ import type { Ownership } from "../ownership.ts";
 import { cutAt } from "../reads/messages.ts";
 import { PostgresqlReader } from "../reads/reader.ts";
 import { piecesOf, rowsOf, type Runner, type Statement } from "../statement.ts";
+import { LONGEST_INDEXED } from "./cells.ts";
 import { querySelect, scanSelect } from "./selects.ts";
 import type { TableMaintenance } from "./maintenance.ts";
 
@@ -33,6 +34,7 @@ const CONNECTIONS = 4;
  */
 export class PostgresqlIngest implements IngestStore, Runner {
   tables: readonly IngestTable[];
+  readonly longestIndexed = LONGEST_INDEXED;
   readonly #idle: PostgresqlReader[];
   readonly #waiting = new Set<(reader: PostgresqlReader) => void>();
   readonly #builder: PostgresqlReader;
@@ -161,8 +163,11 @@ export class PostgresqlIngest implements IngestStore, Runner {
    * Throws if one of `columns` was added recently and its values are still being computed for the
    * existing rows. A query on such a column would give a wrong result.
    */
-  #demandFilled({ table, unfilled }: TableMaintenance, columns: readonly unknown[]): void {
-    const column = unfilled.find((name) => columns.includes(name));
+  #demandFilled(
+    { table, unfilled, upgraded }: TableMaintenance,
+    columns: readonly unknown[],
+  ): void {
+    const column = unfilled.find((name) => columns.includes(name) && !upgraded.includes(name));
     if (column === undefined) return;
     this.#fail(new Error(`the new column ${column} of table ${table.name} is still being filled`));
   }

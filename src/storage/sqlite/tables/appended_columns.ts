@@ -30,14 +30,26 @@ export function canAppend(sql: string, columns: number): boolean {
 
 /** Adds the columns to their tables. The caller manages the transaction. */
 export function appendColumns(database: DatabaseSync, additions: readonly NewColumns[]): void {
-  if (additions.length === 0) return;
+  rewriteTables(
+    database,
+    additions.map(({ table, sql, definitions }) => ({
+      table,
+      sql: `${[sql.slice(0, -1), ...definitions].join(", ")})`,
+    })),
+  );
+}
+
+/** Replaces the stored CREATE statements of tables. Only virtual columns may differ. */
+export function rewriteTables(
+  database: DatabaseSync,
+  statements: readonly Pick<NewColumns, "table" | "sql">[],
+): void {
+  if (statements.length === 0) return;
   editSchema(database, () => {
     const update = database.prepare(
       "UPDATE sqlite_schema SET sql = ? WHERE type = 'table' AND name = ? COLLATE NOCASE",
     );
-    for (const { table, sql, definitions } of additions) {
-      update.run(`${[sql.slice(0, -1), ...definitions].join(", ")})`, table);
-    }
+    for (const { table, sql } of statements) update.run(sql, table);
   });
   // An ordinary schema change checks the new statements, and makes other connections read them.
   database.prepare('CREATE VIEW "saguin new columns" AS SELECT 1').run();

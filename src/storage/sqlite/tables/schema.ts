@@ -9,8 +9,10 @@ import {
 } from "../../../config/ingest_table.ts";
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { definitionOf, isMadeHere } from "./column_sql.ts";
+import { upgradeColumns } from "./column_upgrade.ts";
 import { dropScaffolds } from "./index_building.ts";
 import { indexOn, isInSchema, Mismatch, storedIndexes } from "./index_list.ts";
+import { releasedDefinition } from "./released_columns.ts";
 import { createRollup } from "./rollup_rows.ts";
 
 /**
@@ -37,6 +39,7 @@ export function createIngestTables(database: DatabaseSync, tables: readonly Inge
   try {
     const wanted = tables.flatMap(indexesOf).map(({ name }) => name);
     dropScaffolds(database, (index) => wanted.includes(index));
+    upgradeColumns(database, tables);
     const makers = tables.map((table) => new TableMaker(database, table));
     const additions = makers.flatMap((maker) => making(maker.table.name, () => maker.prepare()));
     appendColumns(database, additions);
@@ -174,8 +177,8 @@ class TableMaker {
   #keepWhatOthersUse(): void {
     const sql = this.#tableSql();
     for (const column of columnsOf(this.table)) {
-      const earlier = definitionOf(column, false);
-      if (column.type === "TEXT" || !sql.includes(earlier)) continue;
+      const earlier = releasedDefinition(column, false);
+      if (earlier === undefined || !sql.includes(earlier)) continue;
       this.#run("SAVEPOINT trial");
       try {
         this.#dropIndexes();

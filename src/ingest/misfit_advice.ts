@@ -1,0 +1,187 @@
+/** Explains why a value does not fit its column, and finds the setting that would make it fit. */
+import { type Column, type DocumentPath, TIME_UNITS } from "../config/ingest_table.ts";
+import { numberOf } from "../storage/tables/column_values.ts";
+import { timeOfNumber, timeOfText } from "../storage/tables/times.ts";
+
+export interface Advice {
+  /** A constant name for the cause, such as `no_zone`. Each cause is counted separately. */
+  readonly kind: string;
+  /** True if a column lacks the value. False if the value is stored, but may be wrong. */
+  readonly lost: boolean;
+  readonly reason: string;
+  readonly fix: string;
+  /** The YAML to add to the column, or to the route if the advice is about the whole payload. */
+  readonly setting: string | null;
+}
+
+/** A time that differs from its receipt by more than this is probably read in the wrong way. */
+export const FAR_MS = 2 * 365 * 86_400_000;
+
+const FORMATS = [
+  "%Y%m%d%H%M%S",
+  "%y%m%d%H%M%S",
+  "%Y%m%d%H%M",
+  "%Y%m%dT%H%M%S",
+  "%Y%m%d %H%M%S",
+  "%Y%m%d",
+  "%Y-%m-%dT%H:%M",
+  ...["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%d %b %Y"]
+    .flatMap((date) => [`${date} %H:%M:%S`, `${date} %H:%M`, date]),
+  "%y/%m/%d,%H:%M:%S",
+];
+
+const OWN_ZONE = "If the device's clock does not show UTC, write its zone, such as Europe/Berlin.";
+
+function lost(kind: string, reason: string, fix: string, setting: string | null = null): Advice {
+  return { kind, lost: true, reason, fix, setting };
+}
+
+/** Returns the advice for a value that a REAL or INTEGER column cannot hold. */
+export function adviceForNumber(found: unknown, text: string, path: DocumentPath): Advice {
+  const reason = "it is no number";
+  if (typeof found === "number" || /^\s*[+-]?(nan|inf|infinity|ovf)\s*$/i.test(text)) {
+    const fix = "The device sent no valid reading. Check its sensor.";
+    return lost("not_finite", "it is no finite number", fix);
+  }
+  if (typeof found === "string" && numberOf(found.replace(",", ".")) !== null) {
+    return lost("decimal_comma", reason, "Let the column read a decimal comma.", "decimal: comma");
+  }
+  const inner = typeof found === "object" &&
+    search(found, (_, value) => typeof value === "number", path);
+  if (inner) return lost("nested", reason, "Name one number inside the value.", from(inner));
+  return lost("not_a_number", reason, "Store the value as text.", "type: TEXT");
+}
+
+/** Returns the advice for a value that a TIMESTAMP column cannot hold. */
+export function adviceForTime(text: string, { source }: Column, receivedMs: number): Advice {
+  if (timeOfText(text, { ...source, timeZone: "UTC" }) !== null) {
+    const fix = `Give the column a time zone. ${OWN_ZONE}`;
+    return lost("no_zone", "it is a time without a zone", fix, "time_zone: UTC");
+  }
+  const setting = timeSetting(text, receivedMs);
+  if (setting !== undefined) return lost("time_format", "it is no time", fixFor(setting), setting);
+  if (numberOf(text) === null) {
+    const fix = "Give the column a format, or store the value as text.";
+    return lost("not_a_time", "it is no time", fix, "type: TEXT");
+  }
+  const fix = "The device's clock may be unset. If the number is an uptime, store it as a number.";
+  return lost("not_an_epoch", "it is a number that gives no plausible year", fix, "type: REAL");
+}
+
+/** Returns the advice for a stored time that lies years from the receipt of its message. */
+export function adviceForFarTime(text: string, receivedMs: number): Advice {
+  const reason = "the time is stored, but lies years from its receipt";
+  const setting = timeSetting(text, receivedMs);
+  if (setting !== undefined) {
+    return { kind: "far_time_format", lost: false, reason, fix: fixFor(setting), setting };
+  }
+  const fix = "Check the device's clock. If the value is an uptime, store it as a number.";
+  const asNumber = numberOf(text) === null ? null : "type: REAL";
+  return { kind: "far_time", lost: false, reason, fix, setting: asNumber };
+}
+
+function fixFor(setting: string): string {
+  return setting.startsWith("unit")
+    ? "Give the column a unit."
+    : `Give the column a format. ${OWN_ZONE}`;
+}
+
+/** Returns the unit or format that puts a time nearest to its receipt, if any comes near. */
+function timeSetting(text: string, receivedMs: number): string | undefined {
+  if (text.length > 64) return undefined;
+  const number = numberOf(text);
+  let best: string | undefined;
+  let least = FAR_MS;
+  const attempt = (ms: number | null, setting: string) => {
+    const distance = Math.abs((ms ?? Infinity) - receivedMs);
+    if (distance < least) [best, least] = [setting, distance];
+  };
+  if (number !== null) {
+    for (const unit of TIME_UNITS) attempt(timeOfNumber(number, unit), `unit: ${unit}`);
+  }
+  for (const format of FORMATS) {
+    attempt(timeOfText(text, { format, timeZone: "UTC" }), `format: "${format}", time_zone: UTC`);
+  }
+  return best;
+}
+
+/**
+ * Returns the advice for a payload that gives no column a value.
+ * @param paths the paths of the table's columns
+ * @param wrapped true if the payload is no JSON object
+ */
+export function adviceForPayload(
+  parsed: unknown,
+  paths: readonly DocumentPath[],
+  wrapped: boolean,
+): Advice {
+  const reason = "the payload gives no column a value";
+  const { payload } = (parsed ?? {}) as { payload?: unknown };
+  if (parsed === undefined) {
+    const fix = "The payload is no text. Name its format, which may be cbor or sparkplug.";
+    return lost("binary", reason, fix, "payload: cbor");
+  }
+  if (Array.isArray(payload) && payload.slice(0, 2).some(isSenml)) {
+    return lost("senml", reason, "Let the route read SenML.", "payload: senml");
+  }
+  const keys = paths.map((path) => path.at(-1));
+  const near = search(parsed, (key, value) => keys.includes(key) && value !== null, []);
+  const item = near ? near.findIndex((step) => typeof step === "number") : -1;
+  if (near && item > 0) {
+    const setting = `each: ${pathText(near.slice(0, item))}`;
+    return lost("array", reason, "Let the route store one row for each item.", setting);
+  }
+  if (near) {
+    const fix = `The payload has the key ${near.at(-1)} in another place. Change that column.`;
+    return { kind: "other_path", lost: wrapped, reason, fix, setting: from(near) };
+  }
+  if (!wrapped) {
+    const fix = "Compare the names of the columns with the keys of the payload.";
+    return { kind: "no_value", lost: false, reason, fix, setting: null };
+  }
+  if (typeof payload === "string" && /^[^\s{[]\S* [^\s=]+=\S/.test(payload.slice(0, 4096))) {
+    return lost("influx", reason, "Let the route read line protocol.", "payload: influx");
+  }
+  if (typeof payload === "string" && /^\s*[{[]/.test(payload)) {
+    return lost("invalid_json", "the payload is no valid JSON", "Let the device send valid JSON.");
+  }
+  const setting = `columns: {payload: ${typeof payload === "number" ? "REAL" : "TEXT"}}`;
+  return lost("not_an_object", reason, "Add a column for the whole payload.", setting);
+}
+
+function isSenml(item: unknown): boolean {
+  return typeof item === "object" && item !== null && ("bn" in item || "n" in item);
+}
+
+/** The number of values that the search for a better path examines in one payload. */
+const MOST_SEARCHED = 200;
+
+/** Returns the path of the shallowest value that `matches`, beginning with the path `start`. */
+function search(
+  root: unknown,
+  matches: (key: string | number, value: unknown) => boolean,
+  start: DocumentPath,
+): DocumentPath | undefined {
+  const open: [unknown, DocumentPath][] = [[root, start]];
+  for (const [value, path] of open) {
+    if (typeof value !== "object" || value === null) continue;
+    for (const [key, inner] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
+      if (matches(key, inner)) return [...path, key];
+      if (open.length >= MOST_SEARCHED) break;
+      open.push([inner, [...path, key]]);
+    }
+  }
+}
+
+function from(path: DocumentPath): string {
+  return `from: ${pathText(path)}`;
+}
+
+/** Writes a path as a YAML value. */
+function pathText(path: DocumentPath): string {
+  const text = path.map((step) => {
+    if (typeof step === "number") return `[${step}]`;
+    return /^\w+$/.test(step) ? `.${step}` : `["${step.slice(0, 100)}"]`;
+  }).join("").replace(/^\./, "");
+  return /^[\w.]+$/.test(text) ? text : `'${text.replaceAll("'", "''")}'`;
+}

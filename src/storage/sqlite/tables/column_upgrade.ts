@@ -1,0 +1,76 @@
+/**
+ * Replaces the expressions of existing columns without dropping the columns. A column keeps its
+ * position, and the views and triggers of users keep working. A virtual column takes no space in a
+ * row, so only the stored CREATE statement and the indexes change.
+ */
+import type { DatabaseSync } from "node:sqlite";
+import { quoted } from "../../../config/ingest_names.ts";
+import {
+  beginsWith,
+  type Column,
+  columnsOf,
+  indexesOf,
+  type IngestTable,
+} from "../../../config/ingest_table.ts";
+import { rewriteTables } from "./appended_columns.ts";
+import { definitionOf, storedDefinition } from "./column_sql.ts";
+import { dropScaffolds } from "./index_building.ts";
+import { indexOn } from "./index_list.ts";
+import { releasedDefinition } from "./released_columns.ts";
+
+/**
+ * Upgrades the columns that an earlier release created, and the TIMESTAMP columns whose settings or
+ * time zone rules have changed. The caller manages the transaction.
+ */
+export function upgradeColumns(database: DatabaseSync, tables: readonly IngestTable[]): void {
+  const stored = database.prepare(
+    "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE",
+  );
+  const upgrades = tables.flatMap((table) => {
+    let sql = stored.get(table.name)?.sql as string | undefined ?? "";
+    const changed: string[] = [];
+    for (const column of columnsOf(table)) {
+      const [old, wanted] = [storedDefinition(column.name, sql), definitionOf(column)];
+      if (old === undefined || old === wanted || !isUpgrade(column, old)) continue;
+      sql = sql.replace(old, () => wanted);
+      changed.push(column.name);
+    }
+    return changed.length === 0 ? [] : [{ table, sql, changed }];
+  });
+  const kept = upgrades.flatMap(({ table, changed }) => dropIndexes(database, table, changed));
+  rewriteTables(database, upgrades.map(({ table, sql }) => ({ table: table.name, sql })));
+  for (const index of kept) database.prepare(`REINDEX ${quoted(index)}`).run();
+}
+
+function isUpgrade(column: Column, old: string): boolean {
+  return old === releasedDefinition(column) ||
+    column.type === "TIMESTAMP" && old.startsWith(`${quoted(column.name)} INTEGER `);
+}
+
+/**
+ * Drops the broker's indexes on the `changed` columns, which the broker later builds like new
+ * indexes. Returns the names of the indexes that must be rebuilt at once. These are the indexes of
+ * users, and the index without which `unique` would let duplicates in.
+ */
+function dropIndexes(
+  database: DatabaseSync,
+  table: IngestTable,
+  changed: readonly string[],
+): string[] {
+  const configured = indexesOf(table);
+  const outdated = configured.filter(({ columns }) => columns.some((c) => changed.includes(c)));
+  dropScaffolds(database, (index) => !outdated.some(({ name }) => name === index));
+  const stored = database.prepare(
+    "SELECT name, sql FROM sqlite_schema " +
+      "WHERE type = 'index' AND tbl_name = ? COLLATE NOCASE AND sql IS NOT NULL",
+  ).all(table.name) as { name: string; sql: string }[];
+  const kept: string[] = [];
+  for (const { name, sql } of stored) {
+    const own = configured.find((index) => sql === `CREATE INDEX ${indexOn(table.name, index)}`);
+    const isBuiltIn = /\((_topic,)?_received_at\)$/.test(sql);
+    if (own === undefined ? isBuiltIn : !outdated.includes(own)) continue;
+    if (own === undefined || table.unique && beginsWith(own.columns, table.unique)) kept.push(name);
+    else database.prepare(`DROP INDEX ${quoted(name)}`).run();
+  }
+  return kept;
+}

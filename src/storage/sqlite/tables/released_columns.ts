@@ -1,0 +1,50 @@
+/**
+ * Builds the SQL that earlier releases wrote for the columns of an ingest table. The broker
+ * recognizes a column that needs an upgrade by this text, so the text must never change.
+ */
+import type { Column, DocumentPath } from "../../../config/ingest_table.ts";
+import { generated, pathText, whenNumber, withEscapes } from "./column_sql.ts";
+
+/** Each entry has the upper limit of a unit of time, and its multiplier and divisor. */
+const EPOCH_UNITS = [[1e11, 1000, 1], [1e14, 1, 1], [1e17, 1, 1e3], [9e18, 1, 1e6]] as const;
+
+/**
+ * Returns the definition that an earlier release gave a column. Returns undefined for a column
+ * from a topic level, because its definition has not changed.
+ * @param checked false for the oldest definition, which did not check the type of a value
+ */
+export function releasedDefinition(column: Column, checked = true): string | undefined {
+  const { type, source } = column;
+  if ("level" in source) return undefined;
+  const value = extraction(source.path);
+  if (!checked || type === "TEXT") return generated(column, value);
+  const texts = source.decimalComma ? [value, `replace(${value},',','.')`] : [value];
+  const clauses = type === "TIMESTAMP"
+    ? [whenNumber(value, epoch(value)), whenMoment(value)]
+    : texts.map((text) => whenNumber(text, text));
+  return generated(column, `CASE ${clauses.join(" ")} END`);
+}
+
+function extraction(path: DocumentPath): string {
+  const plain = pathText(path);
+  const [first, second] = [plain, withEscapes(plain)].map((text) => `json_extract(doc,'$${text}')`);
+  return first === second ? first : `coalesce(${first},${second})`;
+}
+
+function epoch(value: string): string {
+  const units = EPOCH_UNITS.map(([below, times, divisor]) =>
+    `WHEN ${value}+0 < ${below} THEN CAST(${value}*${times}.0/${divisor}+0.5 AS INTEGER)`
+  );
+  return `CASE WHEN ${value}+0 <= 1 THEN NULL ${units.join(" ")} END`;
+}
+
+function whenMoment(value: string): string {
+  const text = `upper(${value})`;
+  const form = "0000-00-00[T ]00:00:00*".replaceAll("0", "[0-9]");
+  const clock = `substr(${text},1,19)`;
+  const zone = `ltrim(substr(${text},20),'.0123456789')`;
+  const exists = `datetime(${clock},'+0 days') = replace(${clock},'T',' ')`;
+  const ms = `CAST(CAST('0'||substr(${text},20,4) AS REAL)*1000+0.5 AS INTEGER)`;
+  return `WHEN ${text} GLOB '${form}' THEN CASE WHEN ${zone} GLOB '[Z+-]*' AND ${exists} ` +
+    `AND julianday(${text}) THEN strftime('%s',${clock}||${zone})*1000+${ms} END`;
+}

@@ -1,0 +1,49 @@
+/**
+ * Repairs payloads that are almost JSON, so that one bad value does not cost the other values.
+ * Firmware often prints `nan`, sends the NUL that ends a C string, or writes `°` in Latin-1.
+ */
+import { Buffer } from "node:buffer";
+import { endOfString } from "./spellings.ts";
+
+/** Matches the start of a string, or a word that C, Python or JavaScript prints for a float. */
+const STRING_OR_WORD = /"|[+-]?\b(?:nan(?:\(ind\))?|inf(?:inity)?|ovf)(?!\w)/gi;
+
+/** Matches one valid UTF-8 sequence of several bytes, in a text that has one character per byte. */
+const UTF8_SEQUENCE = new RegExp(
+  [
+    "[\xc2-\xdf][\x80-\xbf]",
+    "(?:\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|[\xe1-\xec\xee\xef][\x80-\xbf])[\x80-\xbf]",
+    "(?:\xf0[\x90-\xbf]|[\xf1-\xf3][\x80-\xbf]|\xf4[\x80-\x8f])[\x80-\xbf]{2}",
+  ].join("|"),
+  "g",
+);
+
+/** Decodes UTF-8, and reads each byte that is not valid UTF-8 as a Latin-1 character. */
+export function withLatin1(payload: Uint8Array): string {
+  return Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString("latin1")
+    .replace(UTF8_SEQUENCE, (bytes) => Buffer.from(bytes, "latin1").toString());
+}
+
+/**
+ * Removes trailing NUL characters, turns words such as `NaN` into strings, and escapes control
+ * characters in strings. The result may still be invalid JSON.
+ */
+export function repairedJson(text: string): string {
+  let end = text.length;
+  while (text[end - 1] <= " ") end--;
+  let json = "";
+  let copied = 0;
+  STRING_OR_WORD.lastIndex = 0;
+  for (let match; (match = STRING_OR_WORD.exec(text)) !== null;) {
+    json += text.slice(copied, match.index);
+    if (match[0] === '"') {
+      copied = STRING_OR_WORD.lastIndex = endOfString(text, match.index);
+      json += text.slice(match.index, copied)
+        .replace(/\p{Cc}/gu, (control) => JSON.stringify(control).slice(1, -1));
+    } else {
+      copied = STRING_OR_WORD.lastIndex;
+      json += `"${match[0]}"`;
+    }
+  }
+  return json + text.slice(copied, end);
+}

@@ -1,0 +1,49 @@
+/**
+ * Lists the UTC offsets of a time zone for each year. SQLite knows no time zones, so the broker
+ * writes this list into the SQL of a column. The broker's own conversion reads the same list.
+ */
+
+export const FIRST_YEAR = 1970;
+export const LAST_YEAR = 2100;
+
+export interface ZoneYear {
+  /** The UTC offset on 1 January, in seconds. */
+  readonly offset: number;
+  /** The year's changes of the offset. `from` is the local time, in seconds since 1970. */
+  readonly changes: readonly { readonly from: number; readonly offset: number }[];
+}
+
+const known = new Map<string, readonly ZoneYear[]>();
+
+/**
+ * Returns the offsets of each year from `FIRST_YEAR` to `LAST_YEAR`. A local time that daylight
+ * saving repeats or skips has the offset from before the change.
+ */
+export function zoneYears(zone: string): readonly ZoneYear[] {
+  const cached = known.get(zone);
+  if (cached !== undefined) return cached;
+  const first = new Temporal.ZonedDateTime(0n, zone);
+  const years: ZoneYear[] = [];
+  let offset = first.offsetNanoseconds / 1e9;
+  let next = first.getTimeZoneTransition("next");
+  for (let year = FIRST_YEAR; year <= LAST_YEAR; year++) {
+    const changes: { from: number; offset: number }[] = [];
+    years.push({ offset, changes });
+    for (; next !== null; next = next.getTimeZoneTransition("next")) {
+      const after = next.offsetNanoseconds / 1e9;
+      const from = next.epochMilliseconds / 1000 + Math.max(offset, after);
+      if (from * 1000 >= Date.UTC(year + 1, 0)) break;
+      if (after !== offset) changes.push({ from, offset: after });
+      offset = after;
+    }
+  }
+  known.set(zone, years);
+  return years;
+}
+
+/** Returns the UTC offset, in seconds, of the local time `local` (in seconds since 1970). */
+export function offsetOfLocal(zone: string, year: number, local: number): number {
+  const index = Math.min(Math.max(year, FIRST_YEAR), LAST_YEAR) - FIRST_YEAR;
+  const { offset, changes } = zoneYears(zone)[index];
+  return changes.findLast(({ from }) => local >= from)?.offset ?? offset;
+}
