@@ -175,7 +175,7 @@ class IngestedCopies implements Copies {
     try {
       return decode(payload, topic);
     } catch (error) {
-      this.tables[table].misfit("doc", topic, errorText(error));
+      this.tables[table].misfit("doc", topic, errorText(error), payload);
       return binaryDocument(payload);
     }
   }

@@ -10,7 +10,9 @@ const server = await serverOfFile(versions(CAMPAIGN).at(-1));
 Deno.test("N14 the payloads of real devices give the same columns, and break no view", async () => {
   await using opened = await openProvider(server, { ingest: SAMPLE_TABLES });
   await checkSamples(opened.provider);
-  const views = SAMPLE_TABLES.map(({ name }) => `SELECT (doc - '_received_at')::text FROM ${name}_doc`);
+  const views = SAMPLE_TABLES.map(({ name }) =>
+    `SELECT (doc - '_received_at')::text FROM ${name}_doc`
+  );
   const docs = await server.sql(opened.schema, views.join(" UNION ALL "));
   assert.deepEqual(JSON.parse(docs[SAMPLES.findIndex(([name]) => name === "an overflow")][0]), {
     _topic: "d",
