@@ -65,6 +65,7 @@ export class Ingest implements Copying {
   }
 
   #retentionOf(tables: IngestConfiguration["tables"]): IngestRetention {
+    this.queries.retentionPeriodsMs = tables.map((table) => table.retentionPeriodMs);
     const mayTrim = (table: number) => this.maintenance.mayTrim(table);
     return new IngestRetention(tables, this.store, this.context, mayTrim);
   }

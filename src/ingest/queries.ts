@@ -4,7 +4,7 @@
  * loop.
  */
 import { Buckets, EARLIEST, LATEST } from "../platform/buckets.ts";
-import type { Clock } from "../platform/clock.ts";
+import { type Clock, toMilliseconds } from "../platform/clock.ts";
 import type {
   Cell,
   IngestScan,
@@ -15,6 +15,8 @@ import type {
 } from "../storage/ingest.ts";
 import { BUCKET, figureColumns, type Figures, readFigures } from "../storage/tables/figures.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
+import { KeyReader } from "./document_keys.ts";
+import { notesOnRetention } from "./gaps.ts";
 import {
   type AnswerRow,
   type Figure,
@@ -30,16 +32,21 @@ import type { Kept } from "./tally.ts";
 /** How long a query may run. The time starts again whenever the query writes rows to a file. */
 const LONGEST_MS = 20_000;
 
+/** A reading that is dated further ahead than this comes from a wrong clock. */
+const FAR_AHEAD_MS = 24 * 3_600_000;
+
 type AggregateMemory = ResultMemory<(Kept | undefined)[], Aggregates>;
 
 export class TableQueries {
+  /** The retention period of each table, or undefined for a table that keeps all rows. */
+  retentionPeriodsMs: readonly (number | undefined)[] = [];
   readonly #held: HeldPoints = { points: 0 };
 
   /** @param folder the folder for temporary files, or undefined for the system's temporary folder */
   constructor(
     private readonly store: IngestStore,
     private readonly rollups: readonly (readonly KeptRollup[])[],
-    private readonly clock: Pick<Clock, "monotonic">,
+    private readonly clock: Pick<Clock, "monotonic" | "wall">,
     readonly folder: string | undefined,
   ) {}
 
@@ -52,10 +59,18 @@ export class TableQueries {
   async ask(query: TableQuery, progress: () => void): Promise<QueryResult> {
     const inquiry = new Inquiry(query, this.store, this.clock, this.#held, this.folder, progress);
     const { kind, every, table, zone } = query;
+    const now = toMilliseconds(this.clock.wall());
     try {
-      if (kind === "last") return await inquiry.last();
-      if (every === undefined) return await inquiry.readings();
-      return await inquiry.figures(new Buckets(every, zone), this.rollups[table]);
+      if (kind === "last") return await inquiry.last(now + FAR_AHEAD_MS);
+      const result = every === undefined
+        ? await inquiry.readings()
+        : await inquiry.figures(new Buckets(every, zone), this.rollups[table]);
+      const cutoff = Math.max(EARLIEST, now - (this.retentionPeriodsMs[table] ?? Infinity));
+      const { name } = this.store.tables[table];
+      return {
+        ...result,
+        notes: await notesOnRetention(this.store, name, inquiry.rowsFrom, cutoff),
+      };
     } catch (error) {
       inquiry.discard();
       throw error;
@@ -64,19 +79,26 @@ export class TableQueries {
 }
 
 class Inquiry {
+  /** The earliest time for which the result depends on the table's rows, and not on a rollup. */
+  rowsFrom: number;
   readonly #scan: IngestScan;
+  readonly #source: Pick<IngestStore, "scan">;
   #deadline: number;
   #memory: (Disposable & { makeRoom(): Promise<boolean> }) | undefined;
 
   constructor(
     private readonly query: TableQuery,
-    private readonly store: IngestStore,
+    store: IngestStore,
     private readonly clock: Pick<Clock, "monotonic">,
     private readonly held: HeldPoints,
     private readonly folder: string | undefined,
     private readonly progress: () => void,
   ) {
-    const { choice, table, time, from, to, by, values } = query;
+    const { choice, table, time, from, to, by, values, keys = [], every } = query;
+    this.rowsFrom = from ?? EARLIEST;
+    this.#source = keys.length === 0
+      ? store
+      : new KeyReader(store, table, keys, every === undefined ? [] : values);
     this.#scan = {
       ...choice,
       table: store.tables[table].name,
@@ -93,25 +115,38 @@ class Inquiry {
     this.#memory?.[Symbol.dispose]();
   }
 
-  async last(): Promise<QueryResult> {
-    const { by, values, skipsNull } = this.query;
+  /**
+   * Finds the newest values. A row that is dated at or after `horizon` counts only until a row with
+   * a plausible time arrives, unless the query has an end of its own.
+   */
+  async last(horizon: number): Promise<QueryResult> {
+    const { by, values, skipsNull, time, to } = this.query;
+    if (to !== undefined || time === "_received_at") horizon = Infinity;
     const scans = skipsNull ? values.map((value) => [value]) : [values];
     const memory = this.#collect<ScannedRow[], NewestRows>(NewestRows);
     for (const [index, some] of scans.entries()) {
       const scan = {
+        ...this.#scan,
         columns: [...by, ...some],
         newestBy: by,
         present: skipsNull ? some[0] : undefined,
       };
-      await this.#read(
-        { ...this.#scan, ...scan },
-        (row) => memory.collector.add(this.#groupOf(row), index, row),
-      );
+      let anyAhead = false;
+      const add = (row: ScannedRow) => {
+        const isAhead = row[1] >= horizon;
+        anyAhead ||= isAhead;
+        memory.collector.add(this.#groupOf(row), isAhead ? scans.length + index : index, row);
+      };
+      await this.#read(scan, add);
+      if (anyAhead) await this.#read({ ...scan, to: horizon }, add);
     }
-    return await resultOf(this.#scan.table, this.#scan.columns, memory, ([group, , , newest]) => {
-      const time = Math.max(...newest.flatMap((row) => row[1]));
-      const cells = scans.flatMap((_, index) => newest[index]?.slice(2 + by.length) ?? null);
-      return [time, ...group, ...cells];
+    return await resultOf(this.#scan.table, this.#scan.columns, memory, ([group, , , found]) => {
+      const newest = scans.map((_, index): ScannedRow | undefined => {
+        const [plausible, ahead] = [found[index], found[scans.length + index]];
+        return ahead && !(plausible?.[0] > ahead[0]) ? ahead : plausible;
+      });
+      const time = Math.max(...newest.flatMap((row) => row?.[1] ?? []));
+      return [time, ...group, ...newest.flatMap((row) => row?.slice(2 + by.length) ?? null)];
     });
   }
 
@@ -178,6 +213,7 @@ class Inquiry {
       }
     }
     const add = this.#adding(memory.collector, buckets);
+    this.rowsFrom = first < from ? first : to < end ? to : Infinity;
     if (first < from) await this.#read({ ...this.#scan, to: from }, add);
     if (to < end) await this.#read({ ...this.#scan, from: to }, add);
     const fresh = {
@@ -235,7 +271,7 @@ class Inquiry {
   }
 
   async *#pieces(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
-    for await (const rows of this.store.scan(scan)) {
+    for await (const rows of this.#source.scan(scan)) {
       if (this.clock.monotonic() > this.#deadline) {
         const { choice, by, time, values } = this.query;
         const index = [...new Set([...choice.among.keys(), ...by, time, ...values])].join(", ");

@@ -2,6 +2,7 @@
  * The types of a query and its result. Queries read ingest tables, the SQL tables that store
  * published messages.
  */
+import type { Column } from "../config/ingest_table.ts";
 import type { Zone } from "../platform/buckets.ts";
 import type { Cell, RowChoice } from "../storage/ingest.ts";
 
@@ -32,6 +33,8 @@ export interface TableQuery {
   readonly every: string | undefined;
   readonly zone: Zone;
   readonly figures: readonly Figure[];
+  /** The columns that the table does not have, and that are read from the keys of its documents. */
+  readonly keys?: readonly Column[];
 }
 
 /** The result of a query. It holds memory or a temporary file until it is disposed. */
@@ -50,6 +53,8 @@ export interface QueryResult extends Disposable {
   readonly batches: AsyncIterable<readonly AnswerRow[]>;
   /** True if the rows are read from a temporary file. The result then holds little memory. */
   readonly large: boolean;
+  /** Sentences that tell the client which data the result may lack. */
+  readonly notes?: readonly string[];
 }
 
 export type AnswerRow = readonly [time: number, ...cells: Cell[]];

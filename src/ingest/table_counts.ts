@@ -79,8 +79,10 @@ export class TableCounts {
    * entry `doc` counts whole payloads that could not be read.
    */
   readonly misfits = new Map<string, number>();
-  /** Maps each TIMESTAMP column to the receipt time of the newest row that has no time in it. */
+  /** Maps each time column to the receipt time of the newest row that has no time in it. */
   readonly lastWithoutTime = new Map<string, number>();
+  /** The time columns for which `lastWithoutTime` also covers rows from before the start. */
+  readonly examinedTimes = new Set<string>();
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
   readonly #columns: readonly (Column & { source: { path: DocumentPath } })[];
   readonly #paths: readonly DocumentPath[];
@@ -114,7 +116,7 @@ export class TableCounts {
     let empty = true;
     for (const column of this.#columns) {
       const found = row.found(column.source);
-      if (found === null && column.type === "TIMESTAMP") this.lastWithoutTime.set(column.name, at);
+      if (found === null && canBeTime(column)) this.lastWithoutTime.set(column.name, at);
       if (found === null) continue;
       empty = false;
       const advice = this.#check(row, column, found, at);
@@ -139,15 +141,13 @@ export class TableCounts {
       return limited && utf8Length(row.text(source)!) > this.longestIndexed ? LONG_TEXT : undefined;
     }
     const cell = row.cell(column) as number | null;
+    if (cell === null && canBeTime(column)) this.lastWithoutTime.set(name, at);
     if (type !== "TIMESTAMP") {
       if (cell === null) return adviceForNumber(found, row.text(source)!, source.path);
       const rounded = type === "INTEGER" && Math.abs(cell) >= 2 ** 63 && isLong(row.text(source)!);
       return rounded ? ROUNDED : undefined;
     }
-    if (cell === null) {
-      this.lastWithoutTime.set(name, at);
-      return adviceForTime(row.text(source)!, column, at);
-    }
+    if (cell === null) return adviceForTime(row.text(source)!, column, at);
     return Math.abs(cell - at) > FAR_MS ? adviceForFarTime(row.text(source)!, at) : undefined;
   }
 
@@ -189,6 +189,11 @@ export class TableCounts {
       try: advice.setting ?? undefined,
     });
   }
+}
+
+/** Returns true if a query may use the column as its time. */
+function canBeTime({ type }: Column): boolean {
+  return type === "TIMESTAMP" || type === "INTEGER";
 }
 
 function exampleOf(payload: Uint8Array): string {

@@ -150,7 +150,7 @@ Deno.test("N2 an index is of a column of the table, once", () => {
   const index = (text: string, says: RegExp) =>
     assertRefused(`- {filter: a, table: t, columns: {v: REAL, p.x: REAL}, index: [${text}]}`, says);
   index("w", /index "w" is no column of the table; write v or p\.x, or add the column/);
-  index("p_x", /index "p_x" is no column of the table/);
+  index("p_x, p.x", /index "p\.x" names a column twice/);
   index("v, v", /index "v" names a column twice; write it once/);
   assertRefused(
     "- {filter: a, table: t, index: [v]}",

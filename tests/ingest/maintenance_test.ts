@@ -86,7 +86,7 @@ Deno.test("N11, N16 the broker serves while it builds an index, goes on after a 
   plant.configure({ ingest: readings("index: [device, [device, ts, value], value]") });
   await broker.startAgain();
   await broker.line(/building an index.*index=readings__device__ts__value percent=\d+/);
-  await plant.publish([["plant/a/new", { ts: 5, value: 1 }]]);
+  await plant.publish([["plant/a/new", { ts: 1_767_225_605, value: 1 }]]);
   assert.equal((await plant.request("ingest/readings?value=1&limit=1")).status, 200);
   await broker.kill();
   await broker.startAgain();
@@ -192,7 +192,7 @@ Deno.test("N22 publishes wait out another program's write lock, and questions ar
   using client = await WireClient.connected(plant.broker.port, { keepAlive: 0 });
   using other = openDatabase(plant.broker.database);
   other.exec("BEGIN IMMEDIATE");
-  await client.publish({ topic: "plant/a/d", payload: '{"ts":5}', qos: 1, packetId: 1 });
+  await client.publish({ topic: "plant/a/d", payload: '{"ts":1767225605}', qos: 1, packetId: 1 });
   await plant.broker.line(/another program holds the write lock/);
   assert.deepEqual((await plant.ask("last")).rows, []);
   other.exec("COMMIT");

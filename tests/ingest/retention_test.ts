@@ -14,7 +14,7 @@ Deno.test("N19 retention keeps the rows that a failing rollup has not counted, a
   plant.sql(
     "CREATE TRIGGER broken BEFORE INSERT ON first_hours BEGIN SELECT raise(ABORT, 'no'); END",
   );
-  await plant.publish([["plant/a/d", { ts: 5, value: 1 }]]);
+  await plant.publish([["plant/a/d", { ts: 1_767_225_605, value: 1 }]]);
   await swept("witness");
   assert.deepEqual(["readings", "second_hours"].map(count), [1, 1]);
   plant.sql("DROP TRIGGER broken");

@@ -11,6 +11,7 @@ import { findings, LEAST, load } from "../config/support.ts";
 import { STORES } from "../storage/conformance/subject.ts";
 import { testProvider } from "../storage/sqlite/support/provider.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
+import { assertAnswers } from "./answers.ts";
 import { checkSamples, SAMPLE_TABLES, tablesOf } from "./devices.ts";
 import { EVERY_KIND, jsonValue } from "./odd_values.ts";
 
@@ -26,7 +27,7 @@ Deno.test("N14 the payloads of real devices give the right columns or a named mi
   }
 });
 
-Deno.test("N14 SQLite and the broker compute the same cells from any value", () => {
+Deno.test("N14 SQLite and the broker compute the same cells from any value", async () => {
   const [table] = tablesOf([EVERY_KIND]);
   using database = new DatabaseSync(":memory:");
   createIngestTables(database, [table]);
@@ -43,7 +44,7 @@ Deno.test("N14 SQLite and the broker compute the same cells from any value", () 
       assert.ok(row.cell(column) == (typeof cell === "bigint" ? Number(cell) : cell), column.name);
     }
   });
-  fc.assert(agree, { seed: 1, numRuns: 3000 });
+  await fc.assert(agree, { seed: 1, numRuns: 3000 });
 });
 
 Deno.test("N14 a time without an offset is read in the column's zone", () => {
@@ -59,14 +60,14 @@ Deno.test("N14 a time without an offset is read in the column's zone", () => {
   }
 });
 
-Deno.test("N14 a repaired payload is valid JSON and keeps its original text", () => {
+Deno.test("N14 a repaired payload is valid JSON and keeps its original text", async () => {
   const parts = ['{"a":', '"payload":', '"b":', "[", "]", "{", "}", ",", "NaN", "-inf", "1", '"'];
   const texts = fc.array(fc.constantFrom(...parts, "\0", "\\", "\n"), { maxLength: 8 });
   const keeps = fc.property(texts, (middle) => {
     const text = `{"z":nan,${middle.join("")}}`;
     assert.equal(JSON.parse(documentOf(new TextEncoder().encode(text)).doc).payload, text);
   });
-  fc.assert(keeps, { seed: 1, numRuns: 3000 });
+  await fc.assert(keeps, { seed: 1, numRuns: 3000 });
 });
 
 Deno.test("N2 the settings of a time column are checked", () => {
@@ -83,3 +84,6 @@ Deno.test("N2 the settings of a time column are checked", () => {
     ] as const
   ) assert.match(said(keys).join(), says);
 });
+
+Deno.test("N26 queries take keys and both spellings, and say what they lack", () =>
+  assertAnswers());

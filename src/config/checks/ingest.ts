@@ -304,7 +304,12 @@ function namesOf(table: IngestTable): string[] {
     ...tables,
     ...[...new Set(tables)].flatMap((name) => [topicIndex(name), timeIndex(name)]),
     documentView(table.name),
-    ...indexesOf({ ...table, index: [...new Set(table.index)] }).map(({ name }) => name),
+    ...indexesOf({
+      ...table,
+      index: [
+        ...new Set(table.index.map((keys) => typeof keys === "string" ? columnName(keys) : keys)),
+      ],
+    }).map(({ name }) => name),
   ];
 }
 

@@ -20,6 +20,7 @@ const LONGEST_KEYS = {
  * a view.
  */
 const LONGEST_NAME = 54;
+const MOST_COLUMNS = 1600;
 const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;
 
 export function checkPostgresql(
@@ -89,4 +90,11 @@ export function checkPostgresqlNames(
     ...tables.filter((name) => name.startsWith("pg_")),
     ...columns.filter((name) => SYSTEM_COLUMN.test(name)),
   ], "is a name of PostgreSQL's own; choose another");
+  const rollups = ingest.tables.flatMap(({ rollups = [] }) => rollups);
+  refuse(
+    rollups.filter(({ by, values }) => 2 + by.length + 9 * values.length > MOST_COLUMNS)
+      .map(({ name }) => name),
+    `needs more than the ${MOST_COLUMNS} columns that PostgreSQL allows, nine for each value; ` +
+      "divide its values between two rollups",
+  );
 }

@@ -19,6 +19,8 @@ export interface Presentation {
   readonly types: ReadonlyMap<string, ColumnType>;
   readonly zone: Zone;
   readonly csv: boolean;
+  /** Sentences that tell the client which data the answer may lack. */
+  readonly notes: readonly string[];
 }
 
 /**
@@ -38,12 +40,16 @@ export async function answerResponse(
   const body = answer.large
     ? { length: undefined, pieces, close }
     : await spool.store(presentation.table, pieces).finally(close);
-  return { status: 200, contentType, body };
+  // CSV has no place for notes, so they are also sent as headers.
+  const headers = presentation.notes.map((note) =>
+    ["Saguin-Note", note.replace(/[^ -~]/g, "?")] as const
+  );
+  return { status: 200, contentType, body, headers };
 }
 
 async function* textOf(
   answer: QueryResult,
-  { table, types, zone, csv }: Presentation,
+  { table, types, zone, csv, notes }: Presentation,
 ): AsyncGenerator<Uint8Array> {
   const columns = [answer.columns.includes("time") ? "_time" : "time", ...answer.columns];
   const isTime = columns.map((column, i) => i === 0 || types.get(column) === "TIMESTAMP");
@@ -52,9 +58,8 @@ async function* textOf(
     isTime[i] && typeof cell === "number" && cell >= EARLIEST && cell < LATEST
       ? zone.text(cell)
       : cell;
-  let text = csv
-    ? `${columns}\r\n`
-    : `${JSON.stringify({ table, source: answer.source }).slice(0, -1)},"rows":[`;
+  const head = { table, source: answer.source, ...notes.length > 0 && { notes } };
+  let text = csv ? `${columns.map(csvCell)}\r\n` : `${JSON.stringify(head).slice(0, -1)},"rows":[`;
   let returned = 0;
   for await (const rows of answer.batches) {
     for (const row of rows) {

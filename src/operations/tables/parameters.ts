@@ -2,6 +2,7 @@
  * Parses the query parameters of a request for an ingest table. Column names are checked against
  * the configuration, and values never become SQL text.
  */
+import { columnName } from "../../config/ingest_names.ts";
 import {
   columnsOf,
   type ColumnType,
@@ -31,7 +32,15 @@ const COMPARISONS: ReadonlyMap<string, IngestCondition["is"]> = new Map([
 ]);
 
 const OF_LAST = ["by", "values", "time", "from", "to", "time_zone", "format"];
-const OF_SERIES = [...OF_LAST, "every", "figures"];
+
+/** The parameters of each kind of request. Any other parameter is a condition on a column. */
+export const PARAMETERS_OF = {
+  rows: ["topic", "from", "to", "before", "limit"],
+  last: OF_LAST,
+  series: [...OF_LAST, "every", "figures"],
+};
+
+export const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
 
 const SPAN_MS: Readonly<Record<string, number>> = { s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 
@@ -50,7 +59,7 @@ export function readTableQuery(
   const types = typesOf(table);
   const ofType = (...wanted: ColumnType[]) =>
     [...types.keys()].filter((name) => wanted.includes(types.get(name)!));
-  const choice = readChoice(table, parameters, kind === "last" ? OF_LAST : OF_SERIES);
+  const choice = readChoice(table, parameters, PARAMETERS_OF[kind]);
   const every = single(parameters, "every", widthFault);
   if (every === undefined && parameters.has("figures")) {
     throw new BadParameter("figures are of buckets; write every=1h or the like");
@@ -151,7 +160,7 @@ function names<T extends string>(
 ): T[] | undefined {
   if (!parameters.has(name)) return undefined;
   const written = parameters.getAll(name).join().split(",").filter(Boolean).map((word) => {
-    const found = possible.find((each) => each === word) ??
+    const found = possible.find((each) => each === columnName(word)) ??
       possible.find((each) => each === `_${word}`);
     if (found !== undefined) return found;
     throw new BadParameter(
@@ -161,6 +170,13 @@ function names<T extends string>(
   return [...new Set(written)];
 }
 
+/** Splits a parameter's name, such as `pos.lat.gte`, into a column and a comparison. */
+export function splitComparison(name: string): [column: string, is: IngestCondition["is"]] {
+  const dot = name.lastIndexOf(".");
+  const is = dot < 0 ? undefined : COMPARISONS.get(name.slice(dot + 1));
+  return is === undefined ? [name, "="] : [name.slice(0, dot), is];
+}
+
 /** Parses one condition on a column, such as `value.gte=25` or `value=25`. */
 export function conditionOf(
   name: string,
@@ -168,18 +184,18 @@ export function conditionOf(
   types: ReadonlyMap<string, ColumnType>,
   known: readonly string[],
 ): IngestCondition {
-  const dot = name.indexOf(".");
-  const column = dot < 0 ? name : name.slice(0, dot);
+  const [key, is] = splitComparison(name);
+  const column = columnName(key);
   const type = types.get(column);
   if (type === undefined) {
+    const meant = columnName(name.replace(/\.[^.]*$/, ""));
+    if (types.has(meant)) {
+      throw new BadParameter(`${meant} is compared with .eq, .gte, .gt, .lte or .lt`);
+    }
     throw new BadParameter(
       `there is no such parameter; write ${known.join(", ")}, or one of the table's columns ` +
         `(${[...types.keys()].join(", ") || "none"}), with .gte, .gt, .lte or .lt behind it`,
     );
-  }
-  const is = COMPARISONS.get(dot < 0 ? "eq" : name.slice(dot + 1));
-  if (is === undefined) {
-    throw new BadParameter(`${column} is compared with .eq, .gte, .gt, .lte or .lt`);
   }
   if (type === "TEXT") return { column, is, value: text };
   return { column, is, value: (type === "TIMESTAMP" ? momentOf : numberOf)(column, text) };
@@ -190,7 +206,7 @@ export function conditionOf(
  * digits.
  */
 function numberOf(name: string, text: string): number | bigint {
-  if (!/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) {
+  if (!NUMBER.test(text)) {
     throw new BadParameter(`${name} is compared with a number`);
   }
   const value = Number(text);

@@ -6,6 +6,8 @@ import { unescape } from "node:querystring";
 import type { Broker } from "../../broker/broker.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
 import { typesOf } from "../../config/ingest_table.ts";
+import { KeyReader } from "../../ingest/document_keys.ts";
+import { notesOnTimes } from "../../ingest/gaps.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import { QueryLimitExceeded } from "../../ingest/query.ts";
 import { EVERY_ROW } from "../../ingest/removal.ts";
@@ -23,6 +25,7 @@ import {
 import { Spool } from "../http/spool.ts";
 import type { HttpRoute } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
+import { tableWithKeys } from "./keys.ts";
 import { BadParameter, readChoice, readFilter, readTableQuery, single } from "./parameters.ts";
 import { readQuery, rowsResponse } from "./rows.ts";
 import type { TopicsRoute } from "../topics/route.ts";
@@ -94,12 +97,12 @@ export class TableRoutes {
       });
     }
     const now = toMilliseconds(this.broker.context.clock.wall());
+    const { store } = ingest;
     if (kind === undefined) {
-      return rowsResponse(
-        name,
-        await ingest.store.query(readQuery(place, table, query, now)),
-        this.#spool,
-      );
+      const { table, keys, notes } = await tableWithKeys(store, place, "rows", query);
+      const source = keys.length === 0 ? store : new KeyReader(store, place, keys);
+      const rows = await source.query(readQuery(place, table, query, now));
+      return rowsResponse(name, rows, this.#spool, notes);
     }
     if (kind === "misfits") {
       const counts = ingest.tables[place];
@@ -112,19 +115,25 @@ export class TableRoutes {
     if (kind !== "last" && kind !== "series") {
       return textResponse(404, "a table is asked for last or series\n");
     }
-    const tableQuery = readTableQuery(kind, place, table, query, now);
+    const keyed = await tableWithKeys(store, place, kind, query);
+    const tableQuery = {
+      ...readTableQuery(kind, place, keyed.table, query, now),
+      keys: keyed.keys,
+    };
     const format = single(
       query,
       "format",
       (text) => /^(json|csv)$/.test(text) ? undefined : "is json or csv",
     );
+    const onTimes = await notesOnTimes(store, ingest.tables[place], tableQuery);
+    const answer = await ingest.queries.ask(tableQuery, () => request.progress());
     const presentation = {
       table: name,
       types: typesOf(table),
       zone: tableQuery.zone,
       csv: format === "csv",
+      notes: [...keyed.notes, ...onTimes, ...answer.notes ?? []],
     };
-    const answer = await ingest.queries.ask(tableQuery, () => request.progress());
     return await answerResponse(answer, presentation, this.#spool);
   }
 

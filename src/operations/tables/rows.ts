@@ -5,9 +5,7 @@
 import { columnName } from "../../config/ingest_names.ts";
 import { Zone } from "../../platform/buckets.ts";
 import type {
-  ColumnType,
   IngestAnswer,
-  IngestCondition,
   IngestedRow,
   IngestPlace,
   IngestQuery,
@@ -15,13 +13,20 @@ import type {
 } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../http/message.ts";
 import type { Spool } from "../http/spool.ts";
-import { BadParameter, boundOf, conditionOf, MOST_CONDITIONS, single } from "./parameters.ts";
+import {
+  BadParameter,
+  boundOf,
+  conditionOf,
+  MOST_CONDITIONS,
+  PARAMETERS_OF,
+  single,
+} from "./parameters.ts";
 
 const ROWS = 100;
 const MOST_ROWS = 1_000;
 const UTC = new Zone("UTC");
 
-const PARAMETERS = ["topic", "from", "to", "before", "limit"];
+const PARAMETERS = PARAMETERS_OF.rows;
 
 export function readQuery(
   table: number,
@@ -44,7 +49,6 @@ export function readQuery(
   if (conditions.length > MOST_CONDITIONS) {
     throw new BadParameter(`more than ${MOST_CONDITIONS} conditions on columns`);
   }
-  bound(conditions, types);
   return {
     table,
     topic,
@@ -54,19 +58,6 @@ export function readQuery(
     conditions,
     limit: Number(limit),
   };
-}
-
-/**
- * Keeps text values from matching a `>` or `>=` condition on a numeric column. SQLite allows text
- * in such a column, and sorts all text after all numbers. This function therefore adds the
- * condition `column < ''`, which only numbers satisfy.
- */
-function bound(conditions: IngestCondition[], types: ReadonlyMap<string, ColumnType>): void {
-  const open = new Set<string>();
-  for (const { column, is } of conditions) {
-    if (types.get(column) !== "TEXT" && (is === ">" || is === ">=")) open.add(column);
-  }
-  for (const column of open) conditions.push({ column, is: "<", value: "" });
 }
 
 function placeOf(text: string): IngestPlace {
@@ -83,11 +74,14 @@ export async function rowsResponse(
   table: string,
   { rows, next }: IngestAnswer,
   spool: Spool,
+  notes: readonly string[],
 ): Promise<HttpResponse> {
   const list = rows.map(rowOf).join(",");
   const where = next === undefined ? null : `${next.receivedAt}.${next.id}`;
   const text = `{"table":${JSON.stringify(table)},"rows":[${list}],"returned":${rows.length},` +
-    `"next":${JSON.stringify(where)}}`;
+    `"next":${JSON.stringify(where)}${
+      notes.length > 0 ? `,"notes":${JSON.stringify(notes)}` : ""
+    }}`;
   return {
     status: 200,
     contentType: "application/json",

@@ -26,6 +26,7 @@ import {
   createTable,
   ingestTablesIn,
 } from "../postgresql/tables/schema.ts";
+import { tableOfRollup } from "../postgresql/tables/wide_rollup.ts";
 import { isMadeHere } from "../sqlite/tables/column_sql.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { arraysOf, openCopy, openForWriting, openToInspect } from "../sqlite/workers/connection.ts";
@@ -164,14 +165,17 @@ class PostgresqlImport {
     for (
       const { name, definition, up_to, since } of rollups.filter(({ name }) => hasTable(file, name))
     ) {
+      const [table, rollup] = storedRollup(
+        name,
+        definition,
+        (column) => this.#columns(name).get(column)!,
+      );
       await server.run([
-        ...createRollup(
-          ...storedRollup(name, definition, (column) => this.#columns(name).get(column)!),
-        ),
+        ...createRollup(table, rollup),
         ["UPDATE saguin_rollups SET up_to = $2, since = $3 WHERE name = $1", name, up_to, since],
       ]);
       await this.#copy(name, JSON.parse(definition).by);
-      await this.#continueIds(name);
+      await this.#continueIds(name, tableOfRollup(rollup));
     }
     await server.run(COUNT);
     await rowsOf(server, "COMMIT");
@@ -199,12 +203,12 @@ class PostgresqlImport {
    * reused, because a rollup (a table of aggregates) remembers the highest id that it has
    * processed, even if that row was deleted.
    */
-  async #continueIds(table: string): Promise<void> {
+  async #continueIds(table: string, inPostgresql = table): Promise<void> {
     const [counted] = this.#all("SELECT seq FROM sqlite_sequence WHERE name = ?", table);
     const set = `SELECT setval(pg_get_serial_sequence($1, '_id'), greatest(max(_id), $2, 1)) FROM ${
       quoted(table)
     }`;
-    await rowsOf(this.server, set, quoted(table), counted?.seq);
+    await rowsOf(this.server, set, quoted(inPostgresql), counted?.seq);
   }
 
   /**

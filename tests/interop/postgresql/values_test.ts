@@ -1,9 +1,15 @@
 /** PostgreSQL stores the values of payloads as SQLite does. */
 import assert from "node:assert/strict";
+import { assertAnswers } from "../../ingest/answers.ts";
 import { checkSamples, SAMPLE_TABLES, SAMPLES } from "../../ingest/devices.ts";
+import { Plant } from "../../ingest/plant.ts";
+import { runToEnd } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
-import { serverOfFile, versions } from "./support/server.ts";
-import { openProvider } from "./support/subject.ts";
+import { until } from "../../support/wait.ts";
+import { fixture, routesOf, UPGRADED, UPGRADED_TIMES } from "../../upgrade/columns.ts";
+import { PASSWORD, serverOfFile, versions } from "./support/server.ts";
+import { restore } from "./support/stored.ts";
+import { findingsIn, openProvider } from "./support/subject.ts";
 
 const server = await serverOfFile(versions(CAMPAIGN).at(-1));
 
@@ -21,4 +27,67 @@ Deno.test("N14 the payloads of real devices give the same columns, and break no 
     c: "-1e-999999",
     d: "1e999999",
   });
+});
+
+const dropSchema = () => server.sql("public", "DROP SCHEMA IF EXISTS saguin CASCADE");
+
+Deno.test("N26 queries take keys and both spellings, and say what they lack", async () => {
+  await dropSchema();
+  await assertAnswers(server.url);
+});
+
+Deno.test("F6 N14 the columns and the view of the release get today's values", async () => {
+  await dropSchema();
+  await restore(server, fixture(21, "columns.sql"));
+  await using _plant = await Plant.start({ ingest: routesOf(21), url: server.url });
+  assert.deepEqual(
+    [...await server.sql("saguin", "SELECT name, v, ts FROM things ORDER BY _id")],
+    UPGRADED.map((row, i) => [...row, UPGRADED_TIMES[i]]),
+  );
+  assert.equal((await server.sql("saguin", "SELECT doc::text FROM things_doc, names")).length, 9);
+});
+
+Deno.test("Q1 a rollup that is too wide for one row is stored, queried and moved", async () => {
+  await dropSchema();
+  const names = Array.from({ length: 177 }, (_, i) => `r${i}`);
+  const columns = names.map((name) => `${name}: REAL`).join(", ");
+  await using plant = await Plant.start({
+    ingest: `routes: [{filter: m/+, table: readings, columns: {${columns}}, ` +
+      `rollups: [{table: wide, every: 9999y, by: [_topic], values: [${names.join(", ")}]}]}]`,
+    url: server.url,
+  });
+  const stored = async (schema = "saguin") =>
+    `${await server.sql(schema, "SELECT r0_count, r176_count, r176_max FROM wide")}`;
+  for (const count of [1, 2]) {
+    const values = names.map((name, i) => [name, i === 176 ? count : Math.sqrt(i + count)]);
+    await plant.publish([["m/a", Object.fromEntries(values)]]);
+    await until(
+      "the rollup",
+      async () => await stored() === `${count},${count},${count}`,
+      undefined,
+      100,
+    );
+  }
+  const { source, rows } = await plant.ask("series?every=9999y&values=r176");
+  assert.deepEqual([source, rows[0].r176_avg], ["wide", 1.5]);
+  assert.deepEqual(await findingsIn(server, "saguin"), []);
+  await plant.broker.stop();
+  const [file, url] = [`${server.folder}/wide.db`, server.url.replace(`:${PASSWORD}`, "")];
+  Deno.writeTextFileSync(`${server.folder}/password`, PASSWORD);
+  for (
+    const args of [
+      ["--postgresql-to-sqlite", url, file],
+      ["--sqlite-to-postgresql", file, url, "--schema", "moved"],
+    ]
+  ) {
+    const { code, stderr } = await runToEnd([
+      ...args,
+      "--password-file",
+      `${server.folder}/password`,
+    ]);
+    assert.equal(code, 0, stderr);
+  }
+  assert.equal(await stored("moved"), "2,2,2");
+  await server.sql("moved", "DELETE FROM wide WHERE _topic = 'm/a'");
+  assert.equal(await stored("moved"), "");
 });

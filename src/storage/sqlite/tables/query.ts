@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest_names.ts";
-import type { IngestedRow, IngestPlace } from "../../ingest.ts";
+import type { IngestCondition, IngestedRow, IngestPlace } from "../../ingest.ts";
 import type { IngestPiece, IngestRead } from "../../database/ingest_messages.ts";
 import { isInSchema } from "./index_list.ts";
 import { Where } from "./where.ts";
@@ -29,7 +29,8 @@ type DocumentRow = [
  * the next `read.scan` rows, newest first.
  */
 export function readIngested(database: DatabaseSync, read: IngestRead): IngestPiece {
-  const { table, conditions } = read;
+  const { table } = read;
+  const conditions = withoutTexts(read.conditions);
   for (const [columns, index] of read.indexes) {
     const own = [];
     for (const column of columns.split(",")) {
@@ -61,6 +62,18 @@ export function readIngested(database: DatabaseSync, read: IngestRead): IngestPi
     range.add("(_received_at > ? OR _id >= ?)", receivedAt, id);
   }
   return take(database, read, index, range.conditions(conditions), end);
+}
+
+/**
+ * Keeps text values from matching a `>` or `>=` comparison with a number. A numeric column of the
+ * oldest format may hold text, and SQLite sorts all text after all numbers. This function therefore
+ * adds the condition `column < ''`, which only numbers satisfy.
+ */
+function withoutTexts(conditions: readonly IngestCondition[]): IngestCondition[] {
+  const open = conditions.filter(({ is, value }) =>
+    is.startsWith(">") && typeof value !== "string"
+  );
+  return [...conditions, ...open.map(({ column }) => ({ column, is: "<", value: "" } as const))];
 }
 
 /**

@@ -1,0 +1,237 @@
+/**
+ * Lets queries use the keys of the stored documents, in a table that has no configured payload
+ * columns. The broker reads the documents itself, so all databases give the same answer.
+ */
+import { columnName, FIXED_COLUMNS } from "../config/ingest_names.ts";
+import {
+  type Column,
+  columnsOf,
+  type ColumnType,
+  type DocumentPath,
+  type IngestTable,
+} from "../config/ingest_table.ts";
+import {
+  type Cell,
+  type IngestAnswer,
+  type IngestCondition,
+  type IngestedRow,
+  type IngestQuery,
+  type IngestScan,
+  type IngestStore,
+  LONGEST_CELL,
+  type ScannedRow,
+} from "../storage/ingest.ts";
+import { numberOf, RowValues } from "../storage/tables/column_values.ts";
+import { matches } from "../topics/filter.ts";
+import { EVERY_ROW } from "./removal.ts";
+
+/** The search for keys reads this many of the newest rows, and the newest row of as many topics. */
+const SAMPLE_ROWS = 200;
+export const MOST_KEYS = 100;
+const LONGEST_KEY = 200;
+const ROWS_A_PAGE = 1_000;
+
+/** The time after which a search for rows returns the rows that it has found. */
+const LONGEST_SEARCH_MS = 2_000;
+const MOST_CHARACTERS = 4 * 1024 * 1024;
+
+/** These names have another meaning in a query. A key with such a name is called `doc.<key>`. */
+const RESERVED = new Set([...FIXED_COLUMNS, "time", "_time", "topic", "received_at", "message_id"]);
+
+export interface FoundKeys {
+  /** The keys as columns. A key has the type REAL if any examined document has a number there. */
+  readonly columns: ReadonlyMap<string, Column>;
+  /** False if the table has more topics or keys than the search examined. */
+  readonly complete: boolean;
+}
+
+export function hasNoPayloadColumns(table: IngestTable): boolean {
+  return columnsOf(table).every(({ source }) => "level" in source);
+}
+
+export function keyColumn(name: string, path: DocumentPath, type: ColumnType): Column {
+  return { name, type, source: { path, decimalComma: false } };
+}
+
+/**
+ * Finds the keys of a table's recent documents.
+ * @param filter the topic filter of the query
+ * @param ofEachTopic true to examine the newest row of each topic too
+ */
+export async function findKeys(
+  store: IngestStore,
+  table: number,
+  filter: string | undefined,
+  ofEachTopic: boolean,
+): Promise<FoundKeys> {
+  const levels = columnsOf(store.tables[table]).map(({ name }) => name);
+  const columns = new Map<string, Column>();
+  let complete = true;
+  const add = (value: unknown, path: string[]) => {
+    if (typeof value === "object" && value !== null && !Array.isArray(value)) {
+      for (const [key, inner] of Object.entries(value)) add(inner, [...path, key]);
+      return;
+    }
+    const plain = columnName(path.join("."));
+    const name = RESERVED.has(plain) || levels.includes(plain) ? `doc_${plain}` : plain;
+    const type = typeof value === "number" ? "REAL" : "TEXT";
+    if (name.length > LONGEST_KEY || !columns.has(name) && columns.size === MOST_KEYS) {
+      complete = false;
+    } else if (name !== "" && columns.get(name)?.type !== "REAL") {
+      columns.set(name, keyColumn(name, path, type));
+    }
+  };
+  const examine = async (topic: string | undefined, limit: number) => {
+    for (const row of (await store.query({ table, topic, conditions: [], limit })).rows) {
+      if (row.isJson && (!filter || matches(filter, row.topic))) add(JSON.parse(row.doc), []);
+    }
+  };
+  await examine(oneTopic(filter), SAMPLE_ROWS);
+  let topics = 0;
+  if (!ofEachTopic) return { columns, complete };
+  for await (const topic of topicsOf(store, { table: store.tables[table].name, filter })) {
+    if (++topics > SAMPLE_ROWS) return { columns, complete: false };
+    await examine(topic, 1);
+  }
+  return { columns, complete };
+}
+
+/** Reads the rows of one table, and computes the columns that the database does not have. */
+export class KeyReader {
+  readonly #columns: ReadonlyMap<string, Column>;
+
+  /**
+   * @param keys the columns that come from the keys of documents
+   * @param numeric the columns that are aggregated. A value in them that is no number is skipped.
+   */
+  constructor(
+    private readonly store: IngestStore,
+    private readonly table: number,
+    private readonly keys: readonly Column[],
+    private readonly numeric: readonly string[] = [],
+  ) {
+    const all = [...columnsOf(store.tables[table]), ...keys];
+    this.#columns = new Map(all.map((column) => [column.name, column]));
+  }
+
+  /** Returns one page of the rows that meet the query's conditions, newest first. */
+  async query(query: IngestQuery): Promise<IngestAnswer> {
+    const until = performance.now() + LONGEST_SEARCH_MS;
+    const rows: IngestedRow[] = [];
+    let characters = 0;
+    for await (const page of this.#pages(query, query.limit)) {
+      for (const row of page.rows) {
+        const values = valuesOf(row);
+        if (!query.conditions.every((each) => this.#meets(row, values, each))) continue;
+        characters += row.doc.length;
+        if (rows.length === query.limit || characters > MOST_CHARACTERS && rows.length > 0) {
+          const { receivedAt, id } = rows.at(-1)!;
+          return { rows, next: { receivedAt, id } };
+        }
+        rows.push(row);
+      }
+      if (performance.now() > until) return { rows, next: page.next };
+    }
+    return { rows, next: undefined };
+  }
+
+  /** Scans like a store. The time of the scan must be `_received_at` if the scan uses a key. */
+  async *scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
+    const { columns, among, conditions, newestBy, filter, from, to } = scan;
+    const used = [...columns, ...among.keys(), ...conditions.map(({ column }) => column)];
+    if (!this.keys.some(({ name }) => used.includes(name))) return yield* this.store.scan(scan);
+    if (`${newestBy}` !== "_topic") {
+      for await (
+        const { rows } of this.#pages({ topic: oneTopic(filter), from, to }, ROWS_A_PAGE)
+      ) {
+        yield this.#chosen(scan, rows);
+      }
+      return;
+    }
+    for await (const topic of topicsOf(this.store, { table: scan.table, filter, from, to })) {
+      for await (const { rows } of this.#pages({ topic, from, to }, 1)) {
+        const chosen = this.#chosen(scan, rows);
+        yield chosen;
+        if (chosen.length > 0) break;
+      }
+    }
+  }
+
+  /** Yields the rows of a range, newest first. The first page has `limit` rows, and pages grow. */
+  async *#pages(
+    range: Pick<IngestQuery, "topic" | "from" | "to" | "before">,
+    limit: number,
+  ): AsyncIterable<IngestAnswer> {
+    let { before } = range;
+    do {
+      const query = { ...range, table: this.table, conditions: [], before, limit };
+      const page = await this.store.query(query);
+      yield page;
+      before = page.next;
+      limit = Math.min(ROWS_A_PAGE, limit * 8);
+    } while (before !== undefined);
+  }
+
+  #chosen(scan: IngestScan, rows: readonly IngestedRow[]): ScannedRow[] {
+    const { filter, conditions, among, present, columns } = scan;
+    return rows.flatMap((row) => {
+      if (filter !== undefined && !matches(filter, row.topic)) return [];
+      const values = valuesOf(row);
+      const isChosen = conditions.every((each) => this.#meets(row, values, each)) &&
+        among.entries().every(([column, all]) =>
+          all.some((value) => this.#meets(row, values, { column, is: "=", value: value! }))
+        ) && (present === undefined || this.#cell(row, values, present) !== null);
+      if (!isChosen) return [];
+      return [[row.id, row.receivedAt, ...columns.map((name) => this.#cell(row, values, name))]];
+    });
+  }
+
+  /** Returns a number as a number, and any other value as text. */
+  #cell(row: IngestedRow, values: RowValues, name: string): Cell {
+    const source = this.#columns.get(name)?.source;
+    if (source === undefined) return builtIn(row, name);
+    const found = values.found(source);
+    if (this.numeric.includes(name)) return numberOf(found);
+    if (typeof found === "number" && Math.abs(found) <= Number.MAX_SAFE_INTEGER) return found;
+    return values.text(source)?.slice(0, LONGEST_CELL) ?? null;
+  }
+
+  #meets(row: IngestedRow, values: RowValues, { column, is, value }: IngestCondition): boolean {
+    const source = this.#columns.get(column)?.source;
+    const cell = source === undefined
+      ? builtIn(row, column)
+      : typeof value === "string"
+      ? values.text(source)
+      : numberOf(values.found(source));
+    if (cell === null) return false;
+    return cell < value ? is.startsWith("<") : cell > value ? is.startsWith(">") : is.endsWith("=");
+  }
+}
+
+function valuesOf({ topic, doc, isJson }: IngestedRow): RowValues {
+  return new RowValues(topic, isJson ? doc : "{}");
+}
+
+function builtIn(row: IngestedRow, name: string): Cell {
+  return name === "_topic" ? row.topic : name === "_received_at" ? row.receivedAt : row.messageId;
+}
+
+/** Returns the topic if the filter matches only one. */
+function oneTopic(filter: string | undefined): string | undefined {
+  return filter === undefined || /[+#]/.test(filter) ? undefined : filter;
+}
+
+/**
+ * Yields each topic that has rows in a range. The scan ends before the first topic is yielded, so
+ * the caller's own queries do not wait for the scan's database connection.
+ */
+async function* topicsOf(
+  store: IngestStore,
+  range: Pick<IngestScan, "table" | "filter" | "from" | "to">,
+): AsyncIterable<string> {
+  const columns = ["_topic"];
+  const topics = new Set<string>();
+  const scan = { ...EVERY_ROW, ...range, time: "_received_at", columns, newestBy: columns };
+  for await (const rows of store.scan(scan)) for (const row of rows) topics.add(row[2] as string);
+  yield* topics;
+}

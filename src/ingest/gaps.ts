@@ -1,0 +1,79 @@
+/** Finds out whether the answer to a query lacks rows, and says so in sentences for the client. */
+import type { IngestStore, ScannedRow } from "../storage/ingest.ts";
+import type { TableQuery } from "./query.ts";
+import { EVERY_ROW } from "./removal.ts";
+import type { TableCounts } from "./table_counts.ts";
+
+/** The number of newest rows in which the broker looks for rows without a time, after a start. */
+const EXAMINED_ROWS = 10_000;
+
+/** A time below this number of milliseconds lies before 1974, and was probably meant as seconds. */
+const PROBABLY_SECONDS = 1e11;
+
+/** Returns the notes about rows that a query leaves out because of their time. */
+export async function notesOnTimes(
+  store: IngestStore,
+  counts: TableCounts | undefined,
+  { table, time, from, to }: TableQuery,
+): Promise<string[]> {
+  const notes: string[] = [];
+  if ([from, to].some((ms) => ms !== undefined && ms >= 1e9 && ms < PROBABLY_SECONDS)) {
+    notes.push("The range begins or ends before 1974. A number in from or to means milliseconds.");
+  }
+  if (time === "_received_at" || counts === undefined) return notes;
+  const { lastWithoutTime, examinedTimes } = counts;
+  if (!examinedTimes.has(time)) {
+    const stored = await newestWithoutTime(store, table, time);
+    lastWithoutTime.set(time, Math.max(stored, lastWithoutTime.get(time) ?? -Infinity));
+    examinedTimes.add(time);
+  }
+  if (lastWithoutTime.get(time)! > (from ?? -Infinity)) {
+    notes.push(
+      `The table has rows without a time in the column ${time}, and this answer leaves them out. ` +
+        "Write time=received_at to include them.",
+    );
+  }
+  return notes;
+}
+
+/** Returns the receipt time of the newest row in which `column` is NULL, or -Infinity. */
+async function newestWithoutTime(
+  store: IngestStore,
+  table: number,
+  column: string,
+): Promise<number> {
+  const [newest] = (await store.query({ table, conditions: [], limit: 1 })).rows;
+  let at = -Infinity;
+  const scan = store.scan({
+    ...EVERY_ROW,
+    table: store.tables[table].name,
+    time: "_id",
+    from: (newest?.id ?? 0) - EXAMINED_ROWS,
+    among: new Map([[column, [null]]]),
+    columns: ["_received_at"],
+  });
+  for await (const rows of scan) for (const row of rows) at = Math.max(at, row[2] as number);
+  return at;
+}
+
+/**
+ * Returns a note if retention may have deleted rows that a query needs.
+ * @param from the earliest time for which the query read the table's own rows
+ * @param cutoff the time before which retention deletes rows
+ */
+export async function notesOnRetention(
+  store: IngestStore,
+  table: string,
+  from: number,
+  cutoff: number,
+): Promise<string[]> {
+  if (from >= cutoff) return [];
+  // Retention deletes the oldest rows first, so nothing is missing while the first row exists.
+  const scan = store.scan({ ...EVERY_ROW, table, time: "_id", from: 1, to: 2, columns: [] });
+  const first: readonly ScannedRow[] = (await Array.fromAsync(scan)).flat();
+  if (first.length > 0) return [];
+  return [
+    `Retention deletes the rows that were received before ${new Date(cutoff).toISOString()}. ` +
+    "No rollup replaces all of these rows for this query, so the answer may lack older data.",
+  ];
+}

@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { DatabaseSync } from "node:sqlite";
+import * as fc from "fast-check";
+import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
+import { tablesOf } from "../ingest/devices.ts";
+import { EVERY_KIND, jsonValue } from "../ingest/odd_values.ts";
+import { temporaryPlace } from "../support/broker_process.ts";
+
+Deno.test("N14 the system's sqlite3 computes the same index entries as the broker", async () => {
+  const { directory, database: path } = temporaryPlace();
+  const [table] = tablesOf([EVERY_KIND]);
+  using database = new DatabaseSync(path);
+  createIngestTables(database, [{ ...table, index: [...table.columns.keys()] }]);
+  const insert = database.prepare("INSERT INTO t0 (_topic, _received_at, doc) VALUES ('d', 0, ?)");
+  database.exec("BEGIN");
+  const stores = fc.property(jsonValue, (value) => void insert.run(`{"x":${value}}`));
+  await fc.assert(stores, { seed: 1, numRuns: 2000 });
+  database.exec("COMMIT");
+  const said = execFileSync("sqlite3", [path, "PRAGMA integrity_check"], { encoding: "utf8" });
+  assert.equal(said, "ok\n");
+  Deno.removeSync(directory, { recursive: true });
+});
