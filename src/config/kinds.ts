@@ -113,7 +113,10 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
   },
   columns: {
     wanted: () => `a mapping of names to ${list(COLUMN_TYPES)}`,
-    takes: () => `mapping of names to ${list(COLUMN_TYPES)}, or to \`{type, from, decimal}\``,
+    takes: () =>
+      `mapping of names to ${
+        list(COLUMN_TYPES)
+      }, or to \`{type, from, decimal, time_zone, format, unit}\``,
     readItems: (_, node, refuse) => readColumns(node, refuse),
     yaml: (name, setting) => headed(`${name}:`, items(setting)),
     json: (setting) => Object.fromEntries(pairsOf(items(setting))),

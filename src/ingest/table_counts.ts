@@ -62,7 +62,7 @@ const LONG_TEXT: Advice = {
   kind: "long_text",
   lost: true,
   reason: "it is too long for an index of PostgreSQL",
-  fix: "Remove the column from index and from unique.",
+  fix: "Remove the column from index, from unique and from the by of rollups.",
   setting: null,
 };
 
@@ -99,7 +99,10 @@ export class TableCounts {
       "path" in source ? [{ ...column, source }] : []
     );
     this.#paths = this.#columns.map(({ source }) => source.path);
-    this.#indexed = new Set(indexesOf(table).flatMap(({ columns }) => columns));
+    this.#indexed = new Set([
+      ...indexesOf(table).flatMap(({ columns }) => columns),
+      ...(table.rollups ?? []).flatMap(({ by }) => by),
+    ]);
   }
 
   /** Counts a stored row, and checks each of its values. */

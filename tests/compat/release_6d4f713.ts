@@ -23,6 +23,11 @@ const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
     "",
   ]],
 }, {
+  file: "ingest/upkeep_test.ts",
+  reason: "a corrected wrong result",
+  detail: "The number 5 is a misfit of a TIMESTAMP column, and no longer a time in 1970.",
+  replace: [["ts: 5,", "ts: 1767225605,"], ['{"ts":5}', '{"ts":1767225605}']],
+}, {
   file: "bridge/pairs_test.ts",
   reason: "a corrected wrong result",
   detail: "An acknowledged message on an ordinary topic is lost in an outage only with keep: none.",

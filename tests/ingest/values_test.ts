@@ -7,7 +7,9 @@ import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { RowValues } from "../../src/storage/tables/column_values.ts";
 import { documentOf } from "../../src/storage/tables/document.ts";
 import { timeOfText } from "../../src/storage/tables/times.ts";
-import { findings, LEAST, load } from "../config/support.ts";
+import { matches } from "../../src/topics/filter.ts";
+import { accepted, findings, LEAST, load } from "../config/support.ts";
+import { examples } from "../manual/pages.ts";
 import { STORES } from "../storage/conformance/subject.ts";
 import { testProvider } from "../storage/sqlite/support/provider.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
@@ -87,3 +89,38 @@ Deno.test("N2 the settings of a time column are checked", () => {
 
 Deno.test("N26 queries take keys and both spellings, and say what they lack", () =>
   assertAnswers());
+
+Deno.test("N13 the recipes of the manual read the payloads of their devices", () => {
+  const at = Date.UTC(2026, 6, 1, 10);
+  for (
+    const [table, topic, payload, cells] of [
+      ["tasmota", "tele/d/SENSOR", {
+        Time: "2026-07-01T10:00:00",
+        ENERGY: { Power: 5, Total: 1.5 },
+      }, [at, 5, 1.5]],
+      ["zigbee", "zigbee2mqtt/d", { temperature: 21.5, contact: true }, [
+        21.5,
+        null,
+        null,
+        1,
+        null,
+      ]],
+      ["shelly", "d/events/rpc", { params: { "switch:0": { apower: 9, aenergy: { total: 2 } } } }, [
+        9,
+        2,
+      ]],
+      ["lorawan", "v3/app@ttn/devices/d/up", {
+        received_at: "2026-07-01T10:00:00.000000123Z",
+        uplink_message: { decoded_payload: { temperature: 4 }, rx_metadata: [{ rssi: -97 }] },
+      }, [at, 4, -97]],
+    ] as const
+  ) {
+    const recipe = examples("rfcs/manual/devices.md").find(({ text }) =>
+      text.includes(`table: ${table}`)
+    )!;
+    const { tables, routes } = accepted(load(LEAST + recipe.text)).ingest!;
+    assert.ok(matches(routes[0].filter, topic));
+    const row = new RowValues(topic, JSON.stringify(payload));
+    assert.deepEqual(columnsOf(tables[0]).map((column) => row.cell(column)), ["d", ...cells]);
+  }
+});
