@@ -69,26 +69,34 @@ export interface ScanPiece {
   readonly cursor: ScanCursor;
 }
 
-const knowsFilters = new WeakSet<DatabaseSync>();
+/**
+ * The prepared statements of each connection's running scans, by SQL text. They outlive one step,
+ * because preparing a statement with generated columns can take as long as the whole step.
+ */
+const prepared = new WeakMap<DatabaseSync, Map<string, StatementSync>>();
+const MOST_PREPARED = 32;
 
 export function readScan(
   database: DatabaseSync,
   scan: IngestScan,
   from: ScanCursor | undefined,
 ): ScanPiece {
-  if (!knowsFilters.has(database)) {
+  let statements = prepared.get(database);
+  if (statements === undefined) {
     database.function(
       "topic_matches",
       {},
       (filter, topic) => Number(matches(`${filter}`, `${topic}`)),
     );
-    knowsFilters.add(database);
+    prepared.set(database, statements = new Map());
   }
   if (scan.filter !== undefined && !/[+#]/.test(scan.filter) && !scan.among.has("_topic")) {
     scan = { ...scan, filter: undefined, among: new Map(scan.among).set("_topic", [scan.filter]) };
   }
   const cursor = from ?? firstCursor(database, scan);
-  return { rows: new Walk(database, scan, cursor).piece(), cursor };
+  const rows = new Walk(database, statements, scan, cursor).piece();
+  if (cursor.ended || statements.size > MOST_PREPARED) statements.clear();
+  return { rows, cursor };
 }
 
 function firstCursor(database: DatabaseSync, scan: IngestScan): ScanCursor {
@@ -113,7 +121,6 @@ function firstCursor(database: DatabaseSync, scan: IngestScan): ScanCursor {
 }
 
 class Walk {
-  readonly #statements = new Map<string, StatementSync>();
   readonly #source: string;
   readonly #along: string;
   readonly #chosen: Where;
@@ -121,6 +128,7 @@ class Walk {
 
   constructor(
     private readonly database: DatabaseSync,
+    private readonly statements: Map<string, StatementSync>,
     private readonly scan: IngestScan,
     private readonly cursor: ScanCursor,
   ) {
@@ -274,9 +282,9 @@ class Walk {
   }
 
   #get(sql: string, values: readonly SqlValue[]): Record<string, SqlValue> | undefined {
-    let statement = this.#statements.get(sql);
+    let statement = this.statements.get(sql);
     if (statement === undefined) {
-      this.#statements.set(sql, statement = this.database.prepare(sql));
+      this.statements.set(sql, statement = this.database.prepare(sql));
       statement.setReadBigInts(true);
     }
     return statement.get(...values) as Record<string, SqlValue> | undefined;
