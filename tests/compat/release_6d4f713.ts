@@ -28,6 +28,16 @@ const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
   detail: "The number 5 is a misfit of a TIMESTAMP column, and no longer a time in 1970.",
   replace: [["ts: 5,", "ts: 1767225605,"], ['{"ts":5}', '{"ts":1767225605}']],
 }, {
+  file: "ingest/retention_test.ts",
+  reason: "a corrected wrong result",
+  detail: "The number 5 is a misfit of a TIMESTAMP column, and no longer a time in 1970.",
+  replace: [["ts: 5,", "ts: 1767225605,"]],
+}, {
+  file: "ingest/columns_test.ts",
+  reason: "a corrected wrong result",
+  detail: "The numbers 100 and 101 are misfits of a TIMESTAMP column, and no longer times in 1970.",
+  replace: [["[100_000, 21.3,", "[null, 21.3,"], ["[101_000, ", "[null, "]],
+}, {
   file: "bridge/pairs_test.ts",
   reason: "a corrected wrong result",
   detail: "An acknowledged message on an ordinary topic is lost in an outage only with keep: none.",

@@ -149,7 +149,7 @@ Deno.test("N14, N15 binary, text, CBOR and Sparkplug B become documents, and mis
     (await plant.request("/metrics")).body.match(/^saguin_ingest_misfits.*/gm)!.sort(),
     [
       'saguin_ingest_misfits_total{table="t",column="a"} 1',
-      'saguin_ingest_misfits_total{table="t",column="doc"} 4',
+      'saguin_ingest_misfits_total{table="t",column="doc"} 2',
     ],
   );
   // The birth has a Float T with alias 1 and an Int32 n with alias 2; the data has only aliases and values.

@@ -42,7 +42,7 @@ export class Decoders {
         return (payload) => textDocument(utf8.decode(payload));
       }
       case "cbor":
-        return bounded((await import("./cbor.ts")).cborAsJson);
+        return bounded(asObject((await import("./cbor.ts")).cborAsJson));
       case "sparkplug": {
         const sparkplug = this.#sparkplug ??= new (await import("./sparkplug.ts")).Sparkplug();
         if (!this.#recalled.has(table)) await sparkplug.recall(this.store, table);
@@ -57,5 +57,13 @@ function bounded(decode: PayloadDecoder): PayloadDecoder {
   return (payload, topic) => {
     if (payload.length > LONGEST_READ_BYTES) throw new RangeError("it is larger than 1MiB");
     return decode(payload, topic);
+  };
+}
+
+/** Makes a decoder wrap its result as `{"payload": ...}` if the result is no JSON object. */
+function asObject(decode: PayloadDecoder): PayloadDecoder {
+  return (payload, topic) => {
+    const json = decode(payload, topic);
+    return json.startsWith("{") ? json : `{"payload":${json}}`;
   };
 }
