@@ -19,7 +19,7 @@ import { Healer } from "./heal/healer.ts";
 import { Inbox } from "./inbound/inbox.ts";
 import { Screening } from "./inbound/screening.ts";
 import { PeerSubscriptions } from "./inbound/subscriptions.ts";
-import { retainedText } from "./notes.ts";
+import { Note, retainedText } from "./notes.ts";
 import { Notification } from "./notification.ts";
 import type { BridgeLane } from "./outbound/lane.ts";
 import { BridgeOutbox } from "./outbound/outbox.ts";
@@ -121,6 +121,9 @@ export class Bridge implements ConnectionEvents {
     await this.broker.values.deletions.start();
     await this.subscriptions.load();
     await this.inbox.load();
+    await this.outbox.parking.budget.load(
+      new Note(this.home, this.deps.settings.name, "parked", "budget"),
+    );
     const history = await RuleHistory.load(this.deps, this.broker, this.home);
     for (const settings of this.deps.settings.rules) {
       if (settings.direction === "in") continue;
@@ -209,6 +212,7 @@ export class Bridge implements ConnectionEvents {
     await moment();
     this.#connection?.end({ reason: "the broker stops" });
     await this.healer.memory.save();
+    await this.outbox.parking.budget.save();
   }
 
   /** The MQTT version of the current connection, or undefined while the link is down. */
@@ -220,6 +224,7 @@ export class Bridge implements ConnectionEvents {
   #tick(): void {
     this.#notification.tick();
     this.healer.tick();
+    void this.outbox.parking.budget.save();
     for (const { sources } of this.rules) for (const source of sources) source.tick();
   }
 

@@ -233,6 +233,11 @@ export class Broker {
         for (const { unresolved } of broker.#deps.queueChannels) await unresolved.load();
       }
       await broker.values.deletions.resume();
+      // Only a broker that has had a bridge, or has served one, records deletions.
+      if (broker.values.deletions.store !== undefined) {
+        const stores = broker.#deps.appendChannels.map(({ store }) => store);
+        await broker.publisher.relays.restore(stores, context.log);
+      }
       await join(broker);
       await broker.#restore(configuration.session.willGraceMs);
       return broker;

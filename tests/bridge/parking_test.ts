@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import type { BridgeReport } from "../../src/bridge/report.ts";
 import { Plant } from "../operations/plant.ts";
+import { temporaryPlace } from "../support/broker_process.ts";
 import { seeded } from "../support/random.ts";
 import { until } from "../support/wait.ts";
-import { ScriptedPeer } from "./peers.ts";
+import { parkSkipAndRetry } from "./parking_scenario.ts";
+import { BadLink, ScriptedPeer } from "./peers.ts";
 import { CHANNELS, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
 
 const EVERYTHING = [rule("out", "#", { keep: "1MiB" })];
@@ -18,6 +20,10 @@ function accepting(peer: ScriptedPeer, judge: (line: string) => number | undefin
     return code;
   };
   return accepted;
+}
+
+function hasTenWaiting({ lag_records, in_flight }: BridgeReport): boolean {
+  return lag_records === 10 && in_flight > 0;
 }
 
 function on(topic: string, lines: Iterable<string>): string[] {
@@ -120,7 +126,7 @@ Deno.test("D18.8 under MQTT 3.1.1 one topic fills the window, and a skipped reco
   await site.said(/left a publish unanswered/);
   peer.onPublish = () => undefined;
   await publish(site, ...lines);
-  assert.equal((await site.bridge(({ lag_records }) => lag_records === 10)).in_flight, 1);
+  assert.equal((await site.bridge(hasTenWaiting)).in_flight, 1);
 });
 
 Deno.test("D18.4 another maker's broker gets Topic Aliases, both labels, and the time of expiry", async () => {
@@ -143,4 +149,45 @@ Deno.test("D18.4 another maker's broker gets Topic Aliases, both labels, and the
     ["", 1, "saguin-id", "saguin-via"],
     ["log/b", undefined, "saguin-id", "saguin-via", "saguin-expires"],
   ]);
+});
+
+Deno.test("D18.11 topics are parked, skipped and retried in a memory provider", async () => {
+  const snapshotDir = temporaryPlace().directory;
+  await parkSkipAndRetry({ provider: "memory", snapshotDir })
+    .finally(() => Deno.removeSync(snapshotDir, { recursive: true }));
+});
+
+Deno.test("D18.8 under MQTT 5 a skipped record starts its topic again, one record at a time", async () => {
+  using peer = new ScriptedPeer();
+  peer.open = false;
+  const lines = numbered(10, (n) => `log/a=${n}`);
+  let skips = 1;
+  const accepted = accepting(peer, (line) => line === lines[3] && skips-- > 0 ? undefined : 0);
+  await using site = await Site.start({
+    bridges: { up: to(peer, EVERYTHING, { inflight_per_topic: 20 }) },
+  });
+  await publish(site, ...lines);
+  peer.open = true;
+  await site.bridge(({ lag_records }) => lag_records === 0);
+  assert.deepEqual(accepted, [...lines.toSpliced(3, 1), ...lines.slice(3)]);
+  peer.onPublish = () => undefined;
+  await publish(site, ...lines);
+  assert.equal((await site.bridge(hasTenWaiting)).in_flight, 1);
+});
+
+Deno.test("D18.8 the log and the page name the line that speeds up a slow backlog", async () => {
+  using peer = new ScriptedPeer();
+  peer.connack = { properties: { receiveMaximum: 20 } };
+  using link = new BadLink(peer, 100);
+  const rules = [rule("out", "log/#")];
+  const written = to(link, rules, { client_id: "written", inflight_per_topic: 1 });
+  await using site = await Site.start({ bridges: { written, up: to(link, rules) } });
+  await publish(site, ...numbered(400, (n) => `log/a=${n}`));
+  await site.bridge(({ advice }) => advice);
+  assert.equal(await site.said(/backlog is slow.*bridge=up.*inflight_per_topic: 20/), 1);
+  assert.match(
+    await site.get("/v1/operations/overview/status"),
+    /Bridge up is slow.*inflight_per_topic: 20/,
+  );
+  assert.equal((await site.bridge(undefined, "written")).advice, null);
 });

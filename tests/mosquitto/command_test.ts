@@ -150,6 +150,7 @@ topic /devices/meter/+ in 1`,
     ["x-amzn-mqtt-ca", false, 20, "365d", undefined],
   );
   assert.deepEqual([up.notification_topic, meter.notification_topic], ["link", "none"]);
+  assert.deepEqual([up.send_existing_values, meter.send_existing_values], [true, true]);
 });
 
 Deno.test("R10 a file of mosquitto in the place of ours is answered with the command", async () => {

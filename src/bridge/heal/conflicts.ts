@@ -19,6 +19,13 @@ const MOST_TOPICS = 65_536;
 const AGREEING_MS = 2_000;
 const UUID_V7 = /^([0-9a-f]{8})-([0-9a-f]{4})-7/;
 
+interface LostChanges {
+  /** The topic on this broker. */
+  readonly topic: string;
+  /** The time of the newest change that has lost. */
+  readonly upTo: Nanoseconds;
+}
+
 /**
  * Settles the conflicts that arise when both brokers change one topic, or when the peer sends an
  * old value again. The newer value wins. If the peer gives no time, an unsent local change wins.
@@ -38,8 +45,13 @@ export class Conflicts {
   #connectedMs = 0;
   /** True while the peer sends the messages that waited for the bridge. */
   #settling = false;
-  /** For each topic, the time up to which the unsent local changes have lost against the peer. */
-  readonly #lostUpTo = new Map<string, Nanoseconds>();
+  /** For each topic at the peer, the unsent local changes that have lost against the peer. */
+  readonly #lost = new Map<string, LostChanges>();
+  /**
+   * True until the backlog from before the start is checked against the peer's deletions. The
+   * backlog may come from a backup.
+   */
+  #mayBeRestored = true;
   /** The hash of each value that the peer has sent since the connect, until the backlog ended. */
   readonly #heard = new Map<string, string>();
   /** The monotonic time at which a rule with `direction: both` last sent a value. */
@@ -72,7 +84,7 @@ export class Conflicts {
 
   /** Called when no local change waits to be sent. */
   delivered(): void {
-    this.#lostUpTo.clear();
+    this.#lost.clear();
   }
 
   /** Called for each message that the bridge sends. */
@@ -82,9 +94,9 @@ export class Conflicts {
     }
   }
 
-  /** True if a rule with `direction: both` has unsent changes. */
+  /** True if an unsent change may lose against a value of the peer. */
   get possible(): boolean {
-    return this.#bothRules.some(({ valueSources }) => valueSources.some(({ lag }) => lag > 0));
+    return this.#doubtfulRules.length > 0;
   }
 
   /** Returns true if the peer has sent this very value since the connect. */
@@ -95,28 +107,42 @@ export class Conflicts {
   /** Measures the peer's clock, and marks the unsent changes for which the peer has newer values. */
   async find(peer: PeerQuestions): Promise<void> {
     const { name, rules } = this.deps.settings;
-    if (rules.every(({ direction }) => direction === "out")) return;
+    const doubtful = this.#doubtfulRules;
+    if (doubtful.length === 0 && rules.every(({ direction }) => direction === "out")) {
+      this.#mayBeRestored = false;
+      return;
+    }
     const clocks = peer.ask({ ask: "look", topics: [] });
     // The caller reports a failure. Until the next connect, the clocks then count as equal.
     this.#clocks = Promise.allSettled([clocks]);
     await clocks;
-    const unsent: string[] = [];
-    for (const rule of this.possible ? this.#bothRules : []) {
+    /** The local topic and the rule of each unsent value, by its topic at the peer. */
+    const unsent = new Map<string, readonly [string, OutboundRule]>();
+    for (const rule of doubtful) {
       for await (const value of this.broker.values.scan(rule.filter, true)) {
-        if (unsent.length < MOST_TOPICS && this.#wasPending(value)) unsent.push(value.topic);
+        if (unsent.size >= MOST_TOPICS || !rule.carries(value.topic)) continue;
+        const remote = rule.remoteTopic(value.topic);
+        if (remote !== undefined && this.#wasPending(value)) {
+          unsent.set(remote, [value.topic, rule]);
+        }
       }
     }
-    for (const { topic, version } of await peer.look(unsent)) {
-      const mine = version && await this.broker.values.get(topic);
-      if (version === undefined || mine === undefined) continue;
+    for (const { topic: remote, version } of await peer.look(unsent.keys())) {
+      const [topic, rule] = unsent.get(remote) ?? [];
+      if (version === undefined || topic === undefined) continue;
+      // With `direction: out`, a value loses only against a deletion that a bridge has delivered.
+      if (rule?.settings.direction === "out" && !(version.bridged && version.hash === "")) continue;
+      const mine = await this.broker.values.get(topic);
+      if (mine === undefined) continue;
       // The peer has a later value of this very broker if this broker was restored from a backup.
       // A wrong clock gives the same picture, so the clocks must agree.
       if (version.bridged && Math.abs(peer.aheadMs) > AGREEING_MS) continue;
       const held = localVersion(name, mine, peer.aheadMs);
       if (!held.bridged && replaces(peerVersion(version, peer.aheadMs), held, true)) {
-        this.#lose(mine);
+        this.#lose(mine, remote);
       }
     }
+    this.#mayBeRestored = false;
   }
 
   /** Called when an inbound message arrives, before any later acknowledgement is handled. */
@@ -183,8 +209,12 @@ export class Conflicts {
     return true;
   }
 
-  get #bothRules(): OutboundRule[] {
-    return this.rules.filter(({ settings }) => settings.direction === "both");
+  /** The rules whose unsent changes must be compared with the peer's values before they are sent. */
+  get #doubtfulRules(): OutboundRule[] {
+    return this.rules.filter(({ settings, valueSources }) =>
+      (settings.direction === "both" || this.#mayBeRestored) &&
+      valueSources.some(({ lag }) => lag > 0)
+    );
   }
 
   /** Returns the source that sends the values of `topic`, if its rule has `direction: both`. */
@@ -198,14 +228,16 @@ export class Conflicts {
     return leavesValue(this.broker.values.kindOf(message.topic), message);
   }
 
-  #lose({ topic, timestamp }: Message): void {
-    if (this.#lostUpTo.size < MOST_TOPICS) this.#lostUpTo.set(topic, timestamp);
+  #lose({ topic, timestamp }: Message, remote = topic): void {
+    if (this.#lost.size < MOST_TOPICS) this.#lost.set(remote, { topic, upTo: timestamp });
   }
 
-  #hasLost(message: Message): boolean {
-    if (this.#lostUpTo.size === 0) return false;
-    const upTo = this.#lostUpTo.get(message.topic);
-    return upTo !== undefined && message.timestamp <= upTo && this.#isValue(message);
+  /** Returns true if `message`, which already has its topic at the peer, must not be sent. */
+  #hasLost({ topic, timestamp, retain }: Message): boolean {
+    if (this.#lost.size === 0) return false;
+    const lost = this.#lost.get(topic);
+    return lost !== undefined && timestamp <= lost.upTo &&
+      this.#isValue({ topic: lost.topic, retain });
   }
 }
 

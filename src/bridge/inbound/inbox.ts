@@ -1,5 +1,6 @@
 import type { ClientAccess } from "../../auth/acl/access.ts";
 import type { Broker } from "../../broker/broker.ts";
+import { newestRecords } from "../../storage/newest_records.ts";
 import type { PublishRequest } from "../../broker/publishing/pipeline.ts";
 import { arrivalOf } from "../../broker/publishing/relays.ts";
 import type { Refusal } from "../../broker/refusals/reason.ts";
@@ -117,12 +118,9 @@ export class Inbox {
   async load(): Promise<void> {
     const { routes, publisher } = this.broker;
     for (const { store } of new Set(this.#rules.flatMap(({ image }) => routes.touched(image)))) {
-      if (store.kind !== "append" || store.bytes() === 0) continue;
-      const fitting = (store.next() - store.floor()) * Math.min(1, RECALLED_BYTES / store.bytes());
-      const count = Math.min(RECALLED_RECORDS, Math.ceil(fitting));
-      const read = await store.readFrom(store.next() - count, count, 2 * RECALLED_BYTES);
-      if (!read.belowFloor) {
-        for (const { message } of read.records) publisher.relays.recall(message);
+      if (store.kind !== "append") continue;
+      for await (const message of newestRecords([store], RECALLED_RECORDS, RECALLED_BYTES)) {
+        publisher.relays.recall(message);
       }
     }
   }

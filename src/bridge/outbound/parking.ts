@@ -12,11 +12,11 @@
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { BridgeContext } from "../context.ts";
+import { DAY_MS, RetryBudget } from "./retry_budget.ts";
 
 /** The number of refusals of one record after which its topic is parked. */
 const PARKED_AFTER = 3;
 const LONGEST_WAIT_MS = 3_600_000;
-const DAY_MS = 86_400_000;
 /** The maximum number of topics that are tried at the same time. */
 const TRIED_AT_ONCE = 64;
 /** The number of bytes up to which a try counts as small. */
@@ -90,25 +90,14 @@ export class Parking {
   readonly #trying = new Set<TopicHold>();
   /** The topics for which an operator has asked for a try. */
   readonly #ordered = new WeakSet<TopicHold>();
-  /** The number of bytes that tries of parked topics may still send. It refills steadily. */
-  #budget: number;
-  #refilledAt: number;
+  readonly budget: RetryBudget;
   #timer: Timer | undefined;
   #searchAt = Infinity;
   /** The kinds of refusal that the peer has stopped giving for some topic since the last search. */
   readonly #ended = new Set<PeerRefusal["kind"]>();
 
   constructor(private readonly deps: BridgeContext) {
-    this.#budget = this.#daily;
-    this.#refilledAt = this.#now;
-  }
-
-  /**
-   * The size of the budget, and the amount by which it refills in a day. A full budget and its
-   * refill can be spent on the same day, so each is half of `parked_retry_bytes`.
-   */
-  get #daily(): number {
-    return this.deps.settings.parkedRetryBytes / 2;
+    this.budget = new RetryBudget(deps);
   }
 
   get #now(): number {
@@ -203,7 +192,7 @@ export class Parking {
 
   #endTry(hold: TopicHold): void {
     // Only a try that the peer refuses wastes bytes, so any other try gets its bytes back.
-    this.#budget += hold.charged;
+    this.budget.refund(hold.charged);
     hold.charged = 0;
     if (this.#trying.delete(hold)) this.wake();
   }
@@ -228,6 +217,8 @@ export class Parking {
     try {
       const count = await hold.records.skip(all);
       this.deps.notSent("peer_refused", hold.topic, "an operator skipped it", count);
+      // The next record was never refused, so its first try does not wait for the budget.
+      this.#ordered.add(hold);
       return count;
     } finally {
       if (this.holds.has(hold)) this.postpone(hold, 0);
@@ -251,11 +242,8 @@ export class Parking {
   #search(): void {
     this.#searchAt = Infinity;
     const { connected, stopped, settings: { retryMaxMs } } = this.deps;
-    const daily = this.#daily;
     if (!connected || stopped) return;
     const now = this.#now;
-    this.#budget = Math.min(daily, this.#budget + (now - this.#refilledAt) * daily / DAY_MS);
-    this.#refilledAt = now;
     const due: TopicHold[] = [];
     let next = Infinity;
     for (const hold of this.holds) {
@@ -275,16 +263,14 @@ export class Parking {
         continue;
       }
       if (saving) continue;
-      // A record that is larger than the budget takes the whole budget.
-      const bytes = Math.min(hold.refusal.bytes, daily);
-      const missing = bytes - this.#budget;
-      if (missing > 0) {
-        next = Math.min(next, now + missing * DAY_MS / daily);
+      const waitMs = this.budget.waitMs(hold.refusal.bytes);
+      if (waitMs > 0) {
+        next = Math.min(next, now + waitMs);
         // Small records may use the budget first, but they cannot starve a large record.
         saving = now - hold.dueAt > DAY_MS;
         continue;
       }
-      this.#budget -= hold.charged = bytes;
+      hold.charged = this.budget.charge(hold.refusal.bytes);
       this.#try(hold);
     }
     if (next < Infinity) this.#searchBy(next);
@@ -325,9 +311,6 @@ export class Parking {
   }
 
   #secondsUntil(dueAt: number, bytes: number): number {
-    const daily = this.#daily;
-    const affordableAt = this.#refilledAt +
-      (Math.min(bytes, daily) - this.#budget) * DAY_MS / daily;
-    return Math.max(0, Math.ceil((Math.max(dueAt, affordableAt) - this.#now) / 1_000));
+    return Math.ceil(Math.max(dueAt - this.#now, this.budget.waitMs(bytes)) / 1_000);
   }
 }

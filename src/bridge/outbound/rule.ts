@@ -142,6 +142,11 @@ export class OutboundRule {
     return this.#mapping.matches(topic) && !this.#ahead.some((rule) => rule.matches(topic));
   }
 
+  /** Returns the name that `topic` has at the other broker, or undefined if it has no valid name. */
+  remoteTopic(topic: string): string | undefined {
+    return this.#mapping.map(topic);
+  }
+
   /**
    * Returns `message` with its topic rewritten to the topic that it will have at the other broker.
    * If the new topic is invalid, counts the message as dropped and returns undefined.

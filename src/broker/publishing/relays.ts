@@ -16,8 +16,11 @@
  */
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
+import { errorText, type Log } from "../../platform/log.ts";
+import type { AppendStore } from "../../storage/contract.ts";
 import type { Headers, Message, QoS } from "../../storage/record.ts";
 import { crc32c } from "../../storage/snapshot/crc32c.ts";
+import { newestRecords } from "../../storage/newest_records.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { EXPIRES_HEADER, ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
@@ -51,6 +54,9 @@ const VIA = new RegExp(
  * entry takes about 100 bytes.
  */
 const REMEMBERED = 32_768;
+/** The number of stored records, and their bytes, that a broker reads at its start to find ids. */
+const RESTORED_RECORDS = 16_384;
+const RESTORED_BYTES = 16 * 1024 * 1024;
 /**
  * The maximum length of a message id (the `saguin-id` User Property) for duplicate detection on
  * bridges. A longer id is still forwarded, but is not used to detect duplicates.
@@ -119,6 +125,11 @@ export class Relays {
   readonly #name: string;
   #recent = new Set<string>();
   #older = new Set<string>();
+  /**
+   * The last messages that other brokers' bridges delivered before this broker started. They are
+   * never discarded, because one bridge may reconnect long after the other bridges.
+   */
+  readonly #beforeStart = new Set<string>();
   /**
    * The messages from other brokers that are being stored right now, each with the callbacks that
    * wait for the write. A duplicate that arrives meanwhile is not stored. It waits for the same
@@ -219,7 +230,9 @@ export class Relays {
     if (this.returned(mark)) return answer(undefined);
     if (id === undefined) return store(answer);
     const key = keyOf(content, id);
-    if (this.#recent.has(key) || this.#older.has(key)) return answer(undefined);
+    if (this.#recent.has(key) || this.#older.has(key) || this.#beforeStart.has(key)) {
+      return answer(undefined);
+    }
     const waiting = this.#storing.get(key) ?? [];
     if (waiting.push(answer) > 1) return;
     this.#storing.set(key, waiting);
@@ -237,6 +250,24 @@ export class Relays {
   recall(message: Message): void {
     const { bridge: mark, messageId } = message;
     if (mark !== "" && messageId.length <= LONGEST_ID) this.#remember(keyOf(message, messageId));
+  }
+
+  /**
+   * Finds the newest records that the bridges of other brokers have stored in `stores`. After a
+   * crash or a takeover, those bridges resend the records that were stored but not acknowledged.
+   * A failed read is only logged, because the broker can work without duplicate detection.
+   */
+  async restore(stores: readonly AppendStore[], log: Log): Promise<void> {
+    try {
+      for await (const message of newestRecords(stores, RESTORED_RECORDS, RESTORED_BYTES)) {
+        const { bridge: mark, messageId } = message;
+        if (mark.startsWith("@") && messageId.length <= LONGEST_ID) {
+          this.#beforeStart.add(keyOf(message, messageId));
+        }
+      }
+    } catch (error) {
+      log.warn("a bridge cannot check for repeated messages", { error: errorText(error) });
+    }
   }
 
   #remember(key: string): void {
