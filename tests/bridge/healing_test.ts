@@ -66,9 +66,9 @@ Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive
   assert.deepEqual(await device.upTo(["run/a=4"]), ["run/a=1", "run/a=2", "run/b=3", "run/a=4"]);
 
   using client = await WireClient.connected(centre.port, { clientId: "curious" });
-  const question = { id: 1, partBytes: 100, ask: "sums", set: { filter: "#", buckets: 2 ** 30 } };
+  const query = { id: 1, partBytes: 100, ask: "sums", set: { filter: "#", buckets: 2 ** 30 } };
   for (
-    const payload of ["no zlib", deflateRawSync("null"), deflateRawSync(JSON.stringify(question))]
+    const payload of ["no zlib", deflateRawSync("null"), deflateRawSync(JSON.stringify(query))]
   ) {
     await client.publish({ topic: "$saguin/bridge/values", payload, qos: 1, packetId: 1 });
     assert.equal((await client.expect("puback")).reasonCode, 0x83);

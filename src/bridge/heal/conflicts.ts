@@ -8,7 +8,7 @@ import type { Message } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
 import type { BridgeSource, OutboundRule } from "../outbound/rule.ts";
 import { type IsPending, pendingOn } from "./pending.ts";
-import type { PeerQuestions } from "./questions.ts";
+import type { PeerQueries } from "./queries.ts";
 import { localVersion, peerVersion, replaces } from "./versions.ts";
 
 /** Two changes of a topic that are closer in time than this may have crossed on the link. */
@@ -38,7 +38,7 @@ export class Conflicts {
   readonly contested = new Set<string>();
   /** For an inbound message, the test for the local changes that were unsent when it arrived. */
   readonly #pendingAtArrival = new WeakMap<PublishRequest, IsPending>();
-  #peer: PeerQuestions | undefined;
+  #peer: PeerQueries | undefined;
   /** Resolves when the difference between the two clocks is known. */
   #clocks: Promise<unknown> = Promise.resolve();
   #wasPending: IsPending = () => false;
@@ -69,7 +69,7 @@ export class Conflicts {
     deps.hasLost = (message) => this.#hasLost(message);
   }
 
-  opened(peer: PeerQuestions | undefined, wasPending: IsPending): void {
+  opened(peer: PeerQueries | undefined, wasPending: IsPending): void {
     this.#peer = peer;
     this.#wasPending = wasPending;
     this.#connectedMs = toMilliseconds(this.deps.context.clock.wall());
@@ -105,7 +105,7 @@ export class Conflicts {
   }
 
   /** Measures the peer's clock, and marks the unsent changes for which the peer has newer values. */
-  async find(peer: PeerQuestions): Promise<void> {
+  async find(peer: PeerQueries): Promise<void> {
     const { name, rules } = this.deps.settings;
     const doubtful = this.#doubtfulRules;
     if (doubtful.length === 0 && rules.every(({ direction }) => direction === "out")) {

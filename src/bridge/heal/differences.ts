@@ -6,13 +6,13 @@ import {
   type TopicVersion,
 } from "../../broker/values/comparison.ts";
 import type { Message } from "../../storage/record.ts";
-import type { PeerQuestions } from "./questions.ts";
+import type { PeerQueries } from "./queries.ts";
 
 /** The number of values that a bucket holds on average. */
 const VALUES_PER_BUCKET = 8;
 /** The number of topics that are compared and held in memory in one step. */
 const TOPICS_AT_ONCE = 2_048;
-/** The size in bytes of a bucket's number in a question. */
+/** The size in bytes of a bucket's number in a query. */
 const BUCKET_BYTES = 5;
 
 /** Yields the local values of a rule, each with its topic at the rule's destination. */
@@ -43,7 +43,7 @@ export class Differences {
    * @param repair returns false if the difference is to stay. The same difference is then not
    *   reported again.
    */
-  async find(peer: PeerQuestions, repair: (found: Difference) => Promise<boolean>): Promise<void> {
+  async find(peer: PeerQueries, repair: (found: Difference) => Promise<boolean>): Promise<void> {
     let sums = await this.#sums(peer, 1);
     if (sums.differing.size === 0) return;
     const wanted = 2 ** Math.ceil(Math.log2(Math.max(1, sums.count / VALUES_PER_BUCKET)));
@@ -54,7 +54,7 @@ export class Differences {
     const open = [...sums.differing.keys()].filter((bucket) => !this.#accepted.has(bucket));
     const fitting = Math.min(
       TOPICS_AT_ONCE * buckets / sums.count,
-      peer.questionBytes / BUCKET_BYTES,
+      peer.queryBytes / BUCKET_BYTES,
     );
     const step = async (some: number[]): Promise<void> => {
       const set = { ...this.set, buckets };
@@ -82,7 +82,7 @@ export class Differences {
     this.#accepted.clear();
   }
 
-  async #sums(peer: PeerQuestions, buckets: number) {
+  async #sums(peer: PeerQueries, buckets: number) {
     const mine = new Uint32Array(buckets);
     let count = 0;
     for await (const [topic, value] of this.local(false)) {

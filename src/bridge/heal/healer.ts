@@ -10,7 +10,7 @@ import { Conflicts } from "./conflicts.ts";
 import { ValueCopier } from "./copier.ts";
 import { HealingMemory } from "./memory.ts";
 import { type IsPending, pendingIn, pendingOn } from "./pending.ts";
-import { PeerQuestions } from "./questions.ts";
+import { PeerQueries } from "./queries.ts";
 import { type HealingRound, RuleComparison } from "./rule_comparison.ts";
 
 /** How often in ms the healer checks a condition for which it waits. */
@@ -29,7 +29,7 @@ const HOLD_MS = 15_000;
 interface HealedLink {
   readonly terms: Terms;
   /** It is undefined if the peer cannot compare values. */
-  readonly peer: PeerQuestions | undefined;
+  readonly peer: PeerQueries | undefined;
   /** Tests for the values that waited to be sent when the connection began. */
   readonly wasPending: IsPending;
   /** True if another round is needed. */
@@ -100,7 +100,7 @@ export class Healer {
 
   opened(connection: PeerConnection, terms: Terms): void {
     const { deps } = this;
-    const peer = terms.features.has("values") ? new PeerQuestions(deps, connection) : undefined;
+    const peer = terms.features.has("values") ? new PeerQueries(deps, connection) : undefined;
     if (this.memory.connected(terms.sessionPresent)) this.#forget();
     // A new session gets the peer's retained messages with its subscriptions. So does a new filter
     // over MQTT 3.1.1, which cannot tell a repeated job from a new job.
@@ -119,7 +119,7 @@ export class Healer {
     this.deps.holding = false;
   }
 
-  /** Takes one part of the peer's answer to a question. */
+  /** Takes one part of the peer's answer to a query. */
   heard(payload: Uint8Array): void {
     this.#link?.peer?.heard(payload);
   }
@@ -156,7 +156,7 @@ export class Healer {
   }
 
   /** Holds back outbound messages until it is known which of them the peer has newer values for. */
-  async #findConflicts(link: HealedLink, peer: PeerQuestions): Promise<void> {
+  async #findConflicts(link: HealedLink, peer: PeerQueries): Promise<void> {
     const { deps } = this;
     const release = () => {
       if (this.#link !== link || !deps.holding) return;

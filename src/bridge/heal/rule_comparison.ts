@@ -11,7 +11,7 @@ import type { ValueCopier } from "./copier.ts";
 import { type Difference, Differences } from "./differences.ts";
 import type { HealingMemory } from "./memory.ts";
 import type { IsPending } from "./pending.ts";
-import type { PeerQuestions } from "./questions.ts";
+import type { PeerQueries } from "./queries.ts";
 import { localVersion, peerVersion, replaces } from "./versions.ts";
 
 /** The maximum number of topics that are remembered as having no value at the peer. */
@@ -76,7 +76,7 @@ export class RuleComparison {
   }
 
   /** Compares the values with a saguin peer, and copies those that differ. */
-  compare(peer: PeerQuestions, round: HealingRound): Promise<void> {
+  compare(peer: PeerQueries, round: HealingRound): Promise<void> {
     return this.#differences.find(peer, (found) => this.#repair(found, peer, round));
   }
 
@@ -119,7 +119,7 @@ export class RuleComparison {
   }
 
   /** Copies the values that differ. Returns false if there was nothing to copy. */
-  async #repair(found: Difference, peer: PeerQuestions, round: HealingRound): Promise<boolean> {
+  async #repair(found: Difference, peer: PeerQueries, round: HealingRound): Promise<boolean> {
     const listed = new Set(found.listed.map(({ topic }) => topic));
     const unlisted = this.outbound === undefined
       ? []
@@ -146,7 +146,7 @@ export class RuleComparison {
   }
 
   /** Returns true if the peer's value must replace the local value `mine` of the local `topic`. */
-  #takes(theirs: TopicVersion, topic: string, mine: Message | undefined, peer: PeerQuestions) {
+  #takes(theirs: TopicVersion, topic: string, mine: Message | undefined, peer: PeerQueries) {
     const { direction } = this.settings;
     const { deps, broker } = this.parts;
     if (direction === "out" || theirs.version === undefined) return false;
@@ -157,7 +157,7 @@ export class RuleComparison {
   }
 
   /** Returns true if the local value `mine` must replace the peer's value. */
-  #gives(mine: Message, theirs: TopicVersion, peer: PeerQuestions): boolean {
+  #gives(mine: Message, theirs: TopicVersion, peer: PeerQueries): boolean {
     const { deps, memory } = this.parts;
     if (!this.#mayLeave(mine)) return false;
     if (!leavesValue(theirs.kind, mine)) {
@@ -170,7 +170,7 @@ export class RuleComparison {
     return replaces(source, held, this.settings.direction === "both");
   }
 
-  async #fetch(topics: string[], peer: PeerQuestions, round: HealingRound): Promise<void> {
+  async #fetch(topics: string[], peer: PeerQueries, round: HealingRound): Promise<void> {
     const { deps, broker, copier } = this.parts;
     while (topics.length > 0) {
       copier.fetching = new Set(topics.map((topic) => this.#mapping.map(topic)));

@@ -1,4 +1,4 @@
-/** Answers the questions with which another saguin's bridge compares its values with ours. */
+/** Answers the queries with which another saguin's bridge compares its values with ours. */
 import { toMilliseconds } from "../../platform/clock.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
@@ -14,12 +14,12 @@ import {
   type ComparedSet,
   COMPARISON_TOPIC,
   type ComparisonAnswer,
-  type ComparisonQuestion,
+  type ComparisonQuery,
   type CopiedValue,
   deflatedJson,
   inflatedJson,
-  MOST_ASKED_TOPICS,
   MOST_BUCKETS,
+  MOST_QUERY_TOPICS,
   payloadHash,
   type TopicVersion,
   type ValueVersion,
@@ -27,27 +27,27 @@ import {
 import type { TopicValues } from "../values/values.ts";
 import { type ControlDependencies, type ControlRequest, refusal, reply } from "./request.ts";
 
-const QUESTION_BYTES = 128 * 1024;
+const QUERY_BYTES = 128 * 1024;
 /** The approximate size in bytes at which an answer takes no further topics or values. */
 const ANSWER_BYTES = 512 * 1024;
 /** The approximate size in bytes of a listed version, without its topic. */
 const VERSION_BYTES = 100;
-/** No question is answered while this many bytes wait to be written to the connection. */
+/** No query is answered while this many bytes wait to be written to the connection. */
 const UNREAD_BYTES = 8 * 1024 * 1024;
 const SMALLEST_PART_BYTES = 64;
 
 type ComparisonDependencies = Pick<ControlDependencies, "context" | "routes">;
 type AnswerBody = Omit<ComparisonAnswer, "now">;
-/** A question with its id, and the maximum size in bytes of each part of its answer. */
-type NumberedQuestion = ComparisonQuestion & { readonly id: number; readonly partBytes: number };
+/** A query with its id, and the maximum size in bytes of each part of its answer. */
+type NumberedQuery = ComparisonQuery & { readonly id: number; readonly partBytes: number };
 
 export async function compare(
   deps: ComparisonDependencies,
   values: TopicValues,
   request: ControlRequest,
 ): Promise<Refusal | undefined> {
-  const asked = questionIn(request.publish.payload);
-  if (asked === undefined) return refusal("the payload is not a question of a saguin bridge");
+  const asked = queryIn(request.publish.payload);
+  if (asked === undefined) return refusal("the payload is not a query of a saguin bridge");
   if (request.link.buffered > UNREAD_BYTES) return refusal("earlier answers are still unread");
   await values.deletions.start();
   const body = await new Comparison(deps, values, request.session).answer(asked).catch((error) => {
@@ -65,11 +65,11 @@ export async function compare(
   return undefined;
 }
 
-/** Returns the question in a payload, or undefined if the payload holds no valid question. */
-function questionIn(payload: Uint8Array): NumberedQuestion | undefined {
-  let asked: NumberedQuestion | null;
+/** Returns the query in a payload, or undefined if the payload holds no valid query. */
+function queryIn(payload: Uint8Array): NumberedQuery | undefined {
+  let asked: NumberedQuery | null;
   try {
-    asked = inflatedJson(payload, QUESTION_BYTES) as NumberedQuestion | null;
+    asked = inflatedJson(payload, QUERY_BYTES) as NumberedQuery | null;
   } catch {
     return undefined;
   }
@@ -77,9 +77,9 @@ function questionIn(payload: Uint8Array): NumberedQuestion | undefined {
   return asked.partBytes >= SMALLEST_PART_BYTES && isValid(asked) ? asked : undefined;
 }
 
-function isValid(asked: ComparisonQuestion): boolean {
+function isValid(asked: ComparisonQuery): boolean {
   if (asked.ask === "look" || asked.ask === "read") {
-    return Array.isArray(asked.topics) && asked.topics.length <= MOST_ASKED_TOPICS &&
+    return Array.isArray(asked.topics) && asked.topics.length <= MOST_QUERY_TOPICS &&
       asked.topics.every((topic) => typeof topic === "string" && topicFault(topic) === undefined);
   }
   if (asked.ask !== "sums" && !(asked.ask === "list" && Array.isArray(asked.buckets))) return false;
@@ -90,7 +90,7 @@ function isValid(asked: ComparisonQuestion): boolean {
     Number.isInteger(buckets) && buckets >= 1 && buckets <= MOST_BUCKETS;
 }
 
-/** Reads the values for one question, as far as the ACL lets the asking session see them. */
+/** Reads the values for one query, as far as the ACL lets the asking session see them. */
 class Comparison {
   constructor(
     private readonly deps: ComparisonDependencies,
@@ -98,7 +98,7 @@ class Comparison {
     private readonly session: Session,
   ) {}
 
-  answer(asked: ComparisonQuestion): Promise<AnswerBody> {
+  answer(asked: ComparisonQuery): Promise<AnswerBody> {
     switch (asked.ask) {
       case "sums":
         return this.#sums(asked.set);

@@ -3,11 +3,11 @@
  *
  * Both brokers spread the topics over a number of buckets, and add up a hash of each value in a
  * bucket. Only the topics of buckets with different sums are then listed. If nothing differs, the
- * comparison takes one small question and one small answer.
+ * comparison takes one small query and one small answer.
  *
- * A question is one QoS 0 publish on `COMPARISON_TOPIC`, with deflated JSON as its payload. The
+ * A query is one QoS 0 publish on `COMPARISON_TOPIC`, with deflated JSON as its payload. The
  * answer is deflated JSON too, split over publishes on the same topic. The first byte of each part
- * is the question's id, and the second byte is 1 if another part follows.
+ * is the query's id, and the second byte is 1 if another part follows.
  */
 import { createHash } from "node:crypto";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
@@ -17,8 +17,8 @@ import type { ValueKind } from "./values.ts";
 
 export { COMPARISON_TOPIC } from "../routes.ts";
 export const MOST_BUCKETS = 4_096;
-/** The maximum number of topics in one question. */
-export const MOST_ASKED_TOPICS = 256;
+/** The maximum number of topics in one query. */
+export const MOST_QUERY_TOPICS = 256;
 
 /** Selects the values that are compared. */
 export interface ComparedSet {
@@ -30,7 +30,7 @@ export interface ComparedSet {
   readonly buckets: number;
 }
 
-export type ComparisonQuestion =
+export type ComparisonQuery =
   /** Asks for the sum of each bucket. */
   | { readonly ask: "sums"; readonly set: ComparedSet }
   /** Asks for the versions of all values and deletions in some buckets. */

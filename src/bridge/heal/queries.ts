@@ -2,10 +2,10 @@ import { Buffer } from "node:buffer";
 import {
   COMPARISON_TOPIC,
   type ComparisonAnswer,
-  type ComparisonQuestion,
+  type ComparisonQuery,
   deflatedJson,
   inflatedJson,
-  MOST_ASKED_TOPICS,
+  MOST_QUERY_TOPICS,
   type TopicVersion,
 } from "../../broker/values/comparison.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
@@ -17,13 +17,13 @@ import type { BridgeContext } from "../context.ts";
 import { retainedText } from "../notes.ts";
 
 /** How long in ms the bridge waits for the next part of an answer. */
-const PATIENCE_MS = 60_000;
+const ANSWER_TIMEOUT_MS = 60_000;
 const LARGEST_PART_BYTES = 8 * 1024;
 const SMALLEST_PART_BYTES = 64;
 /** The maximum size in bytes of an answer, apart from one value of the largest allowed size. */
 const ANSWER_BYTES = 4 * 1024 * 1024;
 
-interface OpenQuestion {
+interface OpenQuery {
   readonly parts: Uint8Array[];
   bytes: number;
   timer: Timer;
@@ -31,34 +31,34 @@ interface OpenQuestion {
   readonly reject: (error: Error) => void;
 }
 
-/** Asks a saguin peer about its values, one question at a time, over one connection. */
-export class PeerQuestions {
+/** Queries the values of a saguin peer over one connection. Only one query is open at a time. */
+export class PeerQueries {
   /** How far the peer's clock is ahead of this broker's clock, in ms. */
   aheadMs = 0;
-  /** The maximum size in bytes of a question that the peer accepts. */
-  readonly questionBytes: number;
+  /** The maximum size in bytes of a query that the peer accepts. */
+  readonly queryBytes: number;
   readonly #turns = new Serial();
-  #open: OpenQuestion | undefined;
+  #open: OpenQuery | undefined;
   #id = 0;
   #closed = false;
   #fastestMs = Infinity;
 
   constructor(private readonly deps: BridgeContext, private readonly connection: PeerConnection) {
-    this.questionBytes = Math.min(LARGEST_PART_BYTES, connection.packets.maximumPacketSize / 4);
+    this.queryBytes = Math.min(LARGEST_PART_BYTES, connection.packets.maximumPacketSize / 4);
   }
 
   /**
-   * Sends a question and returns its answer.
+   * Sends a query and returns its answer.
    * @throws Error if the connection ends, or if the peer gives no valid answer
    */
-  ask(question: ComparisonQuestion): Promise<ComparisonAnswer> {
+  ask(query: ComparisonQuery): Promise<ComparisonAnswer> {
     return this.#turns.run(async () => {
       if (this.#closed) throw new Error("the link is down");
       const { clock } = this.deps.context;
       const askedAt = clock.monotonic();
       const bytes = await new Promise<Uint8Array>((resolve, reject) => {
-        this.#open = { parts: [], bytes: 0, timer: this.#patience(), resolve, reject };
-        this.#send(question);
+        this.#open = { parts: [], bytes: 0, timer: this.#startTimeout(), resolve, reject };
+        this.#send(query);
       });
       const tookMs = clock.monotonic() - askedAt;
       const answer = inflatedJson(bytes, this.#answerBytes) as ComparisonAnswer;
@@ -82,14 +82,14 @@ export class PeerQuestions {
     return versions;
   }
 
-  /** Splits topics into lists that fit into one question. A topic that fits none is left out. */
+  /** Splits topics into lists that fit into one query. A topic that fits none is left out. */
   *batches(topics: Iterable<string>): Generator<string[]> {
     let batch: string[] = [];
     let bytes = 0;
     for (const topic of topics) {
       const size = utf8Length(JSON.stringify(topic)) + 1;
-      if (size > this.questionBytes) continue;
-      if (bytes + size > this.questionBytes || batch.length === MOST_ASKED_TOPICS) {
+      if (size > this.queryBytes) continue;
+      if (bytes + size > this.queryBytes || batch.length === MOST_QUERY_TOPICS) {
         yield batch;
         [batch, bytes] = [[], 0];
       }
@@ -107,7 +107,7 @@ export class PeerQuestions {
     open.bytes += payload.length;
     if (open.bytes > this.#answerBytes) return this.#fail("the peer's answer is too large");
     open.timer.cancel();
-    if (payload[1] === 1) return void (open.timer = this.#patience());
+    if (payload[1] === 1) return void (open.timer = this.#startTimeout());
     this.#open = undefined;
     open.resolve(Buffer.concat(open.parts));
   }
@@ -121,11 +121,11 @@ export class PeerQuestions {
     return ANSWER_BYTES + 2 * this.deps.context.limits.maxMessageSize;
   }
 
-  #send(question: ComparisonQuestion): void {
+  #send(query: ComparisonQuery): void {
     const id = this.#id = (this.#id + 1) % 256;
     const fitting = Math.min(LARGEST_PART_BYTES, this.deps.context.limits.maxMessageSize - 2);
     const partBytes = Math.max(SMALLEST_PART_BYTES, fitting);
-    const payload = deflatedJson({ ...question, id, partBytes });
+    const payload = deflatedJson({ ...query, id, partBytes });
     const message = { ...retainedText(COMPARISON_TOPIC, ""), payload };
     const sent = this.connection.packets.publish(
       { message, qos: 0, retain: false, identifiers: [], labels: NO_HEADERS, expiry: undefined },
@@ -133,11 +133,14 @@ export class PeerQuestions {
       false,
     );
     if (sent) this.connection.flush();
-    else this.#fail("the question is larger than the peer's Maximum Packet Size");
+    else this.#fail("the query is larger than the peer's Maximum Packet Size");
   }
 
-  #patience(): Timer {
-    return this.deps.context.timers.after(PATIENCE_MS, () => this.#fail("the peer did not answer"));
+  #startTimeout(): Timer {
+    return this.deps.context.timers.after(
+      ANSWER_TIMEOUT_MS,
+      () => this.#fail("the peer did not answer"),
+    );
   }
 
   #fail(reason: string): void {
