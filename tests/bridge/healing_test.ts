@@ -174,6 +174,33 @@ Deno.test("D18.22 D18.23 a reload adds, widens and removes bridges, and a rule c
   await far.got("disconnect", 1);
 });
 
+Deno.test("D18.22 a bridge forwards the channels that a reload adds, and keeps its outage buffer", async () => {
+  using peer = new ScriptedPeer();
+  peer.open = false;
+  const bridges = { up: to(peer, each("out", "#")) };
+  await using site = await Site.start({ channels: "orders: {type: append}", bridges });
+  const older = numbered(300, (n) => `plain/a=${n}`);
+  const before = [...older, "orders/a=0", "log/a=0", "state/b=0"];
+  await publish(site, ...before);
+  const channels =
+    "orders: {type: append}\nlog: {type: append, start: tail}\nstate: {type: latest}";
+  // These QoS 1 messages are published while the reload replaces the bridge.
+  const during = numbered(60, (n) => `log/b=${n}`);
+  await Promise.all([site.reload({ channels, bridges }), publish(site, ...during)]);
+  const after = ["orders/a=1", "log/a=1", "state/b=1"];
+  await publish(site, ...after);
+  await site.crash();
+  peer.open = true;
+  await healed(site);
+  const heard = peer.all("publish").map(lineOf);
+  assert.deepEqual(heard.toSorted(), [...before, ...during, ...after].sort());
+  const on = (topic: string) => heard.filter((line) => line.startsWith(`${topic}=`));
+  assert.deepEqual(on("state/b"), ["state/b=0", "state/b=1"]);
+  assert.deepEqual(on("log/a"), ["log/a=0", "log/a=1"]);
+  assert.deepEqual(on("log/b"), during);
+  assert.deepEqual(await storedAt(site, "state"), ["state/b=1"]);
+});
+
 Deno.test("D18.9 the default outage buffer never makes the broker refuse a publish", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;

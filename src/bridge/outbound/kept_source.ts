@@ -89,6 +89,24 @@ export class KeptSource implements BridgeSource {
     return this.reader.position >= this.store.next();
   }
 
+  /**
+   * Searches the unsent messages for a topic that matches one of `filters`. If there is one, returns
+   * a function that tells whether any of the currently buffered messages is still unsent.
+   * @throws StorageFailure
+   */
+  async backlogOf(filters: readonly string[]): Promise<(() => boolean) | undefined> {
+    const { store, reader } = this;
+    const end = store.next();
+    for (const filter of filters) {
+      for (let from = reader.position; from < end;) {
+        const page = await store.readMatching(from, [filter], 1, 1);
+        if (!page.belowFloor && page.records.length > 0) return () => reader.position < end;
+        from = Math.max(from + 1, page.belowFloor ? page.floor : page.next);
+      }
+    }
+    return undefined;
+  }
+
   get bytes(): number {
     return this.reader.bytes;
   }

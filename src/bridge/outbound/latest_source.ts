@@ -46,6 +46,7 @@ export class LatestSource implements BridgeSource {
     readonly lane: BridgeLane,
     note: Note<Offset>,
     stored: Offset,
+    private readonly waits: () => boolean,
   ) {
     this.#next = channel.store.next();
     this.#position = new StoredPosition({
@@ -60,6 +61,7 @@ export class LatestSource implements BridgeSource {
    * Creates the object that forwards `channel` for a bridge rule. It loads the rule's stored read
    * position and finds the changes that were not sent yet.
    * @param inherited the position of an earlier rule that this rule continues
+   * @param waits returns true while older values of the channel's topics are in an outage buffer
    * @throws StorageFailure
    */
   static async open(
@@ -67,10 +69,11 @@ export class LatestSource implements BridgeSource {
     channel: LatestChannel,
     lane: BridgeLane,
     inherited: Offset | undefined,
+    waits: () => boolean,
   ): Promise<LatestSource> {
     const note = new Note<Offset>(channel.provider, rule.reader, channel.name);
     const stored = await note.read();
-    const source = new LatestSource(rule, channel, lane, note, stored ?? 0);
+    const source = new LatestSource(rule, channel, lane, note, stored ?? 0, waits);
     // After a reload, values may change during the scan. These changes are queued after the scan.
     let early: [Offset, Message][] | undefined = [];
     const watcher = (offset: Offset, message: Message) => {
@@ -178,7 +181,7 @@ export class LatestSource implements BridgeSource {
     // Raise the limit while the peer refuses some topics, so that they do not block the others.
     const most = settings.receiveMaximum + (this.lane.reason === undefined ? 0 : VALUES_IN_HAND);
     return connected && !stopped && !this.#reading && this.#sending.size < most &&
-      this.#bytes < BYTES_IN_HAND;
+      this.#bytes < BYTES_IN_HAND && !this.waits();
   }
 
   async #fetch(topic: string, change: ValueChange): Promise<void> {

@@ -32,6 +32,8 @@ export interface Readable {
   /** The offset at which a bridge rule starts to read if it has no stored read position. */
   readonly start: Offset;
   readonly perishable: boolean;
+  /** Returns true while older messages of the log's topics must leave an outage buffer first. */
+  readonly waits?: () => boolean;
   /**
    * Called when records were deleted before the bridge had read them. The lost offsets run from
    * `position` up to `floor`, the oldest offset still stored.
@@ -214,7 +216,7 @@ export class LogSource implements BridgeSource {
    */
   fill(): void {
     const { settings: { receiveMaximum: window }, stopped } = this.rule.deps;
-    if (stopped) return;
+    if (stopped || this.log.waits?.()) return;
     for (let record;;) {
       if (this.#read.length > 0 && this.#unstored.length + this.#open.length < window) {
         this.#send(this.#read.shift()!);

@@ -55,6 +55,17 @@ export class OrdinarySource implements BridgeSource {
     };
   }
 
+  /**
+   * Returns a function that tells whether the channel with `filters` must wait for the outage
+   * buffers. The buffers may hold older messages of its topics from before the channel was added.
+   * @throws StorageFailure
+   */
+  async precedes(filters: readonly string[]): Promise<() => boolean> {
+    const found = await Promise.all(this.buffers.map((buffer) => buffer.backlogOf(filters)));
+    const backlogs = found.filter((isUnsent) => isUnsent !== undefined);
+    return () => backlogs.length > 0 && backlogs.some((isUnsent) => isUnsent());
+  }
+
   tick(): void {
     this.live.tick();
     for (const buffer of this.buffers) buffer.tick();

@@ -36,21 +36,29 @@ export async function openSources(
 ): Promise<void> {
   const { routes } = broker;
   const { filter } = rule;
+  const source = rule.ordinary = await openOrdinary(rule, broker, history, outbox);
   for (const channel of routes.touched(filter)) {
+    if (channel.kind === "queue") continue;
+    const waits = await source.precedes(routes.placement(channel.name)!.filters);
     if (channel.kind === "append") {
       const start = await history.startIn(channel.store, rule) ??
         Math.min(channel.start, addedAt(channel) ?? Infinity);
-      const log = readable(rule, channel, start);
+      const log = { ...readable(rule, channel, start), waits };
       const reader = await LogSource.open(rule, log, outbox.lane(filter, true));
       rule.sources.push(new ChannelSource(rule, channel, reader, takesAll(rule, broker, channel)));
-    } else if (channel.kind === "latest") {
+    } else {
       const start = await history.startInLatest(channel, rule) ?? addedAt(channel);
-      const source = await LatestSource.open(rule, channel, outbox.lane(filter, true), start);
-      rule.latest.set(channel.name, source);
-      rule.sources.push(source);
+      const values = await LatestSource.open(
+        rule,
+        channel,
+        outbox.lane(filter, true),
+        start,
+        waits,
+      );
+      rule.latest.set(channel.name, values);
+      rule.sources.push(values);
     }
   }
-  const source = rule.ordinary = await openOrdinary(rule, broker, history, outbox);
   rule.sources.push(source);
   const claims = [...routes.placements()].flatMap(({ filters }) => filters);
   if (claims.some((claim) => covers(claim, filter))) return;
