@@ -74,6 +74,19 @@ export class BridgeContext {
     }
   }
 
+  /**
+   * Logs the error that monitoring uses to find a bridge that may need an operator. Returns false
+   * if the error was already logged within the last minute.
+   */
+  reportStoppedTopic(topic: string, refusal: string): boolean {
+    if (!this.#mayLog("stopped")) return false;
+    const { name: bridge, peer } = this.settings;
+    const reason = `the topic ${topic} is parked, and the other topics go on: ${refusal}`;
+    const fields = { bridge, peer: peer.text, reason };
+    this.context.log.error("a bridge has stopped and needs a person", fields);
+    return true;
+  }
+
   #due(kind: string, topic: string, reason: string): boolean {
     this.lastDrop = `${topic}: ${reason}`;
     return this.#mayLog(kind);

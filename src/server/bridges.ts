@@ -28,7 +28,11 @@ type BridgeMetric = readonly [
 const METRICS: readonly BridgeMetric[] = [
   ["info", "Constant 1 naming a bridge's peer.", (b) => ({ [b.peer]: 1 }), "peer"],
   ["connected", "1 while the link is up.", (b) => b.connected],
-  ["stopped", "Constant 0, because no message can stop a bridge.", () => 0],
+  [
+    "stopped",
+    "1 while at least one topic is parked. The bridge still forwards its other topics.",
+    (b) => b.parked_topics > 0,
+  ],
   ["held", "1 while the peer or local storage refuses the messages of a rule.", (b) => b.held],
   ["lag_records", "Records that wait to be sent.", (b) => b.lag_records],
   ["lag_seconds", "Age of the oldest record that waits to be sent.", (b) => b.lag_seconds],

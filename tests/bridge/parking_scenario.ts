@@ -24,6 +24,9 @@ export async function parkSkipAndRetry(storage: Plan): Promise<void> {
       parked_topics === 5 && parked_records === 49
     );
   await allParked();
+  // The broker collects its metrics once a minute, so each process is asked only once.
+  assert.match(await site.get("/metrics"), /^saguin_bridge_stopped\{bridge="up"\} 1$/m);
+  assert.equal(await site.said(/a bridge has stopped and needs a person.*is parked/), 1);
   await site.bridge(({ sent }) => sent === 24);
   await site.broker.stop();
   await site.broker.startAgain();
@@ -38,6 +41,7 @@ export async function parkSkipAndRetry(storage: Plan): Promise<void> {
   assert.equal(await site.act("retry-parked", { bridge: "up" }), 200);
   const { unsent } = await site.bridge(({ lag_records, reason }) => lag_records === 0 && !reason);
   assert.equal(unsent.peer_refused, 24);
+  assert.match(await site.get("/metrics"), /^saguin_bridge_stopped\{bridge="up"\} 0$/m);
   const at = (level: string) =>
     ["log", "plain", "state"].flatMap((root) =>
       [...accepted].filter((line) => line.startsWith(`${root}/${level}=`))

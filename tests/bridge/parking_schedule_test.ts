@@ -14,11 +14,11 @@ function refused(refusal: PeerRefusal, hours: number, othersAccepted = false, ot
     return { cancel: () => timer = undefined };
   };
   const deps = new BridgeContext(
-    { retryMinMs: 1_000, retryMaxMs: 30_000, parkedRetryBytes: 1_000_000 } as never,
+    { retryMinMs: 1_000, retryMaxMs: 30_000, parkedRetryBytes: 1_000_000, peer: {} } as never,
     {
       clock: { monotonic: () => now, wall: () => 0n },
       timers: { after },
-      log: { warn() {} },
+      log: { warn() {}, error() {} },
     } as never,
   );
   deps.connected = true;

@@ -91,6 +91,8 @@ export class Parking {
   /** The topics for which an operator has asked for a try. */
   readonly #ordered = new WeakSet<TopicHold>();
   readonly budget: RetryBudget;
+  /** True once an error about a parked topic is logged. It is reset when no topic is held. */
+  #reported = false;
   #timer: Timer | undefined;
   #searchAt = Infinity;
   /** The kinds of refusal that the peer has stopped giving for some topic since the last search. */
@@ -142,6 +144,7 @@ export class Parking {
       hold.tries = PARKED_AFTER;
       this.deps.parked(hold.owner.filter, hold.topic, refusal.reason);
     }
+    if (hold.parked) this.#reported ||= this.deps.reportStoppedTopic(hold.topic, refusal.reason);
     // With many topics that wait for a full peer, or with a large record, tries come less often.
     const share = Math.ceil(this.holds.size / TRIED_AT_ONCE) *
       Math.ceil(refusal.bytes / SMALL_BYTES);
@@ -188,6 +191,7 @@ export class Parking {
     this.#endTry(hold);
     this.holds.delete(hold);
     hold.owner.holds.delete(hold);
+    if (this.holds.size === 0) this.#reported = false;
   }
 
   #endTry(hold: TopicHold): void {
