@@ -6,6 +6,7 @@ import { parse } from "yaml";
 import { example } from "../manual/pages.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
+import { until } from "../support/wait.ts";
 import { listening, relay, ScriptedPeer } from "./peers.ts";
 import { Ear, numbered, publish, Site } from "./sites.ts";
 
@@ -18,6 +19,10 @@ interface Service {
   readonly filters: RegExp;
   /** The mock ignores the publishes above this number in one second. */
   readonly rate: number;
+  /** The maximum size in bytes of a payload. */
+  readonly payloadBytes: number;
+  /** The properties of an MQTT 5 CONNACK. */
+  readonly offers?: object;
   /** The topics at the service of a local `data/a` and of the request. */
   readonly arrivals: readonly [data: string, request?: string];
   /** A topic that the service sends, and its local topic. */
@@ -32,6 +37,7 @@ const SERVICES: readonly Service[] = [{
   topics: /^(\$aws\/things\/north\/shadow\/update|[^$/][^/]*(\/[^/]*){0,7})$/,
   filters: /^\$aws\/things\/north\/shadow\//,
   rate: 100,
+  payloadBytes: 128 * 1024,
   arrivals: ["sites/north/a", "$aws/things/north/shadow/update"],
   command: ["$aws/things/north/shadow/update/delta", "shadow/delta"],
 }, {
@@ -44,6 +50,7 @@ const SERVICES: readonly Service[] = [{
     /^(devices\/north\/messages\/events\/|\$iothub\/twin\/PATCH\/properties\/reported\/\?\$rid=\w+)$/,
   filters: /^(devices\/north\/messages\/devicebound|\$iothub\/twin\/res)\/#$/,
   rate: 100,
+  payloadBytes: 256 * 1024,
   arrivals: ["devices/north/messages/events/", "$iothub/twin/PATCH/properties/reported/?$rid=7"],
   command: ["devices/north/messages/devicebound/%24.to=north", "commands"],
 }, {
@@ -55,6 +62,13 @@ const SERVICES: readonly Service[] = [{
   topics: /^sites\/north\//,
   filters: /^commands\/north\//,
   rate: 100,
+  payloadBytes: 512 * 1024,
+  offers: {
+    maximumQoS: 1,
+    maximumPacketSize: 512 * 1024,
+    retainAvailable: false,
+    subscriptionIdentifiersAvailable: false,
+  },
   arrivals: ["sites/north/a"],
   command: ["commands/north/stop", "commands/stop"],
 }, {
@@ -64,6 +78,7 @@ const SERVICES: readonly Service[] = [{
   topics: /^v1\/devices\/me\/(telemetry|rpc\/response\/\d+)$/,
   filters: /^v1\/devices\/me\/rpc\/request\/\+$/,
   rate: Infinity,
+  payloadBytes: 64 * 1024,
   arrivals: ["v1/devices/me/telemetry", "v1/devices/me/rpc/response/7"],
   command: ["v1/devices/me/rpc/request/7", "rpc/request/7"],
 }];
@@ -76,6 +91,7 @@ class MockService extends ScriptedPeer {
 
   constructor(readonly service: Service) {
     super();
+    if (service.offers !== undefined) this.connack = { properties: service.offers };
     this.onSubscribe = (filter) => service.filters.test(filter) ? 1 : 0x80;
     this.onPublish = (packet) => this.#take(packet);
   }
@@ -84,6 +100,7 @@ class MockService extends ScriptedPeer {
     if (qos === 2 || retain || !this.service.topics.test(topic)) {
       this.offences.push(`${topic} at QoS ${qos}, RETAIN ${retain}`);
     }
+    if (payload.length > this.service.payloadBytes) return void this.cut();
     this.#times = this.#times.filter((time) => time > performance.now() - 1_000);
     if (this.#times.push(performance.now()) > this.service.rate) return undefined;
     this.accepted.push(`${topic}=${payload}`);
@@ -125,6 +142,8 @@ Deno.test("D18.15 each cloud recipe of the manual carries data and commands with
       ...bridge,
       peer: `tls://localhost:${front.port}`,
       ca_file: `${place.directory}/ca.pem`,
+      retry_min: "20ms",
+      retry_max: "200ms",
     };
     return mock;
   });
@@ -148,10 +167,18 @@ Deno.test("D18.15 each cloud recipe of the manual carries data and commands with
     );
     assert.deepEqual(mock.offences, [], heading);
     assert.ok(mock.all("connect").every(admits), heading);
-    for (const { subscriptions: [{ topic, qos }] } of await mock.got("subscribe", 1)) {
+    for (const { subscriptions: [{ topic, qos }], properties } of await mock.got("subscribe", 1)) {
       assert.ok(filters.test(topic) && qos < 2, topic);
+      // Event Grid refuses User Properties and Subscription Identifiers in a SUBSCRIBE.
+      assert.deepEqual(Object.keys(properties ?? {}), [], topic);
     }
     mock.deliver(1, command[0], heading);
     await ear.upTo([`${command[1]}=${heading}`]);
+  }
+
+  // The payload is above the limits of AWS and ThingsBoard, which then close the connection.
+  await publish(site, `data/camera=${"x".repeat(200 * 1024)}`, "data/b=after");
+  for (const mock of mocks) {
+    await until(mock.service.heading, () => mock.accepted.some((line) => line.endsWith("=after")));
   }
 });
