@@ -102,6 +102,8 @@ tests:
         values: "0x9 1x50"
       - series: 'saguin_bridge_stopped{bridge="up", instance="a"}'
         values: "0x9 1x50"
+      - series: 'saguin_bridge_parked_topics{bridge="up", instance="a"}'
+        values: "0x9 3x50"
       - series: 'saguin_bridge_lag_seconds{bridge="up", instance="a"}'
         values: "60x9 4000x50"
       - series: 'saguin_bridge_unsent_total{cause="keep_full", bridge="up", instance="a"}'
@@ -128,6 +130,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, bridge: up, instance: a }
             exp_annotations: { summary: bridge up of a has stopped and needs a person }
+      - eval_time: 20m
+        alertname: SaguinBridgeHasParkedTopics
+      - eval_time: 30m
+        alertname: SaguinBridgeHasParkedTopics
+        exp_alerts:
+          - exp_labels: { severity: warning, bridge: up, instance: a }
+            exp_annotations:
+              summary: bridge up of a has 3 parked topics
+              description: /v1/operations/bridges?parked=up lists each topic and why the peer refuses it.
       - eval_time: 9m
         alertname: SaguinBridgeLags
       - eval_time: 30m
