@@ -58,6 +58,7 @@ const DERIVED: Readonly<Record<string, string>> = {
   size: `length(payload) + octet_length(topic) + octet_length(message_id) +
     (SELECT coalesce(sum(octet_length(atom)), 0) FROM json_tree(headers))`,
   entries: "0",
+  generation: "0",
 };
 
 const COUNT: Statement[] = [

@@ -49,6 +49,11 @@ export function sqlState(error: unknown): string | undefined {
   return error instanceof postgres.PostgresError ? error.code : undefined;
 }
 
+/** Returns the DETAIL field of a server error as one line, or an empty text if there is none. */
+export function detailOf(error: unknown): string {
+  return error instanceof postgres.PostgresError ? error.detail?.replaceAll("\n", ", ") ?? "" : "";
+}
+
 export function placeOf({ url, schema }: Target): string {
   return `postgresql://${url.servers.map(serverText).join(",")}/${url.database} (schema ${schema})`;
 }

@@ -1,14 +1,16 @@
 import { errorText } from "../../platform/log.ts";
 import { DiskFull, StorageFailure } from "../contract.ts";
 import type { Failure } from "../database/messages.ts";
-import { sqlState } from "./connection.ts";
+import { detailOf, sqlState } from "./connection.ts";
 import { Raised } from "./statement.ts";
 
 const DISK_FULL = "53100";
+const HAS_DEPENDENTS = "2BP01";
 const NUL_IN_TEXT = "22021";
 
 const ADVICE = new Map([
   [DISK_FULL, "the disk of the server is full"],
+  [HAS_DEPENDENTS, "drop that object, start the broker, and create the object again"],
   ["57014", "look for a lock or a slow disk, or raise statement_timeout"],
   ["42501", "the user needs every right on the schema and its tables"],
   ["42P01", "the user may have lost USAGE on the schema"],
@@ -20,9 +22,11 @@ export function failureOf(error: unknown, place: string): Failure {
   if (error instanceof StorageFailure) return { kind: error.kind, text: error.message };
   const code = sqlState(error) ?? "";
   const advice = ADVICE.has(code) ? `; ${ADVICE.get(code)}` : "";
+  // The detail of other errors may quote a payload, which does not belong in the log.
+  const dependents = code === HAS_DEPENDENTS ? ` (${detailOf(error)})` : "";
   return {
     kind: code === DISK_FULL || code === Raised.Full ? "full" : "failed",
-    text: `storage ${place}: ${errorText(error)}${advice}`,
+    text: `storage ${place}: ${errorText(error)}${dependents}${advice}`,
     ...(code === Raised.Refused || code === Raised.Full) && { decided: true },
     ...code === DISK_FULL && { diskFull: true },
     ...code === NUL_IN_TEXT && { unstorable: true },

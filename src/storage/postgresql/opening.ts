@@ -16,7 +16,11 @@ export async function openStores(
 ): Promise<OpenedContents & { readonly unsealed: number[] }> {
   const [names, kinds] = columnsOf(specs, "channel", "kind");
   const [counters, positions, unsealed, unclaimed] = await transactions.send([
-    [`INSERT INTO channels SELECT name, kind FROM ${GIVEN} ON CONFLICT DO NOTHING`, names, kinds],
+    [
+      `INSERT INTO channels SELECT name, kind FROM ${GIVEN} WHERE name NOT IN (SELECT name FROM channels)`,
+      names,
+      kinds,
+    ],
     [
       `SELECT saguin_raise('${Raised.Refused}', format('channel "%s" is stored as type %s and configured as %s; '
         || 'give it the stored type, or another name or storage', name, channels.kind, given.kind))

@@ -2,7 +2,8 @@
  * The upgrade steps of the PostgreSQL schema. A new schema is created in version 1 and then takes
  * the same steps as an old one. Never edit a step that has been released.
  */
-import { FLOWING, KEY, type TableDefinition } from "./table_settings.ts";
+import { GENERATION } from "./generations.ts";
+import { FLOWING, KEY, REWRITTEN, type TableDefinition } from "./table_settings.ts";
 
 /** The changes that raise the schema's version by one. */
 export interface PostgresqlStep {
@@ -51,6 +52,18 @@ const SHARED_BODIES = [
     FOR EACH ROW WHEN (OLD.body_id IS NOT NULL) EXECUTE FUNCTION saguin_release_body()`,
 ];
 
+/** Adds the column `generation` to the rows that every commit updates (see `generations.ts`). */
+const GENERATIONS = [
+  ...[["channels", "name"], ["saguin_owner", "owner"]].map(([table, key]) =>
+    `ALTER TABLE ${table} ADD COLUMN ${GENERATION}, DROP CONSTRAINT ${table}_pkey,
+      ADD PRIMARY KEY (${key}, generation)`
+  ),
+  // The bytes that the active broker has added to each table since its start. The row with the
+  // empty name holds the sum of the other rows.
+  `CREATE TABLE saguin_growth (name ${KEY}, bytes bigint NOT NULL DEFAULT 0, ${GENERATION},
+    PRIMARY KEY (name, generation)) WITH (${REWRITTEN})`,
+];
+
 export const POSTGRESQL_STEPS: readonly PostgresqlStep[] = [{
   to: 2,
   tables: {
@@ -61,5 +74,5 @@ export const POSTGRESQL_STEPS: readonly PostgresqlStep[] = [{
       FLOWING,
     ],
   },
-  statements: [...OLDER_BROKERS, ...SHARED_BODIES],
+  statements: [...OLDER_BROKERS, ...SHARED_BODIES, ...GENERATIONS],
 }];

@@ -7,9 +7,11 @@ import {
   type PostgresqlConnection,
   sqlState,
 } from "./connection.ts";
+import { updateCurrent } from "./generations.ts";
 import type { Ownership } from "./ownership.ts";
 import { holdersOf, Lock, THIS_SCHEMA } from "./schema.ts";
 import { Raised, type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
+import { IS_WRITER } from "./usage.ts";
 
 type Acknowledge = PostgresqlProviderConfiguration["acknowledge"];
 
@@ -21,8 +23,17 @@ export const HAS_STANDBY = `CASE WHEN current_setting('synchronous_standby_names
   saguin_raise('55000', 'acknowledge is replicated, and the server has no synchronous standby; '
   || 'set synchronous_standby_names, or write acknowledge: synced') END`;
 
-const FENCE = `UPDATE saguin_owner SET mark = CASE WHEN owner = $1 AND mark = $2 THEN $3::bigint
-  ELSE saguin_raise('${Raised.Fenced}', 'the owner has changed') END`;
+/**
+ * Returns the first statement of each write transaction. The statement changes the sequence number
+ * of the owner `$1` from `$2` to `$3`. It raises an error if the stored owner or number differs.
+ * @param check an SQL expression that is evaluated if the owner and the number are right
+ */
+function fence(check: string): string {
+  return `WITH marked AS (${updateCurrent("saguin_owner", "owner = $1", "mark = $3")}
+      AND mark = $2 RETURNING 1)
+    SELECT CASE WHEN EXISTS (SELECT FROM marked) THEN ${check}
+      ELSE saguin_raise('${Raised.Fenced}', 'the owner has changed') END`;
+}
 
 /**
  * Runs write transactions one at a time on a single connection. Each transaction checks that no
@@ -44,9 +55,10 @@ export class PostgresqlTransactions implements Runner {
     private readonly acknowledge: Acknowledge,
     options: ConnectionOptions,
   ) {
-    this.#fence = acknowledge === "replicated" ? `${FENCE} RETURNING ${HAS_STANDBY}` : FENCE;
+    this.#fence = fence(acknowledge === "replicated" ? HAS_STANDBY : "0");
     const synchronous_commit = acknowledge === "committed" ? "off" : "on";
-    this.#options = { ...options, settings: { ...options.settings, synchronous_commit } };
+    const settings = { ...options.settings, synchronous_commit, [IS_WRITER]: "on" };
+    this.#options = { ...options, settings };
   }
 
   /**

@@ -2,8 +2,12 @@
  * Measures how much storage counts against the configured size limit, `max_bytes`. PostgreSQL's
  * files do not shrink when rows are deleted, so triggers add up the row sizes instead. The triggers
  * exist only while a limit is configured.
+ *
+ * The table `saguin_usage` holds the counts from the broker's start and the changes by other users.
+ * The table `saguin_growth` holds the changes that the broker has made since its start.
  */
-import { columnTypes, TABLES, THIS_SCHEMA } from "./schema.ts";
+import { current, updateCurrent } from "./generations.ts";
+import { TABLES, THIS_SCHEMA } from "./schema.ts";
 import { demand, Raised, rowsOf, type Runner, type Statement } from "./statement.ts";
 
 /**
@@ -11,7 +15,15 @@ import { demand, Raised, rowsOf, type Runner, type Statement } from "./statement
  */
 const ROW_BYTES = 96;
 
-export const USED = "SELECT coalesce(sum(bytes), 0)::bigint FROM saguin_usage";
+/** The setting that is `on` in the one session in which the broker writes. */
+export const IS_WRITER = "saguin.is_writer";
+
+/** Returns SQL for the bytes that the broker has added to a table, or to all if `table` is empty. */
+function grown(table: string): string {
+  return `coalesce(${current("saguin_growth", `name = '${table}'`, "bytes")}, 0)`;
+}
+
+export const USED = `SELECT coalesce(sum(bytes), 0)::bigint + ${grown("")} FROM saguin_usage`;
 
 export const ON_DISK = `SELECT sum(pg_total_relation_size(oid))::bigint FROM pg_class
   WHERE relnamespace = ${THIS_SCHEMA} AND relkind = 'r'`;
@@ -28,6 +40,23 @@ const EVENTS = {
 };
 
 /**
+ * SQL that lists the schema's tables. A row has the table's name, its text and binary columns, and
+ * its counting function, if any. The last column tells whether that function is of the current form.
+ */
+const COUNTERS = `SELECT relname, ARRAY(SELECT quote_ident(attname) FROM pg_attribute
+      WHERE attrelid = c.oid AND attnum > 0 AND atttypid IN ('text'::regtype, 'bytea'::regtype) ORDER BY attnum),
+    quote_ident(proname), prosecdef
+  FROM pg_class c LEFT JOIN pg_trigger ON tgrelid = c.oid AND tgname = 'saguin_insert'
+    LEFT JOIN pg_proc p ON p.oid = tgfoid
+  WHERE relnamespace = ${THIS_SCHEMA} AND relkind IN ('r', 'p')`;
+
+/** SQL that merges all counts of each table in `$1` into one row, and deletes the other counts. */
+const MERGE = `WITH was AS (DELETE FROM saguin_usage RETURNING name, bytes),
+    grown AS (DELETE FROM saguin_growth RETURNING name, bytes)
+  INSERT INTO saguin_usage SELECT name, 0, sum(bytes) FROM (TABLE was UNION ALL TABLE grown) AS counts
+  WHERE name = ANY($1) GROUP BY name`;
+
+/**
  * Returns the statements that install the triggers which count the stored bytes, on the broker's
  * own tables and the tables in `ingest`. If `bounded` is false, the storage has no size limit, and
  * the statements remove those triggers.
@@ -41,55 +70,76 @@ export async function countUsage(
     name !== "channels" && name !== "saguin_segments"
   );
   const wanted = bounded ? [...own, ...ingest] : [];
-  const counted = await rowsOf(
-    runner,
-    `SELECT relname, tgfoid::regproc::text FROM pg_trigger JOIN pg_class c ON c.oid = tgrelid
-    WHERE relnamespace = ${THIS_SCHEMA} AND tgname = 'saguin_insert'`,
-  );
-  const kept = counted.map(([table]) => table).filter((table) => wanted.includes(table));
-  const statements: Statement[] = [
-    ...counted.filter(([table]) => !kept.includes(table)).map((
-      [, counter],
-    ): Statement => [`DROP FUNCTION ${counter} CASCADE`]),
-    [
-      `WITH was AS (DELETE FROM saguin_usage RETURNING *)
-      INSERT INTO saguin_usage SELECT name, 0, sum(bytes) FROM was WHERE name = ANY($1) GROUP BY name`,
-      kept,
-    ],
-  ];
-  for (const table of wanted.filter((table) => !kept.includes(table))) {
-    const texts = own.includes(table)
-      ? [...await columnTypes(runner, table)].filter(([, type]) => /text|bytea/.test(type)).map((
-        [name],
-      ) => name)
-      : ["_topic", "_message_id", "doc::text"];
-    const [[oid]] = await rowsOf(runner, "SELECT quote_ident($1)::regclass::oid", table);
-    statements.push(
-      ...counter(table, `saguin_count_${oid}`, texts).map((text): Statement => [text]),
-    );
+  const kept: string[] = [];
+  const changes: string[] = [];
+  for (const [table, columns, installed, isCurrent] of await rowsOf(runner, COUNTERS)) {
+    const texts = own.includes(table) ? columns : ["_topic", "_message_id", "doc::text"];
+    if (!wanted.includes(table)) {
+      if (installed !== null) changes.push(`DROP FUNCTION ${installed} CASCADE`);
+    } else if (installed === null) changes.push(...installCounter(table, texts));
+    else {
+      kept.push(table);
+      if (!isCurrent) changes.push(...defineCounter(table, installed, texts));
+    }
   }
-  return statements;
+  return [
+    [MERGE, kept],
+    ["INSERT INTO saguin_growth SELECT unnest($1::text[])", ["", ...wanted]],
+    ...changes.map((text): Statement => [text]),
+  ];
 }
 
-function counter(table: string, name: string, texts: readonly string[]): string[] {
+/** Returns a subquery for the number of bytes that `rows` count against the size limit. */
+function bytesOf(rows: string, texts: readonly string[]): string {
   const row = [ROW_BYTES, ...texts.map((text) => `coalesce(octet_length(${text}), 0)`)].join(" + ");
-  const sum = (rows: string) => `(SELECT coalesce(sum(${row}), 0) FROM ${rows})`;
+  return `(SELECT coalesce(sum(${row}), 0) FROM ${rows})`;
+}
+
+/** Returns the SQL that creates a table's counting triggers and counts the existing rows. */
+function installCounter(table: string, texts: readonly string[]): string[] {
+  // The name is random, because a restore changes OIDs and a user may rename the table.
+  const name = `saguin_count_${crypto.randomUUID().replaceAll("-", "")}`;
   return [
-    `CREATE OR REPLACE FUNCTION ${name}() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
-    DECLARE growth bigint = 0;
-    BEGIN
-      IF TG_OP = 'TRUNCATE' THEN DELETE FROM saguin_usage WHERE name = '${table}'; END IF;
-      IF TG_OP IN ('INSERT', 'UPDATE') THEN growth = ${sum("came")}; END IF;
-      IF TG_OP IN ('DELETE', 'UPDATE') THEN growth = growth - ${sum("went")}; END IF;
-      IF growth <> 0 THEN
-        INSERT INTO saguin_usage AS u VALUES ('${table}', pg_backend_pid(), growth)
-        ON CONFLICT (name, session) DO UPDATE SET bytes = u.bytes + growth;
-      END IF;
-      RETURN NULL;
-    END $$`,
+    ...defineCounter(table, name, texts),
     ...Object.entries(EVENTS).map(([event, rows]) =>
       `CREATE TRIGGER saguin_${event} AFTER ${event} ON "${table}" ${rows} EXECUTE FUNCTION ${name}()`
     ),
-    `INSERT INTO saguin_usage VALUES ('${table}', 0, ${sum(`"${table}"`)})`,
+    `INSERT INTO saguin_usage VALUES ('${table}', 0, ${bytesOf(`"${table}"`, texts)})`,
+  ];
+}
+
+/**
+ * Returns the SQL that defines the trigger function `name`, which counts the bytes of one table.
+ *
+ * The function has the rights of the broker's user, so other users need no rights on the counts.
+ * Other users may not attach the function to their own tables. The function takes the schema's name
+ * from the table, so the schema can be renamed.
+ */
+function defineCounter(table: string, name: string, texts: readonly string[]): string[] {
+  const grow = (row: string) =>
+    updateCurrent("saguin_growth", `name = '${row}'`, "bytes = bytes + growth");
+  return [
+    `CREATE OR REPLACE FUNCTION ${name}() RETURNS trigger LANGUAGE plpgsql
+    SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+    DECLARE
+      growth bigint = 0;
+      path text = set_config('search_path', quote_ident(TG_TABLE_SCHEMA) || ', pg_temp', true);
+    BEGIN
+      IF TG_OP = 'TRUNCATE' THEN
+        DELETE FROM saguin_usage WHERE name = '${table}';
+        INSERT INTO saguin_usage VALUES ('${table}', 0, -${grown(table)});
+      END IF;
+      IF TG_OP IN ('INSERT', 'UPDATE') THEN growth = ${bytesOf("came", texts)}; END IF;
+      IF TG_OP IN ('DELETE', 'UPDATE') THEN growth = growth - ${bytesOf("went", texts)}; END IF;
+      IF growth = 0 THEN RETURN NULL; END IF;
+      IF current_setting('${IS_WRITER}', true) = 'on' THEN
+        ${grow(table)};
+        IF FOUND THEN ${grow("")}; RETURN NULL; END IF;
+      END IF;
+      INSERT INTO saguin_usage AS u VALUES ('${table}', pg_backend_pid(), growth)
+      ON CONFLICT (name, session) DO UPDATE SET bytes = u.bytes + growth;
+      RETURN NULL;
+    END $$`,
+    `REVOKE ALL ON FUNCTION ${name} FROM PUBLIC`,
   ];
 }

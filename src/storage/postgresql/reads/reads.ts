@@ -22,6 +22,7 @@ import {
   type Value,
 } from "../statement.ts";
 import { cutAt, MESSAGE, packed, page, PAGE_RECORD, RECORD } from "./messages.ts";
+import { ofChannel } from "../generations.ts";
 import { ON_DISK } from "../usage.ts";
 import { type PostgresqlSegments, WORK_A_READ } from "./segments.ts";
 import type { ValueAges } from "./value_ages.ts";
@@ -37,7 +38,7 @@ const SQL = {
   // Selects the oldest offset that a channel still stores (its floor). This query runs after the
   // messages are read. The floor only rises, so the result always shows whether messages were
   // deleted during the read.
-  floor: "SELECT floor FROM channels WHERE name = $1",
+  floor: `SELECT ${ofChannel("floor")}`,
   window: page("records", PAGE_RECORD, STRETCH),
   records: `SELECT "offset", ${RECORD} FROM records WHERE ` +
     keyed("records", 'channel = $1 AND "offset" = one', "$2::bigint[]"),

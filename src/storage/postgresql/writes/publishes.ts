@@ -3,6 +3,7 @@ import type { ChannelState } from "../../database/channel_state.ts";
 import { FIRST_OF_ENTRY, RowKind } from "../../database/messages.ts";
 import { type Pack, type RowFields, Unpacker } from "../../database/packing.ts";
 import { amqpCopyOf } from "../../database/extension_packing.ts";
+import { updateChannel } from "../generations.ts";
 import {
   columnsOf,
   keyed,
@@ -110,8 +111,8 @@ function messageValues(rows: readonly PackedRow[]): Value[] {
  * channel's row, so concurrent writers are serialised.
  */
 const take = (more = "", condition = "") =>
-  `WITH taken AS (UPDATE channels SET next = next + $16, bytes = bytes + $17 ${more}
-    WHERE name = $1 ${condition} RETURNING next - $16 - 1 AS base)`;
+  `WITH taken AS (${updateChannel(`next = next + $16, bytes = bytes + $17 ${more}`)}
+    ${condition} RETURNING next - $16 - 1 AS base)`;
 
 const INTO_RECORDS = `INSERT INTO records (channel, "offset", ${COLUMNS}, group_copy, only_for)
   SELECT $1, base + place, ${VALUES}, flags >> 3 & 1, only_for FROM taken, ${GIVEN}`;
@@ -142,7 +143,7 @@ const SET = `${
 })`;
 
 const UNSET = `WITH gone AS (DELETE ${ofTopics("$2")} RETURNING 1)
-  UPDATE channels SET entries = entries - (SELECT count(*) FROM gone) WHERE name = $1`;
+  ${updateChannel("entries = entries - (SELECT count(*) FROM gone)")}`;
 
 const HOLD = `INSERT INTO held_publishes (channel, held_at, packet, ${COLUMNS})
   SELECT $1, number, ($16::int[])[place], ${VALUES} FROM ${GIVEN}`;

@@ -7,6 +7,7 @@
 import { payloadsInFlightSql } from "../../shared_payload.ts";
 import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
+import { ofChannel, updateChannel } from "../generations.ts";
 import { TABLE_OF_KIND } from "../schema.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
@@ -16,10 +17,11 @@ import type { Plan } from "./plan.ts";
 
 const TRIM_ROWS = 2000;
 
-const FROM_FLOOR = 'channel = $1 AND "offset" >= (SELECT floor FROM channels WHERE name = $1)';
+const FROM_FLOOR = `channel = $1 AND "offset" >= ${ofChannel("floor")}`;
 
-const RAISE_FLOOR = `WITH raised AS (UPDATE channels SET floor = coalesce(
-    (SELECT "offset" FROM records WHERE ${FROM_FLOOR} ORDER BY 1 LIMIT 1), next) WHERE name = $1 RETURNING floor)
+const FIRST_STORED = `(SELECT "offset" FROM records WHERE ${FROM_FLOOR} ORDER BY 1 LIMIT 1)`;
+
+const RAISE_FLOOR = `WITH raised AS (${updateChannel(`floor = coalesce(${FIRST_STORED}, next)`)} RETURNING floor)
   DELETE FROM saguin_segments WHERE channel = $1 AND segment < (SELECT floor / ${SEGMENT_RECORDS} FROM raised)`;
 
 const COUNTED = {
@@ -39,10 +41,10 @@ function removal(
   ...values: Value[]
 ): Required<Plan> {
   const [table, counters] = [TABLE_OF_KIND[kind], COUNTED[kind]];
+  const sums = "FROM (SELECT count(*), coalesce(sum(size), 0) FROM gone) AS sums (removed, freed)";
   const statements: Statement[] = [[
     `WITH gone AS (DELETE FROM ${table} WHERE ${condition} RETURNING size)
-    UPDATE channels SET ${counters} FROM (SELECT count(*), coalesce(sum(size), 0) FROM gone) AS sums (removed, freed)
-    WHERE name = $1 RETURNING removed, freed`,
+    ${updateChannel(counters, sums)} RETURNING removed, freed`,
     channel,
     ...values,
   ]];
@@ -73,10 +75,11 @@ export function removeValues(
 
 export function erase({ channel, index }: ChannelState, offsets: readonly Offset[]): Plan {
   const chosen = `WHERE ${atOffsets("records")}`;
+  const freed = `(SELECT coalesce(sum(size - $4), 0) FROM records ${chosen})`;
   const update =
     `WITH emptied AS (UPDATE records SET topic = $3, size = $4, message_id = '', headers = NULL,
       props = NULL, payload = '', bridge = NULL, client = NULL ${chosen})
-    UPDATE channels SET bytes = bytes - (SELECT coalesce(sum(size - $4), 0) FROM records ${chosen}) WHERE name = $1`;
+    ${updateChannel(`bytes = bytes - ${freed}`)}`;
   return { statements: [[update, channel, offsets, ERASED_TOPIC, ERASED_SIZE]], stores: [index] };
 }
 
@@ -94,7 +97,7 @@ const oldest = (condition: string) =>
  */
 export function trim(log: ChannelState, before: bigint, maxBytes: number | undefined): Plan {
   const stays =
-    "(timestamp = 0 OR timestamp >= $2) AND (SELECT bytes FROM channels WHERE name = $1) - earlier <= $3";
+    `(timestamp = 0 OR timestamp >= $2) AND ${ofChannel("bytes")} - earlier <= $3`;
   const end = `SELECT coalesce(min("offset") FILTER (WHERE ${stays}), max("offset") + 1) FROM ${
     oldest("true")
   }`;

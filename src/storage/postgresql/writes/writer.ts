@@ -13,6 +13,7 @@ import { mayUseReserve } from "../../database/reserve.ts";
 import type { Offset } from "../../record.ts";
 import { sqlState } from "../connection.ts";
 import { failureOf, isFaultOfRow } from "../failures.ts";
+import { ofChannel } from "../generations.ts";
 import type { PostgresqlSegments } from "../reads/segments.ts";
 import type { ValueAges } from "../reads/value_ages.ts";
 import { Raised, type Rows, type Statement } from "../statement.ts";
@@ -36,9 +37,9 @@ const ROOM_FOR_WRITES = 64 * 1024;
  * `$2`. `$1` holds a number for each of those names, which is returned to identify the channel's
  * row.
  */
-export const COUNTERS_SQL =
-  `SELECT ($1::int[])[array_position($2::text[], name)], next, floor, bytes, entries
-  FROM channels WHERE name = ANY($2)`;
+export const COUNTERS_SQL = `SELECT store, counters.*
+  FROM unnest($1::int[], $2::text[]) AS given (store, channel),
+  LATERAL ${ofChannel("next, floor, bytes, entries", "channel")} AS counters`;
 
 export interface WriterDependencies {
   readonly place: string;
@@ -158,7 +159,7 @@ export class PostgresqlWriter {
   async #run(plans: readonly Plan[], reserve: boolean): Promise<unknown[]> {
     const { transactions } = this.deps;
     const statements = [...plans.flatMap((plan) => plan.statements), ...this.#bound(reserve)];
-    const readings = this.#readings(plans.flatMap((plan) => plan.stores ?? []));
+    const readings = this.#readings([...new Set(plans.flatMap((plan) => plan.stores ?? []))]);
     const results = plans.some((plan) => plan.value !== undefined)
       ? await transactions.transact([...statements, ...readings])
       : await transactions.send(statements, readings);
