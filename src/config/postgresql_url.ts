@@ -2,6 +2,7 @@
  * Parses PostgreSQL connection URLs. The standard `URL` class cannot parse them, because they may
  * name several hosts.
  */
+import { parameterFault } from "./postgresql_parameters.ts";
 
 export interface ServerAddress {
   /** A host name, an IP address, or the directory of a Unix socket. */
@@ -19,29 +20,13 @@ export interface PostgresqlUrl {
 
 export const DEFAULT_SCHEMA = "saguin";
 
-const ABSOLUTE = [/^\//, "an absolute path"] as const;
-const ANY = [/./, "a text"] as const;
-
-const PARAMETERS = new Map<string, readonly [form: RegExp, wanted: string]>([
-  ["sslmode", [
-    /^(disable|allow|prefer|require|verify-ca|verify-full)$/,
-    "disable, prefer, require, verify-ca or verify-full",
-  ]],
-  ["sslrootcert", [/^(\/|system$)/, "an absolute path, or system"]],
-  ["sslcert", ABSOLUTE],
-  ["sslkey", ABSOLUTE],
-  ["channel_binding", [/^(disable|prefer|require)$/, "disable, prefer or require"]],
-  ["target_session_attrs", [/^(any|read-write|primary)$/, "read-write, since a broker writes"]],
-  ["connect_timeout", [/^[1-9]\d{0,2}$/, "1 to 999 seconds"]],
-  ["application_name", ANY],
-  ["host", ANY],
-  ["port", [/^\d+$/, "one number"]],
-  ["user", ANY],
-  ["password", ANY],
-]);
+/** The directory of the server's Unix socket in the packages of Debian and Red Hat. */
+const DEFAULT_HOST = "/var/run/postgresql";
 
 const FORM =
-  /^postgres(?:ql)?:\/\/(?:([^:/?]*)(?::([^/?]*))?@)?([^@/?]*)(?:\/([^@?]*))?(?:\?([^@]*))?$/;
+  /^postgres(?:ql)?:\/\/(?:([^:/?]*)(?::([^/]*?))?@)?([^@/?]*)(?:\/([^@?]*))?(?:\?(.*))?$/;
+/** Matches a bare IPv6 address, or else a bracketed address, name or directory with an optional port. */
+const SERVER = /^(?:((?:[\da-f]*:){2,}[\da-f.]*)|(?:\[(.+)\]|(\/[^:]*|[^:\s]*))(?::(\d*))?)$/i;
 const MALFORMED = "is no connection URL; write postgresql://user@host:5432,other:5432/database, " +
   "with %-escapes for @ / ? and % inside its parts";
 
@@ -73,27 +58,60 @@ function parse(text: string): PostgresqlUrl | string {
   const [, name = "", secret = "", hosts, database = "", query = ""] = parts;
   const parameters = new Map<string, string>();
   for (const pair of query.split("&").filter((pair) => pair !== "")) {
-    const [key, value = ""] = pair.split(/=(.*)/).map(decodeURIComponent);
-    const known = PARAMETERS.get(key);
-    if (known === undefined) {
-      return `has a parameter that is not supported; there are ${
-        [...PARAMETERS.keys()].join(", ")
-      }`;
+    const [key, value] = pair.split(/=(.*)/).map(decodeURIComponent);
+    if (value === undefined) return MALFORMED;
+    const fault = parameterFault(key, value, parameters.has("password"));
+    if (fault !== undefined) return fault;
+    if (value === "") parameters.delete(key);
+    else parameters.set(key, value);
+    // These are older spellings of sslmode=require.
+    if (
+      /^(ssl=true|requiressl=1)$/.test(pair) && !parameters.get("sslmode")?.startsWith("verify")
+    ) {
+      parameters.set("sslmode", "require");
     }
-    if (!known[0].test(value)) return `has a ${key} that cannot be used; write ${known[1]}`;
-    parameters.set(key, value);
   }
-  const servers: ServerAddress[] = [];
-  for (const server of (parameters.get("host") ?? decodeURIComponent(hosts)).split(",")) {
-    const found = /^(?:\[(.+)\]|([^:\s]+))(?::(\d+))?$/.exec(server);
-    const port = Number(found?.[3] ?? parameters.get("port") ?? 5432);
-    if (found === null || port < 1 || port > 65_535) return MALFORMED;
-    servers.push({ host: found[1] ?? found[2], port });
-  }
+  const servers = serversOf(decodeURIComponent(hosts), parameters);
+  if (typeof servers === "string") return servers;
   const user = parameters.get("user") ?? decodeURIComponent(name);
   if (user === "") return "names no user; write postgresql://user@host/database";
-  const password = parameters.get("password") ?? (decodeURIComponent(secret) || undefined);
-  return { servers, user, password, database: decodeURIComponent(database) || user, parameters };
+  return {
+    servers,
+    user,
+    password: parameters.get("password") ?? (decodeURIComponent(secret) || undefined),
+    database: parameters.get("dbname") ?? (decodeURIComponent(database) || user),
+    parameters,
+  };
+}
+
+/**
+ * Returns the servers that a URL names, or an error message. The parameters `host`, `hostaddr` and
+ * `port` take precedence over `hosts`, which is the part of the URL before the database.
+ */
+function serversOf(
+  hosts: string,
+  parameters: PostgresqlUrl["parameters"],
+): ServerAddress[] | string {
+  const names = (parameters.get("host") ?? hosts).split(",");
+  const addresses = parameters.get("hostaddr")?.split(",") ?? [];
+  const verifiesName = parameters.get("sslmode") === "verify-full" ||
+    parameters.get("sslrootcert") === "system";
+  if (addresses.length > 0 && verifiesName) {
+    return "has a hostaddr that cannot be used with verify-full; write only the host name";
+  }
+  const count = Math.max(names.length, addresses.length);
+  const ports = parameters.get("port")?.split(",") ?? [""];
+  if (ports.length > 1 && ports.length !== count) {
+    return "has a port that cannot be used; write one number, or one for each host";
+  }
+  const servers: ServerAddress[] = [];
+  for (let i = 0; i < count; i++) {
+    const found = SERVER.exec(names[i] ?? "");
+    const port = Number(found?.[4] || (ports[i] ?? ports[0]) || 5432);
+    if (found === null || port < 1 || port > 65_535) return MALFORMED;
+    servers.push({ host: addresses[i] || found[1] || found[2] || found[3] || DEFAULT_HOST, port });
+  }
+  return servers;
 }
 
 /**
@@ -101,8 +119,12 @@ function parse(text: string): PostgresqlUrl | string {
  * than the password may be hidden.
  */
 export function withoutPassword(text: string): string {
-  const whole = urlFault(text) === undefined;
-  return text.replace(whole ? /(password=)[^&]*/g : /(password\s*=).*/is, "$1***")
+  if (urlFault(text) === undefined) {
+    const secret = FORM.exec(text)![2];
+    return (secret === undefined ? text : text.replace(`:${secret}@`, ":***@"))
+      .replace(/(password=)[^&]*/g, "$1***");
+  }
+  return text.replace(/(password\s*=).*/is, "$1***")
     .replace(/^(\w+:\/\/[^:]*:|(?!\w+:\/\/)[^:]*:).*@/s, "$1***@");
 }
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { writeOut } from "../../src/config/output.ts";
-import { readUrl } from "../../src/config/postgresql_url.ts";
+import { type PostgresqlUrl, readUrl, serverText } from "../../src/config/postgresql_url.ts";
 import { type BrokerOptions, configurationText } from "../support/broker_process.ts";
 import { load } from "./support.ts";
 
@@ -27,6 +27,22 @@ Deno.test("Q11 a URL names several hosts, addresses and socket folders", () => {
   });
 });
 
+Deno.test("Q11 the parameters of a URL replace its parts, as in libpq", () => {
+  const meanings = [
+    ["?host=a,b&port=1,2&dbname=d&user=me@site", "me@site  a:1,b:2 d"],
+    ["u:p?w#@h/first?dbname=second&sslmode=", "u p?w# h:5432 second"],
+    ["u@/d", "u  /var/run/postgresql:5432 d"],
+    ["u@h:/?host=::1&port=7&connect_timeout=0", "u  [::1]:7 u"],
+    ["u@name:9/d?hostaddr=127.0.0.1&keepalives=0&gssencmode=disable", "u  127.0.0.1:9 d"],
+  ];
+  for (const [text, meaning] of meanings) {
+    const { user, password = "", servers, database } = readUrl(
+      `postgresql://${text}`,
+    ) as PostgresqlUrl;
+    assert.equal(`${user} ${password} ${servers.map(serverText)} ${database}`, meaning);
+  }
+});
+
 Deno.test("Q11 a password is not printed, whether its URL is right or wrong", () => {
   const urls = [
     "postgresql://u:hush@h/d",
@@ -36,6 +52,8 @@ Deno.test("Q11 a password is not printed, whether its URL is right or wrong", ()
     "u:hush@h",
     "postgresql://u@h:1/d?password=hush",
     "postgresql://u@h:1/d?password=a@hush&hush",
+    "postgresql://u@h/d?password=a&hush=hush",
+    "postgresql://u:a?hush@h/d?user=a@b",
     "host=h password=hush",
   ];
   for (const url of urls) {
@@ -49,6 +67,11 @@ Deno.test("Q11 what PostgreSQL cannot honour is refused by name", () => {
     [{ url: `${URL}?sslmode=requir` }, /has a sslmode that cannot be used/],
     [{ url: `${URL}?target_session_attrs=standby` }, /since a broker writes/],
     [{ url: `${URL}?options=x` }, /a parameter that is not supported/],
+    [{ url: `${URL}?sslcrl=/crl.pem` }, /not supported: sslcrl; /],
+    [{ url: `${URL}?sslmod=require` }, /not supported: "sslmod"/],
+    [{ url: `${URL}?gssencmode=require` }, /has a gssencmode that cannot be used/],
+    [{ url: `${URL}?port=1,2` }, /has a port that cannot be used/],
+    [{ url: `${URL}?hostaddr=127.0.0.1&sslmode=verify-full` }, /has a hostaddr that cannot/],
     [{ url: URL, providerKeys: "schema: a;b" }, /is no name of a schema/],
     [{ url: `${URL}?password=a`, providerKeys: "password_file: /p" }, /write one of them/],
     [{ url: URL, limits: "max_topic_length: 4000" }, /write at most 2048/],

@@ -2,12 +2,33 @@
 import postgres from "postgres";
 import { type PostgresqlUrl, type ServerAddress, serverText } from "../../config/postgresql_url.ts";
 import { errorText, type Log } from "../../platform/log.ts";
-import { parameterText, type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
+import { credentialsOf, type ServerLogin } from "./passwords.ts";
+import { shareSessions } from "./poolers.ts";
+import {
+  parameterText,
+  type Rows,
+  rowsOf,
+  type Runner,
+  type Statement,
+  type Value,
+} from "./statement.ts";
 import { tlsConnector } from "./tls.ts";
 
 export const OLDEST_SERVER = 14;
 const CONNECT_SECONDS = 3;
+const KEEPALIVE_SECONDS = 60;
 const READ_ONLY = "25006";
+
+/** The error codes for a wrong password, and for an authentication method that is not allowed. */
+const WRONG_CREDENTIALS = ["28P01", "AUTH_METHOD_REFUSED"];
+
+/**
+ * The OID of the type `unknown`, for which the server infers a parameter's type from the statement.
+ * For a parameter without any type, the library would first ask the server in an extra round trip.
+ */
+const UNKNOWN_TYPE = 705;
+
+const failedStatements = new WeakMap<object, Statement>();
 
 /**
  * The PostgreSQL servers to connect to, the credentials, and the schema that contains the broker's
@@ -49,6 +70,11 @@ export function sqlState(error: unknown): string | undefined {
   return error instanceof postgres.PostgresError ? error.code : undefined;
 }
 
+/** Returns the statement that the server has rejected with `error`. */
+export function failedStatement(error: unknown): Statement | undefined {
+  return failedStatements.get(error as object);
+}
+
 /** Returns the DETAIL field of a server error as one line, or an empty text if there is none. */
 export function detailOf(error: unknown): string {
   return error instanceof postgres.PostgresError ? error.detail?.replaceAll("\n", ", ") ?? "" : "";
@@ -67,16 +93,18 @@ export class PostgresqlConnection implements Runner {
   readonly #abort = new AbortController();
   #session!: postgres.ReservedSql;
   #lost: ConnectionLost | undefined;
+  /** Pending until the server has answered the settings of `setAhead`. */
+  #settingUp: Promise<void> | undefined;
   /** The number of warnings that the server has sent on this connection. */
   warnings = 0;
 
   private constructor(
     readonly server: ServerAddress,
     target: Target,
+    { password, methods }: ServerLogin,
     public options: ConnectionOptions,
   ) {
     const { user, database, parameters } = target.url;
-    const password = passwordOf(target);
     this.#pool = postgres({
       host: [server.host],
       port: [server.port],
@@ -86,8 +114,16 @@ export class PostgresqlConnection implements Runner {
       ssl: false,
       socket: tlsConnector(server, parameters, this.#abort.signal, target.log),
       channel_binding: parameters.get("channel_binding"),
-      connect_timeout: Number(parameters.get("connect_timeout") ?? CONNECT_SECONDS),
-      connection: { application_name: parameters.get("application_name") ?? "saguin" },
+      require_auth: methods,
+      connect_timeout: Math.max(0, Number(parameters.get("connect_timeout") ?? CONNECT_SECONDS)),
+      keep_alive: parameters.get("keepalives") === "0"
+        ? null
+        : Number(parameters.get("keepalives_idle")) || KEEPALIVE_SECONDS,
+      connection: {
+        application_name: parameters.get("application_name") ??
+          parameters.get("fallback_application_name") ?? "saguin",
+        ...parameters.has("options") && { options: parameters.get("options") },
+      },
       max: 1,
       max_lifetime: null,
       fetch_types: false,
@@ -101,25 +137,33 @@ export class PostgresqlConnection implements Runner {
     } as unknown as postgres.Options<Record<string, never>>);
   }
 
+  /** Connects, and applies the broker's session settings and those in `options`. */
   static async open(
     server: ServerAddress,
     target: Target,
     options: ConnectionOptions = {},
   ): Promise<PostgresqlConnection> {
-    const connection = new PostgresqlConnection(server, target, options);
-    try {
-      connection.#session = await connection.#pool.reserve();
-      await connection.set({
-        search_path: `"${target.schema}"`,
-        default_transaction_isolation: "read committed",
-        client_min_messages: "warning",
-        standard_conforming_strings: "on",
-        ...options.settings,
-      });
-      return connection;
-    } catch (error) {
-      await connection.close();
-      throw error;
+    const connection = await PostgresqlConnection.logIn(server, target, options);
+    connection.setAhead({ ...sessionSettings(target), ...options.settings });
+    return connection;
+  }
+
+  /** Connects without changing any setting of the server's session. */
+  static async logIn(
+    server: ServerAddress,
+    target: Target,
+    options: ConnectionOptions,
+  ): Promise<PostgresqlConnection> {
+    for (const left = credentialsOf(target.url, target.passwordFile);;) {
+      const connection = new PostgresqlConnection(server, target, left.shift()!, options);
+      try {
+        connection.#session = await connection.#pool.reserve();
+        return connection;
+      } catch (error) {
+        await connection.close();
+        const { code } = error as { code?: string };
+        if (left.length === 0 || !WRONG_CREDENTIALS.includes(code ?? "")) throw error;
+      }
     }
   }
 
@@ -128,9 +172,21 @@ export class PostgresqlConnection implements Runner {
   }
 
   async set(settings: NonNullable<ConnectionOptions["settings"]>): Promise<void> {
-    await this.run(
-      Object.entries(settings).map((pair) => ["SELECT set_config($1, $2, false)", ...pair]),
-    );
+    await this.run([[
+      "SELECT set_config(name, value, false) FROM unnest($1::text[], $2::text[]) AS given (name, value)",
+      Object.keys(settings),
+      Object.values(settings),
+    ]]);
+  }
+
+  /**
+   * Sends settings without waiting for the answer, so that they share a round trip with the next
+   * statements. If the server rejects a setting, the connection closes and those statements fail.
+   */
+  setAhead(settings: NonNullable<ConnectionOptions["settings"]>): void {
+    this.#settingUp = this.set(settings)
+      .catch((error) => void this.close(errorText(error)))
+      .finally(() => this.#settingUp = undefined);
   }
 
   /**
@@ -143,15 +199,23 @@ export class PostgresqlConnection implements Runner {
     if (this.#lost !== undefined) throw this.#lost;
     const { silenceMs, prepare = true } = this.options;
     const how = { prepare, simple: false };
+    const parameter = (value: Value) => this.#pool.typed(parameterText(value), UNKNOWN_TYPE);
     const queries = statements.map(([text, ...values]) =>
-      this.#session.unsafe(text, values.map(parameterText), how).values()
+      this.#session.unsafe(text, values.map(parameter), how).values()
     );
     const timer = silenceMs &&
       setTimeout(() => this.close(`no answer within ${silenceMs} ms`), silenceMs);
+    const settingUp = this.#settingUp;
     try {
-      return await this.#session.batch(queries as never) as unknown as Rows[];
+      const results = this.#session.batch(queries as never);
+      if (settingUp !== undefined) {
+        await Promise.allSettled([results, settingUp]);
+        if (this.#lost !== undefined) throw this.#lost;
+      }
+      return await results as unknown as Rows[];
     } catch (error) {
       const refused = error instanceof postgres.PostgresError && error.severity === "ERROR";
+      if (refused) failedStatements.set(error, statements[error.index!]);
       if (refused && error.code !== READ_ONLY) throw error;
       void this.close(errorText(error));
       throw this.#lost;
@@ -190,12 +254,15 @@ export async function findServer(
   for (const server of target.url.servers.toSorted((a, b) => +(a === suspect) - +(b === suspect))) {
     let connection: PostgresqlConnection | undefined;
     try {
-      connection = await PostgresqlConnection.open(server, target, { ...options, settings: {} });
-      const [[version, encoding, readOnly]] = await rowsOf(
+      connection = await PostgresqlConnection.logIn(server, target, { ...options, prepare: false });
+      const facts = await rowsOf(
         connection,
         `SELECT current_setting('server_version_num')::int / 10000, current_setting('server_encoding'),
-          current_setting('transaction_read_only')::boolean`,
+          current_setting('transaction_read_only')::boolean, pg_backend_pid()`,
       );
+      const [[version, encoding, readOnly, pid]] = facts;
+      // A pooler announces a process id of its own at the login.
+      if (pid !== Reflect.get(facts, "state").pid) await refuseSharedSessions(connection, target);
       if (version < OLDEST_SERVER) {
         throw new NoPrimary(
           `it is PostgreSQL ${version}, and ${OLDEST_SERVER} or newer is needed`,
@@ -211,7 +278,8 @@ export async function findServer(
       if (readOnly && !options.anyRole) {
         throw new NoPrimary("it is a read-only replica or database", false);
       }
-      await connection.set({ jit: "off", ...options.settings });
+      connection.options = options;
+      connection.setAhead({ ...sessionSettings(target), jit: "off", ...options.settings });
       return connection;
     } catch (error) {
       await connection?.close();
@@ -230,13 +298,27 @@ export async function findServer(
   throw new NoPrimary(`no server can be used: ${faults.join("; ")}`, lasting);
 }
 
-/**
- * Returns the password. The file is read for each connection, so a changed password needs no
- * restart.
- */
-function passwordOf({ url, passwordFile }: Target): string {
-  if (passwordFile === undefined) return url.password ?? "";
-  return Deno.readTextFileSync(passwordFile).replace(/\r?\n$/, "");
+/** @throws NoPrimary if the connection leads to a pooler in transaction or statement mode */
+async function refuseSharedSessions(first: PostgresqlConnection, target: Target): Promise<void> {
+  const second = await PostgresqlConnection.logIn(first.server, target, first.options);
+  if (!await shareSessions(first, second).finally(() => second.end())) return;
+  throw new NoPrimary(
+    "it is a connection pooler in transaction mode, which cannot hold the broker's locks; " +
+      "connect to the server directly, or set the pooler to session mode",
+    true,
+  );
+}
+
+/** Returns the settings on which the broker's SQL relies. They override the server's defaults. */
+function sessionSettings({ schema }: Target): Record<string, string> {
+  return {
+    search_path: `"${schema}"`,
+    default_transaction_isolation: "read committed",
+    client_min_messages: "warning",
+    standard_conforming_strings: "on",
+    bytea_output: "hex",
+    extra_float_digits: "1",
+  };
 }
 
 function exactInteger(text: string): number | bigint {

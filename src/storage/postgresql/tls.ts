@@ -11,6 +11,13 @@ import { connectTcp, connectTls, systemAuthorities } from "../../platform/tls/cl
 
 const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
 
+/**
+ * After a server has declined TLS, `sslmode=prefer` does not ask that server again for this many
+ * milliseconds. The connections of one start then save a round trip each.
+ */
+const DECLINED_FOR_MS = 1000;
+const declinedAt = new WeakMap<ServerAddress, number>();
+
 class TlsDeclined extends Error {
   constructor() {
     super("The server does not support SSL connections");
@@ -23,11 +30,12 @@ class TlsDeclined extends Error {
  * name. `prefer` and `require` check the chain only if `sslrootcert` is given.
  */
 export function tlsConnector(
-  { host, port }: ServerAddress,
+  server: ServerAddress,
   parameters: PostgresqlUrl["parameters"],
   signal: AbortSignal,
   log: Log | undefined,
 ): (() => Promise<Socket>) | undefined {
+  const { host, port } = server;
   const system = parameters.get("sslrootcert") === "system";
   const mode = system ? "verify-full" : parameters.get("sslmode") ?? "prefer";
   if (mode === "disable" || host.startsWith("/")) return undefined;
@@ -43,11 +51,15 @@ export function tlsConnector(
   const mayBePlain = verify === "nothing" && mode !== "require" && cert === undefined;
   const startTls = (socket: Socket) => requestTls(socket, signal);
   return async () => {
+    if (mayBePlain && performance.now() - (declinedAt.get(server) ?? -Infinity) < DECLINED_FOR_MS) {
+      return await connectTcp(host, port, signal);
+    }
     try {
       return await connectTls({ host, port, verify, ca, cert, key, signal, startTls, log });
     } catch (error) {
-      if (error instanceof TlsDeclined && mayBePlain) return await connectTcp(host, port, signal);
-      throw error;
+      if (!(error instanceof TlsDeclined && mayBePlain)) throw error;
+      declinedAt.set(server, performance.now());
+      return await connectTcp(host, port, signal);
     }
   };
 }

@@ -82,6 +82,19 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
+   * Runs a transaction in one round trip and returns all its results. If the transaction commits
+   * but its response is lost, the transaction runs again, so a second run must do no harm.
+   */
+  async sendRepeatable(statements: readonly Statement[]): Promise<Rows[]> {
+    for (;;) {
+      const results = await this.#attempt((connection) =>
+        this.#commit(connection, [this.#mark(), ...statements], [])
+      );
+      if (results.length > statements.length) return results.slice(1);
+    }
+  }
+
+  /**
    * Runs a transaction and receives its results before sending COMMIT. This takes two round trips.
    */
   transact(statements: readonly Statement[]): Promise<Rows[]> {
@@ -218,12 +231,21 @@ export class PostgresqlTransactions implements Runner {
     await this.#connection?.end();
     const connection = this.#connection = await ownership.connect(this.#options, since);
     try {
-      await ownership.verify(connection);
-      await connection.run([
-        [`SELECT pg_terminate_backend(pid) ${holdersOf(Lock.Writer)}`],
-        [`SELECT pg_advisory_lock(${Lock.Writer}, ${THIS_SCHEMA}::int)`],
+      // After a takeover the lock belongs to the new owner, whose session must not be ended.
+      const owns = "EXISTS (SELECT FROM saguin_owner WHERE owner = $1)";
+      const lock = `pg_advisory_lock(${Lock.Writer}, ${THIS_SCHEMA}::int)`;
+      // Both requests share a round trip. The server runs the second one after the first.
+      const [, mark] = await Promise.all([
+        connection.run([
+          [
+            `SELECT pg_terminate_backend(pid) ${holdersOf(Lock.Writer)} AND ${owns}`,
+            ownership.owner,
+          ],
+          [`SELECT ${lock} WHERE ${owns}`, ownership.owner],
+        ]),
+        ownership.verify(connection),
       ]);
-      return await ownership.verify(connection);
+      return mark;
     } catch (error) {
       await connection.close();
       throw error;

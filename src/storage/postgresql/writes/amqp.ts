@@ -82,7 +82,7 @@ export function deleteCopies(queue: number, seqs: readonly number[]): Statement 
 export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement[]): Plan {
   switch (write.change) {
     case "load":
-      return { statements: LOAD, value: loaded };
+      return { statements: LOAD, value: loaded, repeatable: true };
     case "settle":
       return plan(...settle(write.settlement));
     case "clear":

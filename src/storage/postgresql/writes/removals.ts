@@ -21,7 +21,9 @@ const FROM_FLOOR = `channel = $1 AND "offset" >= ${ofChannel("floor")}`;
 
 const FIRST_STORED = `(SELECT "offset" FROM records WHERE ${FROM_FLOOR} ORDER BY 1 LIMIT 1)`;
 
-const RAISE_FLOOR = `WITH raised AS (${updateChannel(`floor = coalesce(${FIRST_STORED}, next)`)} RETURNING floor)
+const RAISE_FLOOR = `WITH raised AS (${
+  updateChannel(`floor = coalesce(${FIRST_STORED}, next)`)
+} RETURNING floor)
   DELETE FROM saguin_segments WHERE channel = $1 AND segment < (SELECT floor / ${SEGMENT_RECORDS} FROM raised)`;
 
 const COUNTED = {
@@ -39,7 +41,7 @@ function removal(
   { channel, kind, index }: ChannelState,
   condition: string,
   ...values: Value[]
-): Required<Plan> {
+): Required<Pick<Plan, "statements" | "stores" | "value">> {
   const [table, counters] = [TABLE_OF_KIND[kind], COUNTED[kind]];
   const sums = "FROM (SELECT count(*), coalesce(sum(size), 0) FROM gone) AS sums (removed, freed)";
   const statements: Statement[] = [[
@@ -96,8 +98,7 @@ const oldest = (condition: string) =>
  * at the first message that is within the age and size limits.
  */
 export function trim(log: ChannelState, before: bigint, maxBytes: number | undefined): Plan {
-  const stays =
-    `(timestamp = 0 OR timestamp >= $2) AND ${ofChannel("bytes")} - earlier <= $3`;
+  const stays = `(timestamp = 0 OR timestamp >= $2) AND ${ofChannel("bytes")} - earlier <= $3`;
   const end = `SELECT coalesce(min("offset") FILTER (WHERE ${stays}), max("offset") + 1) FROM ${
     oldest("true")
   }`;

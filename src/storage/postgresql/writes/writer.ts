@@ -160,9 +160,18 @@ export class PostgresqlWriter {
     const { transactions } = this.deps;
     const statements = [...plans.flatMap((plan) => plan.statements), ...this.#bound(reserve)];
     const readings = this.#readings([...new Set(plans.flatMap((plan) => plan.stores ?? []))]);
-    const results = plans.some((plan) => plan.value !== undefined)
-      ? await transactions.transact([...statements, ...readings])
-      : await transactions.send(statements, readings);
+    if (plans.every(({ value, usual }) => value === undefined || usual !== undefined)) {
+      const checks = plans.flatMap(({ usual }) => usual === undefined ? [] : [usual.check]);
+      try {
+        this.#note(await transactions.send([...checks, ...statements], readings));
+        return plans.map(({ usual }) => usual?.value);
+      } catch (error) {
+        if (sqlState(error) !== Raised.Unusual) throw error;
+      }
+    }
+    const results = plans.every(({ repeatable }) => repeatable)
+      ? await transactions.sendRepeatable([...statements, ...readings])
+      : await transactions.transact([...statements, ...readings]);
     this.#note(results.slice(-readings.length));
     return plans.map((plan) => {
       const own = results.splice(0, plan.statements.length);

@@ -1,6 +1,6 @@
 import type { ChannelState } from "../../database/channel_state.ts";
 import type { Write } from "../../database/messages.ts";
-import type { Statement } from "../statement.ts";
+import { demand, Raised, type Statement } from "../statement.ts";
 import { planAmqp } from "./amqp.ts";
 import { type Plan, plan } from "./plan.ts";
 import { appendDeadLetter, entriesOf } from "./publishes.ts";
@@ -11,6 +11,8 @@ import { restampRecords, restampTable } from "./stamps.ts";
 import type { Removed } from "../../contract.ts";
 
 const DROP_HOLD = "DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = $3";
+
+const HAS_JOB = 'EXISTS (SELECT FROM queue_items WHERE channel = $1 AND "offset" = $2)';
 
 const ATTEMPT = `UPDATE queue_items SET attempts = $3, last_delivered = $4,
   first_delivered = coalesce(nullif(first_delivered, 0), $4) WHERE channel = $1 AND "offset" = $2`;
@@ -39,7 +41,13 @@ export function planWrite(
       return plan([ATTEMPT, states[write.store].channel, write.offset, write.attempts, write.at]);
     case "removeJob": {
       const removal = removeOffsets(states[write.store], [write.offset]);
-      return { ...removal, value: (results) => (removal.value!(results) as Removed).removed > 0 };
+      const { channel } = states[write.store];
+      const check = demand(Raised.Unusual, "the job is gone", HAS_JOB, channel, write.offset);
+      return {
+        ...removal,
+        value: (results) => (removal.value!(results) as Removed).removed > 0,
+        usual: { check, value: true },
+      };
     }
     case "deadLetter": {
       const [[deadLetter]] = entriesOf(write.deadLetter);
@@ -68,7 +76,7 @@ export function planWrite(
     case "amqp":
       return planAmqp(write.write, hasRoom);
     case "loadSessions":
-      return planLoad(write.now, write.diskFull === true, write.page);
+      return { ...planLoad(write.now, write.diskFull === true, write.page), repeatable: true };
     case "beginSession":
     case "saveSession":
     case "resubscribe":
