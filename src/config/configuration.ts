@@ -209,7 +209,9 @@ export interface IngestRoute {
    * The format of the MQTT payloads that are copied into the SQL table. If absent, the payloads are
    * JSON.
    */
-  readonly payload?: "text" | "binary" | "cbor" | "sparkplug";
+  readonly payload?: "text" | "binary" | "cbor" | "sparkplug" | "senml" | "influx";
+  /** The path of the array whose items become rows. If absent, a JSON payload gives one row. */
+  readonly each?: string;
   /** Set if a bridged message's row gets the time at which the first broker received it. */
   readonly receivedAt?: "origin";
 }

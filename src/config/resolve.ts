@@ -154,6 +154,7 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
     table: text(block, "table"),
     ...block.text("payload") !== "json" &&
       { payload: block.text("payload") as IngestRoute["payload"] },
+    ...block.text("each") !== undefined && { each: block.text("each") },
     ...block.text("received_at") === "origin" && { receivedAt: "origin" as const },
   }));
   const names = new Set(routes.map(({ table }) => table));

@@ -1,33 +1,26 @@
 import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol } from "../broker/publishing/copies.ts";
-import { atFirstReceipt } from "../broker/publishing/origin_times.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
-import type { IngestRow, IngestStore } from "../storage/ingest.ts";
-import { type Message, recordSize } from "../storage/record.ts";
+import type { IngestStore } from "../storage/ingest.ts";
+import type { Message } from "../storage/record.ts";
+import { matches } from "../topics/filter.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
-import { errorText } from "../platform/log.ts";
-import { binaryDocument } from "../storage/tables/document.ts";
-import { Decoders, type PayloadDecoder } from "./payloads/decoders.ts";
+import { IngestedCopies, type TableRoute } from "./copies.ts";
+import { Decoders } from "./payloads/decoders.ts";
 import { TableQueries } from "./queries.ts";
 import { IngestRetention } from "./retention.ts";
 import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance.ts";
 
-interface TableRoute {
+interface OrderedRoute extends TableRoute {
   /**
    * The position of this route in `ingest.routes`, the configured list that maps topic filters to
    * SQL tables. If a message matches several routes to the same table, the earliest route decides
    * how the payload is decoded.
    */
   readonly order: number;
-  readonly table: number;
-  readonly decode: PayloadDecoder | undefined;
-  /** True if a row's time is the time at which the first broker received the message. */
-  readonly originTime: boolean;
 }
-
-const encoder = new TextEncoder();
 
 /**
  * Stores published messages as rows of SQL tables, in addition to their normal delivery. Configured
@@ -40,7 +33,7 @@ export class Ingest implements Copying {
   readonly queries: TableQueries;
   readonly #decoders: Decoders;
   #retention: IngestRetention;
-  #routes = new SubscriptionTree<TableRoute, number>();
+  #routes = new SubscriptionTree<OrderedRoute, number>();
 
   constructor(
     private readonly configuration: IngestConfiguration,
@@ -61,7 +54,7 @@ export class Ingest implements Copying {
       temporaryFolder,
     );
     this.#retention = this.#retentionOf(tables);
-    this.#decoders = new Decoders(this.store);
+    this.#decoders = new Decoders(provider, context.log);
   }
 
   #retentionOf(tables: IngestConfiguration["tables"]): IngestRetention {
@@ -70,12 +63,15 @@ export class Ingest implements Copying {
     return new IngestRetention(tables, this.store, this.context, mayTrim);
   }
 
-  async #routesOf({ routes }: IngestConfiguration): Promise<SubscriptionTree<TableRoute, number>> {
-    const tree = new SubscriptionTree<TableRoute, number>();
-    for (const [order, { filter, payload, receivedAt, table: name }] of routes.entries()) {
+  async #routesOf(
+    { routes }: IngestConfiguration,
+  ): Promise<SubscriptionTree<OrderedRoute, number>> {
+    const tree = new SubscriptionTree<OrderedRoute, number>();
+    for (const [order, route] of routes.entries()) {
+      const { filter, receivedAt, table: name } = route;
       const table = this.store.tables.findIndex((each) => each.name === name);
-      const decode = await this.#decoders.of(payload, table);
-      tree.add(filter, order, { order, table, decode, originTime: receivedAt === "origin" });
+      const decoder = await this.#decoders.of(route, table);
+      tree.add(filter, order, { order, table, decoder, originTime: receivedAt === "origin" });
     }
     return tree;
   }
@@ -120,6 +116,12 @@ export class Ingest implements Copying {
   stop(): void {
     this.maintenance.stop();
     this.#retention.stop();
+    this.#decoders.births?.close();
+  }
+
+  /** Deletes the stored Sparkplug births of the topics that match `filter`. */
+  async eraseBirths(filter: string): Promise<void> {
+    await this.#decoders.births?.erase((topic) => matches(filter, topic));
   }
 
   takes(topic: string, origin: Protocol): boolean {
@@ -130,14 +132,14 @@ export class Ingest implements Copying {
   }
 
   /**
-   * Returns the rows to store for a published message: one row for each table whose topic filter
+   * Returns the rows to store for a published message, in each table whose topic filter
    * matches. Returns undefined if no filter matches, or if the message only deletes a retained
    * message.
    */
   copies(message: Message, origin: Protocol): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
     if (message.retain && message.payload.byteLength === 0) return undefined;
-    let routes: TableRoute[] | undefined;
+    let routes: OrderedRoute[] | undefined;
     this.#routes.match(message.topic, (route) => void (routes ??= []).push(route));
     if (routes === undefined) return undefined;
     if (routes.length > 1) routes.sort((a, b) => a.order - b.order);
@@ -145,49 +147,4 @@ export class Ingest implements Copying {
     for (const route of routes) copies.enter(route);
     return copies;
   }
-}
-
-/** The rows that one published message adds to the SQL tables. */
-class IngestedCopies implements Copies {
-  readonly permanent = true;
-  readonly rows: IngestRow[] = [];
-  bytes = 0;
-
-  constructor(
-    readonly provider: Provider,
-    private readonly store: IngestStore,
-    private readonly message: Message,
-    private readonly tables: readonly TableCounts[],
-  ) {}
-
-  enter({ table, decode, originTime }: TableRoute): void {
-    const { store } = this;
-    if (this.rows.some((row) => row.table === table)) return;
-    const timed = originTime ? atFirstReceipt(this.message) : this.message;
-    const message = decode === undefined
-      ? timed
-      : { ...timed, payload: encoder.encode(this.#decoded(table, decode)) };
-    this.rows.push({ kind: "ingest", store, table, message, offset: 0 });
-    this.bytes += recordSize(message);
-  }
-
-  #decoded(table: number, decode: PayloadDecoder): string {
-    const { payload, topic } = this.message;
-    try {
-      return decode(payload, topic);
-    } catch (error) {
-      this.tables[table].misfit("doc", topic, errorText(error), payload);
-      return binaryDocument(payload);
-    }
-  }
-
-  accepted(): void {
-    for (const { table, message } of this.rows) this.tables[table].accepted(message);
-  }
-
-  /**
-   * Does nothing. If the broker refuses a publish, the SQL rows that were already committed for it
-   * in a separate database stay there. A retry by the publisher can then create duplicate rows.
-   */
-  refused(): void {}
 }

@@ -19,7 +19,7 @@ import {
   adviceForTime,
   FAR_MS,
 } from "./misfit_advice.ts";
-import { LONGEST_READ_BYTES } from "./payloads/decoders.ts";
+import { LONGEST_READ_BYTES, type PayloadFault } from "./payloads/decoded.ts";
 
 const LONGEST_EXAMPLE = 200;
 
@@ -72,7 +72,7 @@ const LONG_TEXT: Advice = {
  */
 export class TableCounts {
   readonly name: string;
-  /** The number of accepted publishes that were stored in the table. */
+  /** The number of rows that accepted publishes gave the table. */
   rows = 0;
   /**
    * Maps each column name to the number of values that did not fit the column's type. The special
@@ -105,13 +105,17 @@ export class TableCounts {
     ]);
   }
 
-  /** Counts a stored row, and checks each of its values. */
-  accepted({ topic, payload, timestamp }: Message): void {
+  /**
+   * Counts a stored row, and checks each of its values.
+   * @param isReading false if the row may leave all columns empty without being a misfit
+   */
+  accepted({ topic, payload, timestamp }: Message, isReading = true): void {
     this.rows++;
     if (this.#columns.length === 0) return;
     const at = toMilliseconds(timestamp);
     if (payload.length > LONGEST_READ_BYTES) {
-      return this.#count("doc", TOO_LARGE, topic, exampleOf(payload), at);
+      if (isReading) this.#count("doc", TOO_LARGE, topic, exampleOf(payload), at);
+      return;
     }
     const { doc, parsed, wrapped, latin1 } = documentOf(payload);
     if (latin1) this.#count("doc", LATIN_1, topic, exampleOf(payload), at);
@@ -125,8 +129,7 @@ export class TableCounts {
       const advice = this.#check(row, column, found, at);
       if (advice) this.#count(column.name, advice, topic, row.text(column.source)!, at);
     }
-    // A payload that its route could not decode has been counted already.
-    if (!empty || payload.length === 0 || !wrapped && doc.startsWith('{"payload_b64":')) return;
+    if (!empty || payload.length === 0 || !isReading) return;
     const advice = adviceForPayload(parsed, this.#paths, wrapped === true);
     this.#count("doc", advice, topic, exampleOf(payload), at);
   }
@@ -154,11 +157,9 @@ export class TableCounts {
     return Math.abs(cell - at) > FAR_MS ? adviceForFarTime(row.text(source)!, at) : undefined;
   }
 
-  /** Counts a payload that could not be decoded in the format that its route names. */
-  misfit(column: string, topic: string, reason: string, payload?: Uint8Array): void {
-    const fix = "Check that the route's payload setting names the format that the device sends.";
-    const advice = { kind: "undecoded", lost: true, reason, fix, setting: null };
-    this.#count(column, advice, topic, payload ? exampleOf(payload) : "", Date.now());
+  /** Counts a problem that the decoder of a route found in the payload of `message`. */
+  misfit({ example, ...advice }: PayloadFault, { topic, payload, timestamp }: Message): void {
+    this.#count("doc", advice, topic, example ?? exampleOf(payload), toMilliseconds(timestamp));
   }
 
   /** Returns the misfits since the broker started, with the most frequent cause first. */

@@ -20,6 +20,11 @@ export interface IngestRow {
   readonly table: number;
   readonly message: Message;
   /**
+   * True if the write before this one is a row of the same message in the same table. The `unique`
+   * columns never make such rows duplicates of each other.
+   */
+  readonly continues?: boolean;
+  /**
    * Always 0, because rows of an SQL table have no offset. The field exists so that all kinds of
    * write have the same shape.
    */

@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { DatabaseSync } from "node:sqlite";
 import { columnsOf } from "../../src/config/ingest_table.ts";
 import { writeOut } from "../../src/config/output.ts";
-import { Sparkplug } from "../../src/ingest/payloads/sparkplug.ts";
+import { decodeSparkplug } from "../../src/ingest/payloads/sparkplug.ts";
 import { cellMaker } from "../../src/storage/postgresql/tables/cells.ts";
 import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { RowValues } from "../../src/storage/tables/column_values.ts";
@@ -172,7 +172,8 @@ Deno.test("N15 the packed arrays of Sparkplug B become arrays", () => {
   const payload = hex(
     "120c 0a0169 2017 820104ffff0200  120d 0a0162 2020 82010503000000a0  120c 0a0173 2021 82010461006200",
   );
-  const { metrics } = JSON.parse(new Sparkplug().asJson(payload, "spBv1.0/g/NBIRTH/e"));
+  const noBirths = { remember() {}, of: () => undefined };
+  const { metrics } = JSON.parse(decodeSparkplug(payload, "spBv1.0/g/NBIRTH/e", noBirths).docs[0]);
   assert.deepEqual(metrics, { i: [-1, 2], b: [true, false, true], s: ["a", "b"] });
 });
 

@@ -44,6 +44,7 @@ export function checkIngest(settings: Settings, findings: Findings): void {
   for (const route of ingest.list("routes")) {
     const filter = route.settings.get("filter");
     if (filter !== undefined) checkFilter(filter, settings, findings);
+    checkEach(route, findings);
     const table = route.settings.get("table");
     if (table === undefined) continue;
     const fault = tableFault(table.text);
@@ -75,6 +76,13 @@ function checkFilter({ text, place, path }: Setting, settings: Settings, finding
     const why = whyNeverMatches(text, settings);
     if (why !== undefined) findings.addHarmless(place, path, `can never match: ${why}`, text);
   }
+}
+
+function checkEach(route: Block, findings: Findings): void {
+  const [each, format] = [route.settings.get("each"), route.text("payload") ?? "json"];
+  if (each === undefined || ["json", "cbor", "influx"].includes(format)) return;
+  const says = `does not go with payload: ${format}; remove one of the two`;
+  findings.add(each.place, each.path, says, each.text);
 }
 
 function whyNeverMatches(filter: string, settings: Settings): string | undefined {

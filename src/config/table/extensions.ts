@@ -1,5 +1,6 @@
 /** The configuration keys of AMQP 0-9-1 and of ingest, which copies messages into SQL tables. */
 import { widthFault, zoneFault } from "../../platform/buckets.ts";
+import { eachFault } from "../each_path.ts";
 import { amqpListenerKeys } from "./listeners.ts";
 import { DEFAULT_PERIOD } from "./channels.ts";
 import type { Key } from "./key.ts";
@@ -187,10 +188,25 @@ export const EXTENSION_KEYS = [
   },
   {
     path: "ingest.routes.payload",
-    kind: word("a kind of payload", "json", "text", "binary", "cbor", "sparkplug"),
+    kind: word(
+      "a kind of payload",
+      "json",
+      "text",
+      "binary",
+      "cbor",
+      "sparkplug",
+      "senml",
+      "influx",
+    ),
     default: "json",
-    doc: "The format of the payloads. The broker converts each payload from this format to a " +
-      "JSON document for the table.",
+    doc: "The format of the payloads. The broker converts each payload from this format to " +
+      "JSON documents for the table.",
+  },
+  {
+    path: "ingest.routes.each",
+    kind: { of: "text", fault: eachFault },
+    doc: "The path of an array in the payload, such as `values`. Each item of the array becomes " +
+      "one row. Write `$` if the whole payload is the array.",
   },
   {
     path: "ingest.routes.received_at",
@@ -220,7 +236,7 @@ export const EXTENSION_KEYS = [
   {
     path: "ingest.routes.unique",
     kind: { of: "texts" },
-    doc: "The columns that identify a duplicate. A message is not copied if a stored row has " +
+    doc: "The columns that identify a duplicate. A row is not inserted if a stored row has " +
       "the same values in all `unique` columns.",
   },
   {

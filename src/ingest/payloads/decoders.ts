@@ -1,69 +1,118 @@
 /**
- * Converts CBOR, Sparkplug, text and binary payloads to JSON before they are stored in a SQL table.
- * A format's library is loaded only if the configuration uses that format.
+ * Converts payloads to the JSON documents of table rows, as an ingest route prescribes. The code
+ * for a format is loaded only if the configuration uses that format.
  */
 import type { IngestRoute } from "../../config/configuration.ts";
-import type { IngestStore } from "../../storage/ingest.ts";
+import { eachPathsOf } from "../../config/each_path.ts";
+import { columnsOf, type IngestTable } from "../../config/ingest_table.ts";
+import type { Log } from "../../platform/log.ts";
+import type { Provider } from "../../storage/contract.ts";
 import { binaryDocument, textDocument } from "../../storage/tables/document.ts";
-import type { Sparkplug } from "./sparkplug.ts";
+import { type Decoded, LONGEST_READ_BYTES, PayloadTooLarge } from "./decoded.ts";
+import type { Births } from "./sparkplug_births.ts";
 
-/**
- * Converts a payload to JSON text.
- * @throws Error if the payload is not in the expected format
- */
-export type PayloadDecoder = (payload: Uint8Array, topic: string) => string;
+/** Converts the payloads of one route. */
+export interface PayloadDecoder {
+  /**
+   * Returns the documents of a payload.
+   * @param receivedMs the time at which the first broker received the message
+   * @throws Error if the payload is not in the expected format, or exceeds a limit
+   */
+  decode(payload: Uint8Array, topic: string, receivedMs: number): Decoded;
+  /** True if a payload that cannot be decoded is stored as on a JSON route, and not as base64. */
+  readonly readable?: boolean;
+  /** The Sparkplug births, if the route reads Sparkplug B. */
+  readonly births?: Births;
+}
 
-/**
- * The size of the largest payload that is decoded for storage in a SQL table. Decoding runs on the
- * main thread, so a larger payload would block the event loop for too long.
- */
-export const LONGEST_READ_BYTES = 1024 * 1024;
+type Decode = PayloadDecoder["decode"];
 
 export class Decoders {
   /**
-   * The Sparkplug decoder, shared by all SQL tables. Sparkplug data messages can only be decoded
-   * with the metric names from earlier birth messages. Sharing makes this work even if the two
-   * kinds of message go to different tables.
+   * The Sparkplug births. All tables share them, because the birth messages and the data messages
+   * of a device may go to different tables. Undefined until a route reads Sparkplug B.
    */
-  #sparkplug: Sparkplug | undefined;
-  /** The tables whose birth messages have been read. A second reading could undo newer births. */
-  readonly #recalled = new Set<number>();
+  births: Births | undefined;
 
-  constructor(private readonly store: IngestStore) {}
+  constructor(private readonly provider: Provider, private readonly log: Log) {}
 
-  async of(kind: IngestRoute["payload"], table: number): Promise<PayloadDecoder | undefined> {
-    switch (kind) {
-      case undefined:
-        return undefined;
+  /** Returns the decoder of a route, or undefined if the route stores each JSON payload unchanged. */
+  async of({ payload, each }: IngestRoute, table: number): Promise<PayloadDecoder | undefined> {
+    if (payload === undefined && each === undefined) return undefined;
+    const keys = uniqueKeysOf(this.provider.ingest().tables[table]);
+    const decoder = await this.#ofFormat(payload, table);
+    const whole = keys.length === 0 ? decoder.decode : withoutRepeats(decoder.decode);
+    if (each === undefined) return { ...decoder, decode: whole };
+    const { splitEach } = await import("./each.ts");
+    const paths = eachPathsOf(each)!;
+    const decode: Decode = (payload, topic, receivedMs) =>
+      splitEach(whole(payload, topic, receivedMs), paths, topic, keys);
+    return { ...decoder, decode };
+  }
+
+  async #ofFormat(format: IngestRoute["payload"], table: number): Promise<PayloadDecoder> {
+    switch (format) {
+      case undefined: {
+        const { jsonDocument } = await import("./json.ts");
+        return { decode: bounded(single(jsonDocument)), readable: true };
+      }
       case "binary":
-        return binaryDocument;
+        return { decode: (payload) => ({ docs: [], others: [binaryDocument(payload)] }) };
       case "text": {
         const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-        return (payload) => textDocument(utf8.decode(payload));
+        return { decode: single((payload) => textDocument(utf8.decode(payload))) };
       }
-      case "cbor":
-        return bounded(asObject((await import("./cbor.ts")).cborAsJson));
+      case "cbor": {
+        const { cborAsJson } = await import("./cbor.ts");
+        return { decode: bounded(single((payload) => asObject(cborAsJson(payload)))) };
+      }
+      case "senml": {
+        const { decodeSenml } = await import("./senml.ts");
+        return { decode: bounded(decodeSenml), readable: true };
+      }
+      case "influx": {
+        const { decodeInflux } = await import("./influx.ts");
+        return { decode: bounded(decodeInflux), readable: true };
+      }
       case "sparkplug": {
-        const sparkplug = this.#sparkplug ??= new (await import("./sparkplug.ts")).Sparkplug();
-        if (!this.#recalled.has(table)) await sparkplug.recall(this.store, table);
-        this.#recalled.add(table);
-        return bounded((payload, topic) => sparkplug.asJson(payload, topic));
+        const { decodeSparkplug } = await import("./sparkplug.ts");
+        const { Births } = await import("./sparkplug_births.ts");
+        const births = this.births ??= await Births.open(this.provider, this.log);
+        await births.recall(this.provider.ingest(), table);
+        const decode = bounded((payload, topic) => decodeSparkplug(payload, topic, births));
+        return { decode, births };
       }
     }
   }
 }
 
-function bounded(decode: PayloadDecoder): PayloadDecoder {
-  return (payload, topic) => {
-    if (payload.length > LONGEST_READ_BYTES) throw new RangeError("it is larger than 1MiB");
-    return decode(payload, topic);
+/** Returns the top-level keys of a document from which the table's `unique` columns read. */
+function uniqueKeysOf(table: IngestTable): string[] {
+  return columnsOf(table).flatMap(({ name, source }) =>
+    table.unique?.includes(name) && "path" in source ? [String(source.path[0])] : []
+  );
+}
+
+/** Makes a decoder return a reading only once if one message has exact copies of the reading. */
+function withoutRepeats(decode: Decode): Decode {
+  return (payload, topic, receivedMs) => {
+    const decoded = decode(payload, topic, receivedMs);
+    return decoded.docs.length < 2 ? decoded : { ...decoded, docs: [...new Set(decoded.docs)] };
   };
 }
 
-/** Makes a decoder wrap its result as `{"payload": ...}` if the result is no JSON object. */
-function asObject(decode: PayloadDecoder): PayloadDecoder {
-  return (payload, topic) => {
-    const json = decode(payload, topic);
-    return json.startsWith("{") ? json : `{"payload":${json}}`;
+/** Wraps JSON text as `{"payload": ...}` if the text is no JSON object. */
+function asObject(json: string): string {
+  return json.startsWith("{") ? json : `{"payload":${json}}`;
+}
+
+function single(convert: (payload: Uint8Array) => string): Decode {
+  return (payload) => ({ docs: [convert(payload)] });
+}
+
+function bounded(decode: Decode): Decode {
+  return (payload, topic, receivedMs) => {
+    if (payload.length > LONGEST_READ_BYTES) throw new PayloadTooLarge();
+    return decode(payload, topic, receivedMs);
   };
 }

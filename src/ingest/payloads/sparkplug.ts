@@ -1,195 +1,234 @@
 /**
- * Converts Sparkplug B payloads to JSON. Data messages omit metric names and types, so these are
- * remembered from the birth messages.
+ * Converts Sparkplug B payloads to JSON documents. A message gives one document. Historical samples
+ * and repeated samples of a metric get further documents, with the times of those samples.
  */
-import type { IngestStore } from "../../storage/ingest.ts";
+import {
+  type Decoded,
+  type PayloadFault,
+  TOO_MANY_ROWS,
+  TooManyRows,
+  withinLimits,
+} from "./decoded.ts";
 import { jsonText } from "./json_text.ts";
-import { decodePayload, type SparkplugMetric, type Valued } from "./sparkplug_schema.ts";
+import type { Births } from "./sparkplug_births.ts";
+import { type Declarations, packDeclarations } from "./sparkplug_declarations.ts";
+import { decodePayload, type Payload, type SparkplugMetric } from "./sparkplug_schema.ts";
+import { readSparkplugTopic } from "./sparkplug_topic.ts";
+import { mayBeNegative, propertiesOf, valueOf } from "./sparkplug_values.ts";
 
-/**
- * The approximate memory limit for the cached Sparkplug birth messages, which define the metric
- * names. Above this limit, the oldest are evicted.
- */
-const REMEMBERED_BYTES = 64 * 1024 * 1024;
-const BYTES_OF_AN_ENTRY = 150;
+const REBIRTH = "Let the route's filter match the birth messages, and ask the node for a rebirth.";
 
-/** The width in bits of each signed data type. Sparkplug transmits these as unsigned numbers. */
-const SIGNED_BITS = new Map([[1, 8], [2, 16], [3, 32], [4, 64]]);
+const UNKNOWN_ALIAS: PayloadFault = {
+  kind: "unknown_alias",
+  lost: true,
+  reason: "no Sparkplug birth gives the name of an alias",
+  fix: REBIRTH,
+  setting: null,
+};
 
-/**
- * The JavaScript array class for each numeric array type of Sparkplug. The list is in the order of
- * Sparkplug's data type codes, starting at code 22. Sparkplug packs array elements little-endian.
- */
-const NUMBER_ARRAYS = [
-  Int8Array,
-  Int16Array,
-  Int32Array,
-  BigInt64Array,
-  Uint8Array,
-  Uint16Array,
-  Uint32Array,
-  BigUint64Array,
-  Float32Array,
-  Float64Array,
-];
-const [FIRST_ARRAY, BOOLEAN_ARRAY, STRING_ARRAY, TIME_ARRAY] = [22, 32, 33, 34];
+const UNKNOWN_SIGN: PayloadFault = {
+  kind: "unknown_sign",
+  lost: false,
+  reason: "no Sparkplug birth gives the type of an integer, which may be negative",
+  fix: REBIRTH,
+  setting: null,
+};
 
-type DeclaredMetric = Pick<SparkplugMetric, "name" | "alias" | "datatype">;
-
-interface Birth {
-  readonly names: Map<string | undefined, string>;
-  readonly types: Map<string | undefined, number | undefined>;
-  bytes: number;
+/** One value of a metric or of a template's member. */
+interface MetricSample {
+  /** The name of the metric, followed by the names of the members that lead to the value. */
+  readonly path: readonly string[];
+  readonly value: unknown;
+  readonly timestamp: string | undefined;
+  readonly historical: boolean;
+  /** The entry for the document's `details`. Only the first sample of a metric has the entry. */
+  details?: object;
 }
 
-export class Sparkplug {
-  readonly #births = new Map<string, Birth>();
-  #bytes = 0;
+/** The samples that share one table row. */
+interface SampleRow {
+  readonly timestamp: string | undefined;
+  readonly samples: MetricSample[];
+}
 
-  /**
-   * Restores the Sparkplug metric names at startup, from each device's newest birth message in a
-   * SQL table. Data messages cannot be decoded without these names. A device behind a bridge does
-   * not notice this broker's restart, so it does not send its birth message again.
-   */
-  async recall(store: IngestStore, table: number): Promise<void> {
-    const scan = store.scan({
-      table: store.tables[table].name,
-      time: "_received_at",
-      columns: ["_topic"],
-      newestBy: ["_topic"],
-      among: new Map(),
-      conditions: [],
+/**
+ * Decodes a Sparkplug B payload. If it is a birth message, `births` remembers it.
+ * @throws Error if the payload is not Sparkplug B
+ */
+export function decodeSparkplug(
+  bytes: Uint8Array,
+  topic: string,
+  births: Pick<Births, "remember" | "of">,
+): Decoded {
+  // The STATE message of a host application is already JSON.
+  if (/(^|\/)spBv1\.0\/STATE\/[^/]+$/.test(topic)) {
+    return { docs: [new TextDecoder().decode(bytes)] };
+  }
+  const payload = decodePayload(bytes);
+  const { timestamp, seq, metrics } = payload;
+  if (metrics.length === 0 && (timestamp ?? seq) === undefined) {
+    throw new Error("it has no field of Sparkplug");
+  }
+  const { kind, sender, node } = readSparkplugTopic(topic);
+  if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics));
+  const reader = new MetricReader(() => births.of(node));
+  const birth = births.of(sender);
+  for (const metric of metrics) reader.read(metric, birth, timestamp);
+  const { samples } = reader;
+  const faults = [...reader.faults.values()];
+  const whole = () => documentOf(payload, { timestamp, samples }, true, kind === "CMD");
+  if (kind === "CMD") return { docs: [], others: [whole()] };
+  const rows = rowsOf(samples, timestamp);
+  if (rows === undefined) return { docs: [whole()], faults };
+  try {
+    const docs = rows.values().map((row, i) => documentOf(payload, row, i === 0, false));
+    return { docs: withinLimits(docs, topic), faults };
+  } catch (error) {
+    if (!(error instanceof TooManyRows)) throw error;
+    return { docs: [whole()], faults: [...faults, TOO_MANY_ROWS] };
+  }
+}
+
+/** Collects the samples of one message. It takes missing names and types from the births. */
+class MetricReader {
+  readonly samples: MetricSample[] = [];
+  /** One example of each problem. */
+  readonly faults = new Map<string, PayloadFault>();
+
+  /** @param nodeBirth returns the birth of the edge node, which has the template definitions */
+  constructor(private readonly nodeBirth: () => Declarations | undefined) {}
+
+  read(
+    metric: SparkplugMetric,
+    birth: Declarations | undefined,
+    timestamp: string | undefined,
+  ): void {
+    const first = this.samples.length;
+    const { details, value } = this.#read(metric, [birth], {
+      path: [],
+      timestamp,
+      historical: false,
     });
-    const topics = new Set<string>();
-    for await (const rows of scan) for (const row of rows) topics.add(row[2] as string);
-    for (const topic of topics) {
-      const { sender, isBirth } = partsOf(topic);
-      if (!isBirth) continue;
-      const { rows: [row] } = await store.query({ table, topic, conditions: [], limit: 1 });
-      const details = row?.isJson ? JSON.parse(row.doc)?.details : undefined;
-      if (Array.isArray(details)) this.#remember(sender, details.filter(Boolean));
-    }
+    this.samples[first].details = { ...details, value };
   }
 
   /**
-   * Converts a Sparkplug B payload to JSON text.
-   * @throws Error if the payload is not Sparkplug B
+   * Adds at least one sample for a metric or a member. Returns its name, its value and its details.
+   * @param declarations the places in which the metric may be declared, with the best place first
    */
-  asJson(payload: Uint8Array, topic: string): string {
-    // The STATE message of a host application is already JSON.
-    if (/(^|\/)spBv1\.0\/STATE\/[^/]+$/.test(topic)) return new TextDecoder().decode(payload);
-    const { timestamp, seq, uuid, body, metrics } = decodePayload(payload);
-    if (metrics.length === 0 && (timestamp ?? seq) === undefined) {
-      throw new Error("it has no field of Sparkplug");
-    }
-    const { sender, isBirth } = partsOf(topic);
-    if (isBirth) this.#remember(sender, metrics);
-    const birth = this.#births.get(sender);
-    const details = metrics.map((metric) => detailsOf(metric, birth));
-    return jsonText({
-      timestamp: timestamp && BigInt(timestamp),
-      seq: seq && BigInt(seq),
-      uuid,
-      body,
-      metrics: new Map(
-        details.map((
-          { name, alias, value },
-        ) => [name ?? birth?.names.get(alias) ?? `alias ${alias}`, value]),
-      ),
-      details,
-    });
-  }
-
-  #remember(sender: string, metrics: readonly DeclaredMetric[]): void {
-    const birth: Birth = {
-      names: new Map(),
-      types: new Map(),
-      bytes: sender.length + 3 * BYTES_OF_AN_ENTRY,
+  #read(
+    metric: SparkplugMetric,
+    declarations: readonly (Declarations | undefined)[],
+    parent: Omit<MetricSample, "value">,
+  ): { name: string; value: unknown; details: object } {
+    const { alias, properties, template } = metric;
+    const declared = declarations.map((each) => each?.find(metric));
+    const known = metric.name || declared.find(Boolean)?.name;
+    const name = known ?? `alias ${alias}`;
+    const datatype = metric.datatype || declared.find((each) => each?.datatype)?.datatype;
+    const sample = {
+      path: [...parent.path, name],
+      // Some nodes write 0 for a metric that has no time of its own.
+      timestamp: metric.timestamp === "0" ? parent.timestamp : metric.timestamp ?? parent.timestamp,
+      historical: metric.historical || parent.historical,
     };
-    for (const { name, alias, datatype } of metrics) {
-      if (typeof name !== "string") continue;
-      if (alias !== undefined) birth.names.set(alias, name);
-      birth.types.set(name, datatype);
-      birth.bytes += name.length + BYTES_OF_AN_ENTRY;
+    if (known === undefined) this.#fault(UNKNOWN_ALIAS, name);
+    else if (!datatype && mayBeNegative(metric)) this.#fault(UNKNOWN_SIGN, sample.path.join("."));
+    const details = {
+      name: metric.name || undefined,
+      alias,
+      timestamp: metric.timestamp && BigInt(metric.timestamp),
+      datatype,
+      historical: metric.historical || undefined,
+      properties: properties && propertiesOf(properties),
+    };
+    if (template === undefined || metric.isNull) {
+      const value = valueOf(metric, datatype);
+      this.samples.push({ ...sample, value });
+      return { name, value, details };
     }
-    this.#forget(sender);
-    this.#births.set(sender, birth);
-    this.#bytes += birth.bytes;
-    while (this.#bytes > REMEMBERED_BYTES) this.#forget(this.#births.keys().next().value!);
+    const ref = template.ref || declared.find((each) => each?.ref)?.ref;
+    if (ref) declared.push(this.nodeBirth()?.find({ name: ref }));
+    const inner = declared.map((each) => each?.members).filter(Boolean);
+    const members = template.metrics.map((member) => this.#read(member, inner, sample));
+    if (members.length === 0) this.samples.push({ ...sample, value: {} });
+    const parameters = template.parameters.map((parameter) => {
+      const types = [parameter, ...declared.map((each) => each?.parameters?.find(parameter))];
+      const type = types.find((each) => each?.datatype)?.datatype;
+      return [parameter.name, valueOf(parameter, type)] as const;
+    });
+    const described = {
+      ref: template.ref,
+      version: template.version,
+      definition: template.isDefinition || undefined,
+      parameters: new Map(parameters),
+      members: members.map((member) => member.details),
+    };
+    const value = new Map(members.map((member) => [member.name, member.value]));
+    return { name, value, details: { ...details, template: described } };
   }
 
-  #forget(sender: string): void {
-    this.#bytes -= this.#births.get(sender)?.bytes ?? 0;
-    this.#births.delete(sender);
+  #fault(fault: PayloadFault, example: string): void {
+    if (!this.faults.has(fault.kind)) this.faults.set(fault.kind, { ...fault, example });
   }
-}
-
-function partsOf(topic: string): { sender: string; isBirth: boolean } {
-  const kind = /\/[ND](BIRTH|DATA|DEATH|CMD)\//;
-  return { sender: topic.replace(kind, "/"), isBirth: kind.exec(topic)?.[1] === "BIRTH" };
-}
-
-/**
- * Returns the fields of one Sparkplug metric, with its value decoded. If the metric has no data
- * type, the type comes from the device's birth message.
- */
-function detailsOf(metric: SparkplugMetric, birth: Birth | undefined) {
-  const { alias, timestamp, historical, properties } = metric;
-  const name = metric.name || undefined;
-  const datatype = metric.datatype || birth?.types.get(name ?? birth.names.get(alias));
-  return {
-    name,
-    alias,
-    timestamp: timestamp && BigInt(timestamp),
-    datatype,
-    historical: historical || undefined,
-    properties: properties &&
-      new Map(properties.values.map((value, i) => [properties.keys[i], valueOf(value)])),
-    value: valueOf(metric, datatype),
-  };
-}
-
-function valueOf(valued: Valued, datatype = valued.datatype ?? 0): unknown {
-  const { isNull, single, bytes, dataset, template } = valued;
-  if (isNull) return null;
-  const whole = valued.int ?? valued.long;
-  if (whole !== undefined) {
-    const bits = SIGNED_BITS.get(datatype);
-    return bits === undefined ? BigInt(whole) : BigInt.asIntN(bits, BigInt(whole));
-  }
-  if (single !== undefined) return shortest(single);
-  if (bytes !== undefined) return unpacked(new Uint8Array(bytes), datatype);
-  if (template !== undefined) {
-    return new Map(template.metrics.map((each) => [each.name, valueOf(each)]));
-  }
-  if (dataset === undefined) return valued.real ?? valued.flag ?? valued.text ?? null;
-  const { columns, types, rows } = dataset;
-  return {
-    columns,
-    rows: rows.map(({ elements }) => elements.map((each, i) => valueOf(each, types[i]))),
-  };
 }
 
 /**
- * Returns a short decimal that equals a 32-bit float, for example 21.3 instead of
- * 21.299999237060547.
+ * Distributes samples over rows, in the order of their times. A sample keeps its own time if it is
+ * historical or if its metric is repeated. Returns undefined if the message has no such sample.
  */
-function shortest(single: number): number {
-  for (let digits = 6; digits < 10; digits++) {
-    const short = Number(single.toPrecision(digits));
-    if (Math.fround(short) === single) return short;
+function rowsOf(
+  samples: readonly MetricSample[],
+  messageTime: string | undefined,
+): SampleRow[] | undefined {
+  const byMetric = Map.groupBy(samples, ({ path }) => path.join("\0"));
+  if (byMetric.size === samples.length && !samples.some(({ historical }) => historical)) {
+    return undefined;
   }
-  return single;
+  const rows = new Map<string, SampleRow>();
+  for (const ofMetric of byMetric.values()) {
+    // Two samples of one metric with the same time need two rows.
+    const seen = new Map<string | undefined, number>();
+    for (const sample of ofMetric) {
+      const timestamp = sample.historical || ofMetric.length > 1 ? sample.timestamp : messageTime;
+      const repeat = seen.get(timestamp) ?? 0;
+      seen.set(timestamp, repeat + 1);
+      const key = `${timestamp} ${repeat}`;
+      if (!rows.has(key)) rows.set(key, { timestamp, samples: [] });
+      rows.get(key)!.samples.push(sample);
+    }
+  }
+  const timeOf = ({ timestamp }: SampleRow) => Number(timestamp ?? Number.MAX_VALUE);
+  return [...rows.values()].sort((a, b) => timeOf(a) - timeOf(b));
 }
 
-function unpacked(bytes: Uint8Array<ArrayBuffer>, datatype: number): unknown {
-  if (datatype === STRING_ARRAY) return new TextDecoder().decode(bytes).split("\0").slice(0, -1);
-  if (datatype === BOOLEAN_ARRAY) {
-    const length = Math.min(new DataView(bytes.buffer).getUint32(0, true), (bytes.length - 4) * 8);
-    return Array.from({ length }, (_, i) => (bytes[4 + (i >> 3)] & 0x80 >> (i & 7)) !== 0);
+/**
+ * Returns the JSON document of one row.
+ * @param isFirst true for the first row of a message, which also gets the message's `body`
+ * @param isCommand true if the values are to be written to a device, so they are no readings
+ */
+function documentOf(
+  payload: Payload,
+  row: SampleRow,
+  isFirst: boolean,
+  isCommand: boolean,
+): string {
+  const values = new Map<string, unknown>();
+  for (const { path, value } of row.samples) {
+    let members = values;
+    for (const name of path.slice(0, -1)) {
+      if (!(members.get(name) instanceof Map)) members.set(name, new Map());
+      members = members.get(name) as Map<string, unknown>;
+    }
+    members.set(path.at(-1)!, value);
   }
-  const Numbers = datatype === TIME_ARRAY ? BigInt64Array : NUMBER_ARRAYS[datatype - FIRST_ARRAY];
-  if (Numbers === undefined) return bytes;
-  const numbers = new Numbers(bytes.buffer);
-  return numbers instanceof Float32Array ? [...numbers].map(shortest) : [...numbers];
+  return jsonText({
+    timestamp: row.timestamp && BigInt(row.timestamp),
+    seq: payload.seq && BigInt(payload.seq),
+    uuid: payload.uuid,
+    body: isFirst ? payload.body : undefined,
+    metrics: isCommand ? {} : values,
+    commands: isCommand ? values : undefined,
+    details: row.samples.flatMap(({ details }) => details ?? []),
+  });
 }

@@ -5,7 +5,7 @@
 import protobuf from "protobufjs";
 
 /**
- * Returns the protobuf declarations of the six scalar value fields, numbered from `first`. Three
+ * Returns the protobuf declarations of the six scalar value fields, numbered from `first`. Four
  * Sparkplug message types have these same fields with different field numbers.
  */
 function scalars(first: number): string {
@@ -26,8 +26,16 @@ const PAYLOAD = protobuf.parse(`
     optional bytes bytes = 16; optional DataSet dataset = 17; optional Template template = 18;
   }
   message Properties { repeated string keys = 1; repeated Property values = 2; }
-  message Property { optional uint32 datatype = 1; optional bool isNull = 2; ${scalars(3)} }
-  message Template { repeated Metric metrics = 2; }
+  message PropertiesList { repeated Properties sets = 1; }
+  message Property {
+    optional uint32 datatype = 1; optional bool isNull = 2; ${scalars(3)}
+    optional Properties set = 9; optional PropertiesList list = 10;
+  }
+  message Template {
+    optional string version = 1; repeated Metric metrics = 2; repeated Parameter parameters = 3;
+    optional string ref = 4; optional bool isDefinition = 5;
+  }
+  message Parameter { optional string name = 1; optional uint32 datatype = 2; ${scalars(3)} }
   message DataSet { repeated string columns = 2; repeated uint32 types = 3; repeated Row rows = 4; }
   message Row { repeated Element elements = 1; }
   message Element { ${scalars(1)} }
@@ -48,7 +56,22 @@ export interface Valued {
   readonly text?: string;
   readonly bytes?: Uint8Array;
   readonly dataset?: { columns: string[]; types: number[]; rows: { elements: Valued[] }[] };
-  readonly template?: { metrics: SparkplugMetric[] };
+  readonly set?: Properties;
+  readonly list?: { sets: Properties[] };
+}
+
+export interface Properties {
+  readonly keys: string[];
+  readonly values: Valued[];
+}
+
+export interface Template {
+  readonly version?: string;
+  readonly metrics: SparkplugMetric[];
+  readonly parameters: (Valued & { readonly name?: string })[];
+  /** The name of the template definition that this instance follows. */
+  readonly ref?: string;
+  readonly isDefinition?: boolean;
 }
 
 export interface SparkplugMetric extends Valued {
@@ -56,7 +79,8 @@ export interface SparkplugMetric extends Valued {
   readonly alias?: string;
   readonly timestamp?: string;
   readonly historical?: boolean;
-  readonly properties?: { keys: string[]; values: Valued[] };
+  readonly properties?: Properties;
+  readonly template?: Template;
 }
 
 export interface Payload {

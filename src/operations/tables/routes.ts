@@ -151,6 +151,7 @@ export class TableRoutes {
         figures: 0,
       };
       await this.topics?.forget(filter);
+      await ingest?.eraseBirths(filter);
       for (const table of ingest?.store.tables.keys() ?? []) {
         const { rows, figures } = await ingest!.maintenance.erase(table, { ...EVERY_ROW, filter });
         gone.rows += rows;

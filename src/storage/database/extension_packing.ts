@@ -13,7 +13,7 @@ const NO_BYTES = new Uint8Array(0);
  * ```
  * Field       Value for an AMQP write
  * tag         queue id (for an ingest write: the table index)
- * extra       size of the properties
+ * extra       size of the properties (for an ingest write: 1 if it continues a message)
  * heldAt      sequence number
  * size        priority
  * messageId   exchange
@@ -40,7 +40,7 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
     case "ingest": {
       const { messageId, topic, payload, timestamp } = row.message;
       const message = carrier(messageId, topic, payload, timestamp);
-      packer.add(message, RowKind.Ingest | first, row.table, 0, 0, 0n);
+      packer.add(message, RowKind.Ingest | first, row.table, row.continues ? 1 : 0, 0, 0n);
     }
   }
 }

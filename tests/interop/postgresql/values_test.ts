@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { assertAnswers } from "../../ingest/answers.ts";
 import { checkSamples, SAMPLE_TABLES, SAMPLES } from "../../ingest/devices.ts";
 import { Plant } from "../../ingest/plant.ts";
+import { assertReadings } from "../../ingest/readings.ts";
 import { runToEnd } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { until } from "../../support/wait.ts";
@@ -34,6 +35,11 @@ const dropSchema = () => server.sql("public", "DROP SCHEMA IF EXISTS saguin CASC
 Deno.test("N26 queries take keys and both spellings, and say what they lack", async () => {
   await dropSchema();
   await assertAnswers(server.url);
+});
+
+Deno.test("N27, N28, N29 several readings become rows, and births outlive a kill", async () => {
+  await dropSchema();
+  await assertReadings(server.url);
 });
 
 Deno.test("F6 N14 the columns and the view of the release get today's values", async () => {

@@ -185,10 +185,16 @@ function inserter(maintenance: TableMaintenance): (rows: PackedRow[]) => Stateme
     ) {
       return [insert, ...transposed(rows, names.length)];
     }
-    const seen = new Set<string>();
-    const firsts = rows.filter((row) => {
+    // Maps each key to the first message that has the key. Rows of one message are no duplicates.
+    const owners = new Map<string, number>();
+    let message = 0;
+    const firsts = rows.filter((row, i) => {
+      if (packed[i].extra === 0) message = i;
       const key = unique.map((name) => row[names.indexOf(name)]);
-      return key.includes(null) || seen.size < seen.add(JSON.stringify(key)).size;
+      if (key.includes(null)) return true;
+      const text = JSON.stringify(key);
+      if (!owners.has(text)) owners.set(text, message);
+      return owners.get(text) === message;
     });
     return [insertNew, ...transposed(firsts, names.length)];
   };

@@ -28,7 +28,10 @@ const CACHE_KIB = 16 * 1024;
  */
 const ROWS_AT_ONCE = 32;
 
-type IngestedMessage = Pick<Unpacker, "tag" | "topic" | "timestamp" | "messageId" | "payload">;
+type IngestedMessage = Pick<
+  Unpacker,
+  "tag" | "extra" | "topic" | "timestamp" | "messageId" | "payload"
+>;
 type Values = [topic: string, receivedAt: number, messageId: string | null, doc: string];
 
 const NANOSECONDS_PER_MS = 1_000_000n;
@@ -44,6 +47,8 @@ export class IngestRows {
   /** The rows that wait to be inserted, for each table. */
   readonly #queued: readonly Values[][];
   #epoch: bigint | undefined;
+  /** The id of the first row of the message that is being inserted. */
+  #firstOfMessage: number | bigint = 0;
   readonly #trims: readonly StatementSync[];
   /**
    * For each table, the prepared statement that checks whether a new row is a duplicate. The
@@ -89,7 +94,7 @@ export class IngestRows {
    */
   publish(row: IngestedMessage): void {
     const { doc, text } = documentOf(row.payload);
-    this.#insert(row.tag, this.#valuesOf(row, doc), text === undefined);
+    this.#insert(row.tag, this.#valuesOf(row, doc), text === undefined, row.extra === 1);
   }
 
   /** Queues a row for a batched insert. The caller must call `flush` before it commits. */
@@ -122,18 +127,19 @@ export class IngestRows {
     return [topic, Number(timestamp / NANOSECONDS_PER_MS), messageId || null, doc];
   }
 
-  #insert(tag: number, values: Values, madeHere: boolean): void {
+  #insert(tag: number, values: Values, madeHere: boolean, continues = false): void {
     const { lastInsertRowid } = this.#inserts[tag].run(...values, Number(madeHere));
     this.#repeats ??= this.tables.map((table) => this.#repeatFinder(table));
-    if (this.#repeats[tag]?.get(lastInsertRowid)) {
+    if (!continues) this.#firstOfMessage = lastInsertRowid;
+    if (this.#repeats[tag]?.get(lastInsertRowid, this.#firstOfMessage)) {
       this.#remove(this.tables[tag].name, [Number(lastInsertRowid)]);
     }
   }
 
   /**
-   * Prepares the statement that checks whether a new row is a duplicate. Rows are duplicates if
-   * they are equal in the table's `unique` columns. Returns undefined until those columns have an
-   * index, because each check would scan the whole table.
+   * Prepares the statement that checks whether a new row is a duplicate. Rows of different
+   * messages are duplicates if they are equal in the table's `unique` columns. Returns undefined
+   * until those columns have an index, because each check would scan the whole table.
    */
   #repeatFinder(table: IngestTable): StatementSync | undefined {
     const { unique } = table;
@@ -145,7 +151,7 @@ export class IngestRows {
     const same = unique!.map(quoted).map((column) => `old.${column} = new.${column}`).join(" AND ");
     return this.database.prepare(
       `SELECT 1 FROM ${quoted(table.name)} new CROSS JOIN ${quoted(table.name)} old ` +
-        `WHERE new._id = ? AND +old._id <> new._id AND ${same}`,
+        `WHERE new._id = ? AND +old._id NOT BETWEEN ? AND new._id AND ${same}`,
     );
   }
 

@@ -1,0 +1,78 @@
+/** Describes the result of decoding one payload, and the limits of that result. */
+import { errorText } from "../../platform/log.ts";
+import type { Advice } from "../misfit_advice.ts";
+
+/** The most rows that one message can add to one table. */
+export const MOST_ROWS = 10_000;
+
+/** The most characters that all rows of one message can have in one table, with their topics. */
+export const MOST_ROW_TEXT = 16 * 1024 * 1024;
+
+/**
+ * The size of the largest payload that is decoded for storage in a SQL table. Decoding runs on the
+ * main thread, so a larger payload would block the event loop for too long.
+ */
+export const LONGEST_READ_BYTES = 1024 * 1024;
+
+/** A problem with a payload, which is reported as a misfit. */
+export interface PayloadFault extends Advice {
+  /** The part of the payload that has the problem. The default is the start of the payload. */
+  readonly example?: string;
+}
+
+/** The rows that one payload gives. */
+export interface Decoded {
+  /** The JSON document of each row that holds a reading. */
+  readonly docs: readonly string[];
+  /** Further documents that hold no reading. Such a document may leave all columns empty. */
+  readonly others?: readonly string[];
+  readonly faults?: readonly PayloadFault[];
+}
+
+/** Thrown if a payload would give more rows, or larger rows, than the limits allow. */
+export class TooManyRows extends RangeError {
+  constructor() {
+    super("it would give more than 10,000 rows, or more than 16 MiB of rows");
+  }
+}
+
+export const TOO_MANY_ROWS: PayloadFault = {
+  kind: "too_many_rows",
+  lost: true,
+  reason: new TooManyRows().message,
+  fix: "Let the device send fewer readings in one message. The message is stored as one row.",
+  setting: null,
+};
+
+/** Thrown if a payload is larger than `LONGEST_READ_BYTES`. */
+export class PayloadTooLarge extends RangeError {
+  constructor() {
+    super("it is larger than 1MiB");
+  }
+}
+
+/** Returns the misfit for the error that a decoder threw. */
+export function faultOf(error: unknown): PayloadFault {
+  if (error instanceof TooManyRows) return TOO_MANY_ROWS;
+  const [kind, fix] = error instanceof PayloadTooLarge
+    ? ["too_large_to_decode", "Send payloads of at most 1 MiB."]
+    : [
+      "undecoded",
+      "Check that the route's payload setting names the format that the device sends.",
+    ];
+  return { kind, lost: true, reason: errorText(error), fix, setting: null };
+}
+
+/**
+ * Collects the documents of one message. The function stops as soon as a limit is exceeded.
+ * @throws TooManyRows
+ */
+export function withinLimits(docs: Iterable<string>, topic: string): string[] {
+  const all: string[] = [];
+  let length = 0;
+  for (const doc of docs) {
+    length += doc.length + topic.length;
+    if (all.push(doc) > MOST_ROWS || length > MOST_ROW_TEXT) throw new TooManyRows();
+  }
+  return all;
+}

@@ -1,0 +1,137 @@
+/** Splits a JSON document into one document for each item of an array, for the route key `each`. */
+import type { DocumentPath } from "../../config/ingest_table.ts";
+import { Spellings } from "../../storage/tables/spellings.ts";
+import { type Decoded, type PayloadFault, withinLimits } from "./decoded.ts";
+
+/** The key for the name of an item that is a member of an object. */
+const KEY = "_key";
+
+/** The key for the members of the message that have the same name as a member of the item. */
+const OUTER = "_outer";
+
+const NO_ARRAY: PayloadFault = {
+  kind: "no_array",
+  lost: true,
+  reason: "the payload has no array at the path that each names",
+  fix: "Compare the route's each setting with the payload. The message is stored as one row.",
+  setting: null,
+};
+
+type Container = Record<string | number, unknown>;
+
+/**
+ * Replaces each document with one document for each item of its array.
+ * @param paths the path to the array. Each further path leads from an item to an inner array.
+ * @param uniqueKeys the keys from which the table's `unique` columns read. An item that has one of
+ *   these keys gives no row if the item is an exact copy of an earlier item of its array.
+ * @throws TooManyRows
+ */
+export function splitEach(
+  decoded: Decoded,
+  paths: readonly DocumentPath[],
+  topic: string,
+  uniqueKeys: readonly string[],
+): Decoded {
+  const unsplit = new Set<string>();
+  let missing = false;
+  function* split(docs: Iterable<string>, level: number): Generator<string> {
+    if (level === paths.length) return yield* docs;
+    for (const doc of docs) {
+      const parsed = JSON.parse(doc) as Container;
+      const path = paths[level].length > 0 ? paths[level] : wholePayload(parsed);
+      const items = valueAt(parsed, path);
+      if (path.length === 0) yield* split([doc], level + 1);
+      else if (isContainer(items) && Object.keys(items).length > 0) {
+        yield* split(itemDocuments(doc, parsed, path, items, uniqueKeys), level + 1);
+      } else {
+        missing ||= !isContainer(items);
+        unsplit.add(doc);
+        yield doc;
+      }
+    }
+  }
+  const all = withinLimits(split(decoded.docs, 0), topic);
+  return {
+    ...decoded,
+    docs: all.filter((doc) => !unsplit.has(doc)),
+    others: [...decoded.others ?? [], ...all.filter((doc) => unsplit.has(doc))],
+    faults: [...decoded.faults ?? [], ...missing ? [NO_ARRAY] : []],
+  };
+}
+
+/** Returns the path of a payload that is an array, or an empty path if the payload is an object. */
+function wholePayload(parsed: Container): DocumentPath {
+  return Array.isArray(parsed.payload) ? ["payload"] : [];
+}
+
+/** Yields one document for each item. The document has the item's and the message's members. */
+function* itemDocuments(
+  doc: string,
+  parsed: Container,
+  path: DocumentPath,
+  items: Container,
+  uniqueKeys: readonly string[],
+): Generator<string> {
+  const spellings = new Spellings(doc);
+  const outer = membersWithout(spellings, parsed, [], path);
+  const isArray = Array.isArray(items);
+  const seen = new Set<string>();
+  for (const key of isArray ? items.keys() : Object.keys(items)) {
+    const [item, text] = [items[key], spellings.at([...path, key])!];
+    const isObject = isContainer(item) && !Array.isArray(item);
+    const identified = isArray && isObject &&
+      uniqueKeys.some((name) => (item[name] ?? null) !== null);
+    if (identified && seen.size === seen.add(text).size) continue;
+    const own = [isObject ? text.slice(1, -1) : `"payload":${text}`].filter(Boolean);
+    if (!isArray) own.unshift(`"${KEY}":${JSON.stringify(key)}`);
+    const clashes = (name: string) =>
+      (isObject ? Object.hasOwn(item, name) : name === "payload") || !isArray && name === KEY;
+    const anyClash = outer.some(([name]) => clashes(name));
+    const hidden: string[] = [];
+    for (const [name, member] of outer) {
+      (anyClash && (clashes(name) || name === OUTER) ? hidden : own).push(member);
+    }
+    if (anyClash) own.push(`"${OUTER}":{${hidden}}`);
+    yield `{${own}}`;
+  }
+}
+
+/**
+ * Returns the name and the JSON text of each member of `container`, which is at the path `at`. The
+ * value at the relative path `leftOut` is removed. In an array, null takes its place.
+ */
+function membersWithout(
+  spellings: Spellings,
+  container: Container,
+  at: DocumentPath,
+  leftOut: DocumentPath,
+): [name: string, text: string][] {
+  const isArray = Array.isArray(container);
+  const members: [string, string][] = [];
+  for (const key of isArray ? container.keys() : Object.keys(container)) {
+    let text = "null";
+    if (key !== leftOut[0]) text = spellings.at([...at, key])!;
+    else if (leftOut.length > 1) {
+      const inner = container[key] as Container;
+      const texts = membersWithout(spellings, inner, [...at, key], leftOut.slice(1))
+        .map(([, member]) => member);
+      text = Array.isArray(inner) ? `[${texts}]` : `{${texts}}`;
+    } else if (!isArray) continue;
+    members.push([String(key), isArray ? text : `${JSON.stringify(key)}:${text}`]);
+  }
+  return members;
+}
+
+function valueAt(value: unknown, path: DocumentPath): unknown {
+  for (const step of path) {
+    if (!isContainer(value) || Array.isArray(value) !== (typeof step === "number")) {
+      return undefined;
+    }
+    value = Object.hasOwn(value, step) ? value[step] : undefined;
+  }
+  return value;
+}
+
+function isContainer(value: unknown): value is Container {
+  return typeof value === "object" && value !== null;
+}

@@ -1,0 +1,113 @@
+/**
+ * Converts InfluxDB line protocol to one document for each line. A line has this form:
+ *
+ *     measurement[,tag=value...] field=value[,field=value...] [timestamp]
+ */
+import { textDocument } from "../../storage/tables/document.ts";
+import { withLatin1 } from "../../storage/tables/repair.ts";
+import { type Decoded, type PayloadFault, withinLimits } from "./decoded.ts";
+
+/** White space and comments between the lines. Some devices end their payload with NUL. */
+const GAP = /(?:[\s\0]+|#[^\n]*)*/y;
+const MEASUREMENT = /(?:\\[^\n]|[^\\, \n])+/y;
+const TAG = /,((?:\\[^\n]|[^\\,= \n])+)=((?:\\[^\n]|[^\\, \n])*)/y;
+const SPACES = / +/y;
+const COMMA = /,/y;
+const FIELD = /((?:\\[^\n]|[^\\,= \n])+)=(?:"((?:\\[^]|[^\\"])*)"|([^,\s\0]+))/y;
+const END = /(?: +(-?\d{1,19}))?[ \t\r\0]*(?:\n|$)/y;
+
+const NUMBER = /^(?:\+|(-))?(?=\.?\d)(\d*)(?:\.(\d*))?(e[+-]?\d+)?$/i;
+
+/**
+ * Decodes line protocol. The lines that are not valid are stored together in one further row.
+ * @param receivedMs the time for the lines that have no timestamp
+ * @throws TooManyRows
+ */
+export function decodeInflux(payload: Uint8Array, topic: string, receivedMs: number): Decoded {
+  const text = withLatin1(payload);
+  const reader = new LineReader(text, `${receivedMs}000000`);
+  const docs = withinLimits(reader.documents(), topic);
+  const { invalid } = reader;
+  if (invalid.length === 0) return { docs, others: docs.length === 0 ? [textDocument(text)] : [] };
+  const fault: PayloadFault = {
+    kind: "invalid_line",
+    lost: true,
+    reason: "a line is not valid line protocol",
+    fix: 'Let the device send lines such as: air,room=hall temp=21.5,state="on" 1767225600',
+    setting: null,
+    example: invalid[0],
+  };
+  return { docs, others: [textDocument(invalid.join("\n"))], faults: [fault] };
+}
+
+class LineReader {
+  readonly invalid: string[] = [];
+  #at = 0;
+
+  /** @param now the timestamp for the lines that have none, in nanoseconds */
+  constructor(private readonly text: string, private readonly now: string) {}
+
+  *documents(): Generator<string> {
+    const { text } = this;
+    while (this.#take(GAP) && this.#at < text.length) {
+      const start = this.#at;
+      const doc = this.#line();
+      if (doc !== undefined) yield doc;
+      else {
+        const end = text.indexOf("\n", start);
+        this.#at = end < 0 ? text.length : end;
+        this.invalid.push(text.slice(start, this.#at));
+      }
+    }
+  }
+
+  /** Reads one line and returns its document. Returns undefined if the line is not valid. */
+  #line(): string | undefined {
+    const measurement = this.#take(MEASUREMENT)?.[0].replace(/\\([\\, ])/g, "$1");
+    const tags = new Map<string, string>();
+    for (let tag; (tag = this.#take(TAG));) tags.set(nameText(tag[1]), nameText(tag[2]));
+    if (measurement === undefined || !this.#take(SPACES)) return undefined;
+    const fields = new Map<string, string>();
+    do {
+      const [, key, quoted, bare] = this.#take(FIELD) ?? [];
+      if (key === undefined) return undefined;
+      const value = quoted === undefined
+        ? bareValue(bare)
+        : JSON.stringify(quoted.replace(/\\([\\"])/g, "$1"));
+      if (value === undefined) return undefined;
+      fields.set(nameText(key), value);
+    } while (this.#take(COMMA));
+    const end = this.#take(END);
+    if (end === null) return undefined;
+    return `{"measurement":${JSON.stringify(measurement)},"tags":${objectText(tags)},` +
+      `"fields":${objectText(fields)},"timestamp":${BigInt(end[1] ?? this.now)}}`;
+  }
+
+  #take(pattern: RegExp): RegExpExecArray | null {
+    pattern.lastIndex = this.#at;
+    const found = pattern.exec(this.text);
+    if (found !== null) this.#at = pattern.lastIndex;
+    return found;
+  }
+}
+
+/** Returns the JSON text of a tag key, a tag value or a field key. */
+function nameText(escaped: string): string {
+  return JSON.stringify(escaped.replace(/\\([\\,= ])/g, "$1"));
+}
+
+function objectText(members: ReadonlyMap<string, string>): string {
+  return `{${[...members].map(([key, value]) => `${key}:${value}`)}}`;
+}
+
+/** Returns the JSON text of a field value without quotes, or undefined if the value is not valid. */
+function bareValue(text: string): string | undefined {
+  if (/^(t|true)$/i.test(text)) return "true";
+  if (/^(f|false)$/i.test(text)) return "false";
+  // InfluxDB refuses these values. As text they are misfits, and the line keeps its other fields.
+  if (/^[+-]?(nan|inf|infinity)$/i.test(text)) return JSON.stringify(text);
+  const number = NUMBER.exec(/^(-?\d+i|\d+u)$/.test(text) ? text.slice(0, -1) : text);
+  if (number === null) return undefined;
+  const [, sign = "", whole, fraction, exponent = ""] = number;
+  return `${sign}${whole.replace(/^0+/, "") || "0"}${fraction ? `.${fraction}` : ""}${exponent}`;
+}

@@ -1,0 +1,19 @@
+import { documentOf, REPAIRED_PAYLOAD } from "../../storage/tables/document.ts";
+import { Spellings } from "../../storage/tables/spellings.ts";
+
+/**
+ * Returns the JSON document of a payload that will be split into rows. A repaired document loses its
+ * copy of the original text, because every row would repeat that copy.
+ * @throws Error if the payload is not JSON and cannot be repaired
+ */
+export function jsonDocument(payload: Uint8Array): string {
+  const { doc, parsed, text } = documentOf(payload);
+  if (text !== undefined) return doc;
+  const keys = Object.keys(parsed ?? {}).filter((key) => !/^payload(_b64)?$/.test(key));
+  if (keys.length === 0) throw new Error("it is no JSON");
+  const spellings = new Spellings(doc);
+  const members = keys.map((key) =>
+    `${JSON.stringify(key === REPAIRED_PAYLOAD ? "payload" : key)}:${spellings.at([key])}`
+  );
+  return `{${members}}`;
+}

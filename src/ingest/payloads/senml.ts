@@ -1,0 +1,128 @@
+/**
+ * Converts a SenML pack (RFC 8428), in JSON or CBOR, to one document for each record. A document is
+ * a resolved record (section 4.6), so it has no base fields and no relative time.
+ */
+import { Spellings } from "../../storage/tables/spellings.ts";
+import { cborAsJson } from "./cbor.ts";
+import { type Decoded, withinLimits } from "./decoded.ts";
+import { jsonDocument } from "./json.ts";
+
+/** The labels in the order of their numbers in CBOR, from -6 to 8 (section 6). */
+const LABELS = "bs bv bu bt bn bver n u v vs vb s t ut vd".split(" ");
+const CBOR_LABELS = new Map(LABELS.map((label, i) => [String(i - 6), label]));
+
+/** The JavaScript type of each base field. */
+const BASE_TYPES = new Map([
+  ["bn", "string"],
+  ["bu", "string"],
+  ["bt", "number"],
+  ["bv", "number"],
+  ["bs", "number"],
+  ["bver", "number"],
+]);
+
+/** A time below this number of seconds is relative to the present (section 4.5.3). */
+const FIRST_ABSOLUTE_TIME = 2 ** 28;
+
+const VERSION = 10;
+
+/** The version of packs with secondary units (RFC 9100). The broker stores any unit as it is. */
+const VERSION_WITH_SECONDARY_UNITS = 26;
+
+interface BaseFields {
+  bn?: string;
+  bu?: string;
+  bt?: number;
+  bv?: number;
+  bs?: number;
+  bver?: number;
+}
+
+/** The JSON text of each field of a record, by label. */
+type RecordFields = Map<string, string>;
+
+/**
+ * Decodes a SenML pack.
+ * @param receivedMs the time from which relative times count
+ * @throws Error if the payload is no SenML pack, or if RFC 8428 forbids using the pack
+ */
+export function decodeSenml(payload: Uint8Array, topic: string, receivedMs: number): Decoded {
+  // A CBOR array begins with a byte from 0x80 to 0x9f. No UTF-8 text begins with such a byte.
+  const isCbor = payload[0] >> 5 === 4;
+  const doc = isCbor ? `{"payload":${cborAsJson(payload)}}` : jsonDocument(payload);
+  const docs = withinLimits(resolvedRecords(doc, isCbor, receivedMs / 1000), topic);
+  return { docs, others: docs.length === 0 ? [doc] : [] };
+}
+
+function* resolvedRecords(doc: string, isCbor: boolean, now: number): Generator<string> {
+  const pack: unknown = JSON.parse(doc).payload;
+  if (!Array.isArray(pack)) throw new Error("it is no SenML pack, which is an array of records");
+  const spellings = new Spellings(doc);
+  const base: BaseFields = {};
+  for (const [i, record] of pack.entries()) {
+    if (typeof record !== "object" || record === null || Array.isArray(record)) {
+      throw new Error(`SenML record ${i + 1} is no object`);
+    }
+    const fields: RecordFields = new Map();
+    for (const [key, value] of Object.entries(record)) {
+      const label = isCbor && CBOR_LABELS.get(key) || key;
+      const type = BASE_TYPES.get(label);
+      if (label.endsWith("_")) {
+        throw new Error(`SenML record ${i + 1} has an unknown required field`);
+      }
+      if (type === undefined) fields.set(label, spellings.at(["payload", i, key])!);
+      else if (isOfType(value, type)) Object.assign(base, { [label]: value });
+      else throw new Error(`${label} of SenML record ${i + 1} is no ${type}`);
+    }
+    const { bver = VERSION } = base;
+    if (bver > VERSION && bver !== VERSION_WITH_SECONDARY_UNITS) {
+      throw new Error(`it has the unknown SenML version ${bver}`);
+    }
+    // A record that has only base fields is no reading.
+    if (fields.size === 0) continue;
+    if (isCbor && fields.has("vd")) fields.set("vd", asBase64Url(fields.get("vd")!));
+    resolve(fields, base, now);
+    yield `{${[...fields].map(([label, text]) => `${JSON.stringify(label)}:${text}`)}}`;
+  }
+}
+
+/** Applies the base fields to the fields of one record. */
+function resolve(fields: RecordFields, { bn, bu, bt = 0, bv, bs }: BaseFields, now: number): void {
+  const valueOf = (label: string): unknown => JSON.parse(fields.get(label) ?? "null");
+  const set = (label: string, value: unknown) => fields.set(label, JSON.stringify(value));
+  if (bn !== undefined) set("n", `${bn}${valueOf("n") ?? ""}`);
+  if (bu !== undefined && !fields.has("u")) set("u", bu);
+  // A field that is no number stays as it is, so that its column reports a misfit.
+  const add = (label: string, base: number) => {
+    const own = fields.has(label) ? numberIn(valueOf(label)) : 0;
+    if (own !== undefined) set(label, sum(base, own));
+  };
+  const hasOtherValue = ["vs", "vb", "vd"].some((label) => fields.has(label));
+  if (bv !== undefined && (fields.has("v") || !hasOtherValue)) add("v", bv);
+  if (bs !== undefined) add("s", bs);
+  add("t", bt);
+  const time = valueOf("t");
+  if (typeof time === "number" && time < FIRST_ABSOLUTE_TIME) set("t", sum(now, time));
+}
+
+function isOfType(value: unknown, type: string): boolean {
+  return type === "string" ? typeof value === "string" : typeof value === "number";
+}
+
+/** Returns the number that a value holds, also if the value is a number in a string. */
+function numberIn(value: unknown): number | undefined {
+  const number = typeof value === "string" && value.trim() !== "" ? Number(value) : value;
+  return Number.isFinite(number) ? number as number : undefined;
+}
+
+/** Adds two numbers without the error of binary fractions, so that 0.1 and 0.2 give 0.3. */
+function sum(a: number, b: number): number {
+  const total = a + b;
+  if (a === 0 || b === 0 || Number.isInteger(total)) return total;
+  const wholeDigits = Math.ceil(Math.log10(Math.max(Math.abs(a), Math.abs(b))));
+  return Number(total.toFixed(Math.min(100, Math.max(0, 15 - wholeDigits))));
+}
+
+function asBase64Url(base64: string): string {
+  return base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+}

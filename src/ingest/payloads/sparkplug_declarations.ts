@@ -1,0 +1,76 @@
+/** Holds the names, aliases and types that one Sparkplug birth message declares. */
+import { deflateRawSync, inflateRawSync } from "node:zlib";
+import type { SparkplugMetric } from "./sparkplug_schema.ts";
+
+/** The estimated memory of one metric in the lookup maps, without its name. */
+const BYTES_OF_A_METRIC = 200;
+
+/** One metric of a birth message. A stored birth is a compressed JSON array of its metrics. */
+type PackedMetric = [
+  name: string,
+  alias: string | null,
+  datatype: number,
+  template?: PackedTemplate,
+];
+type PackedTemplate = [ref: string | null, members: PackedMetric[], parameters: PackedMetric[]];
+
+type Declaring = Pick<SparkplugMetric, "name" | "alias" | "datatype" | "template">;
+
+export interface Declared {
+  readonly name: string;
+  /** The Sparkplug code of the data type, or 0 if the birth message gives no type. */
+  readonly datatype: number;
+  /** The name of the template definition, if the metric is an instance of a template. */
+  readonly ref?: string | null;
+  readonly members?: Declarations;
+  readonly parameters?: Declarations;
+}
+
+export class Declarations {
+  /** The estimated memory use. */
+  readonly bytes: number = BYTES_OF_A_METRIC;
+  readonly #byName = new Map<string, Declared>();
+  readonly #byAlias = new Map<string, Declared>();
+
+  private constructor(entries: readonly PackedMetric[]) {
+    for (const [name, alias, datatype, template] of entries) {
+      const declared: Declared = template === undefined ? { name, datatype } : {
+        name,
+        datatype,
+        ref: template[0],
+        members: new Declarations(template[1]),
+        parameters: new Declarations(template[2]),
+      };
+      this.#byName.set(name, declared);
+      if (alias !== null) this.#byAlias.set(alias, declared);
+      this.bytes += name.length + BYTES_OF_A_METRIC + (declared.members?.bytes ?? 0) +
+        (declared.parameters?.bytes ?? 0);
+    }
+  }
+
+  /** Reads the result of `packDeclarations`. */
+  static unpack(packed: Uint8Array): Declarations {
+    return new Declarations(JSON.parse(new TextDecoder().decode(inflateRawSync(packed))));
+  }
+
+  /** Finds a metric by its name, or by its alias if it has no name. */
+  find({ name, alias }: Pick<SparkplugMetric, "name" | "alias">): Declared | undefined {
+    if (name) return this.#byName.get(name);
+    return alias === undefined ? undefined : this.#byAlias.get(alias);
+  }
+}
+
+/** Returns the names, aliases and types of a birth message's metrics in compressed form. */
+export function packDeclarations(metrics: readonly Declaring[]): Uint8Array {
+  // The copy lets the larger buffer of the compressor be freed.
+  return new Uint8Array(deflateRawSync(JSON.stringify(entriesOf(metrics))));
+}
+
+function entriesOf(metrics: readonly Declaring[]): PackedMetric[] {
+  return metrics.flatMap(({ name, alias = null, datatype = 0, template }): PackedMetric[] => {
+    if (typeof name !== "string") return [];
+    if (template === undefined) return [[name, alias, datatype]];
+    const { ref = null, metrics, parameters } = template;
+    return [[name, alias, datatype, [ref, entriesOf(metrics), entriesOf(parameters)]]];
+  });
+}

@@ -1,0 +1,77 @@
+/** Converts the protobuf fields of a Sparkplug B value to a JavaScript value. */
+import type { Properties, Valued } from "./sparkplug_schema.ts";
+
+/** The width in bits of each signed data type. Sparkplug transmits these as unsigned numbers. */
+const SIGNED_BITS = new Map([[1, 8], [2, 16], [3, 32], [4, 64]]);
+
+/**
+ * The JavaScript array class for each numeric array type of Sparkplug. The list is in the order of
+ * Sparkplug's data type codes, starting at code 22. Sparkplug packs array elements little-endian.
+ */
+const NUMBER_ARRAYS = [
+  Int8Array,
+  Int16Array,
+  Int32Array,
+  BigInt64Array,
+  Uint8Array,
+  Uint16Array,
+  Uint32Array,
+  BigUint64Array,
+  Float32Array,
+  Float64Array,
+];
+const [FIRST_ARRAY, BOOLEAN_ARRAY, STRING_ARRAY, TIME_ARRAY] = [22, 32, 33, 34];
+
+/** Returns the value of a metric, a property, a template parameter or a data set element. */
+export function valueOf(valued: Valued, datatype = valued.datatype ?? 0): unknown {
+  const { isNull, single, bytes, dataset, set, list } = valued;
+  if (isNull) return null;
+  const whole = valued.int ?? valued.long;
+  if (whole !== undefined) {
+    const bits = SIGNED_BITS.get(datatype);
+    return bits === undefined ? BigInt(whole) : BigInt.asIntN(bits, BigInt(whole));
+  }
+  if (single !== undefined) return shortest(single);
+  if (bytes !== undefined) return unpacked(new Uint8Array(bytes), datatype);
+  if (set !== undefined) return propertiesOf(set);
+  if (list !== undefined) return list.sets.map(propertiesOf);
+  if (dataset === undefined) return valued.real ?? valued.flag ?? valued.text ?? null;
+  const { columns, types, rows } = dataset;
+  return {
+    columns,
+    rows: rows.map(({ elements }) => elements.map((each, i) => valueOf(each, types[i]))),
+  };
+}
+
+export function propertiesOf({ keys, values }: Properties): Map<string, unknown> {
+  return new Map(values.map((value, i) => [keys[i], valueOf(value)]));
+}
+
+/** Returns true if a value would be negative under a signed type of its full width. */
+export function mayBeNegative({ int, long }: Valued): boolean {
+  return int !== undefined ? int >= 2 ** 31 : long !== undefined && BigInt(long) >= 2n ** 63n;
+}
+
+/**
+ * Returns a short decimal that equals a 32-bit float, for example 21.3 instead of
+ * 21.299999237060547.
+ */
+function shortest(single: number): number {
+  for (let digits = 6; digits < 10; digits++) {
+    const short = Number(single.toPrecision(digits));
+    if (Math.fround(short) === single) return short;
+  }
+  return single;
+}
+
+function unpacked(bytes: Uint8Array<ArrayBuffer>, datatype: number): unknown {
+  if (datatype === STRING_ARRAY) return new TextDecoder().decode(bytes).split("\0").slice(0, -1);
+  if (datatype === BOOLEAN_ARRAY) {
+    const length = Math.min(new DataView(bytes.buffer).getUint32(0, true), (bytes.length - 4) * 8);
+    return Array.from({ length }, (_, i) => (bytes[4 + (i >> 3)] & 0x80 >> (i & 7)) !== 0);
+  }
+  const Numbers = datatype === TIME_ARRAY ? BigInt64Array : NUMBER_ARRAYS[datatype - FIRST_ARRAY];
+  if (Numbers === undefined) return bytes;
+  const numbers = new Numbers(bytes.buffer);
+  return numbers instanceof Float32Array ? [...numbers].map(shortest) : [...numbers];
+}
