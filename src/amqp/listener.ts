@@ -1,4 +1,5 @@
 import { refusalName } from "../broker/refusals/reason.ts";
+import { refusedHandshake } from "../broker/refusals/refusing.ts";
 import type { Context } from "../broker/context.ts";
 import type { TcpListenerConfiguration } from "../config/configuration.ts";
 import { type Admission, type AdmissionSlot, ConnectRate } from "../listeners/admission.ts";
@@ -64,7 +65,10 @@ export class AmqpListener {
         log,
         timers,
         listener: this.configuration.name,
-        onRefused: (code) => counters.connectionsRefused.add(refusalName({ code })),
+        onRefused: (code, address, reason) => {
+          counters.connectionsRefused.add(refusalName({ code }));
+          refusedHandshake(context, address, { code, reason });
+        },
       },
       amqp.handshakeTimeoutMs,
     );

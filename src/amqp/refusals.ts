@@ -34,6 +34,7 @@ export class Refusals {
       // The port is left out, so that all attempts from one machine share a row.
       clientId: `amqp:${client.address.replace(/:\d+$/, "")}`,
       user: client.claimedUser,
+      address: client.address,
       topic: message ? `${message.exchange} ${message.routingKey}`.trim() : "",
       reason: replyName(refusal.code).toLowerCase().replaceAll("_", " "),
       detail: refusal.detail,

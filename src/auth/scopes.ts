@@ -21,6 +21,8 @@ export const ACTION_NAMES = [
   "skip-parked",
   "trace",
   "stop-trace",
+  "publish",
+  "delete-retained",
 ] as const;
 
 export type ActionName = typeof ACTION_NAMES[number];

@@ -54,7 +54,7 @@ export interface LayerContext {
    * Called when a handshake (PROXY header, TLS or WebSocket) refuses the connection. It is not
    * called when the client disconnects or the listener's timeout closes the socket.
    */
-  readonly onRefused?: (code: ReasonCode) => void;
+  readonly onRefused?: (code: ReasonCode, address: string, reason: string) => void;
 }
 
 /**
@@ -95,7 +95,9 @@ export function tlsLayer(terminator: TlsTerminator): Layer {
   return async ({ link, address }, { log, listener, onRefused }) => {
     const secured = await terminator.secure(link);
     if ("refused" in secured) {
-      if (secured.code !== undefined) onRefused?.(secured.code);
+      if (secured.code !== undefined) {
+        onRefused?.(secured.code, address, `the TLS handshake failed: ${secured.refused}`);
+      }
       log.warn("refused a connection in its TLS handshake", {
         listener,
         address,
@@ -124,7 +126,7 @@ async function awaitHeader(
   parse: typeof readProxyHeader,
 ): Promise<ProxyHeader | undefined> {
   const deadline = timers.after(PROXY_HEADER_MS, () => {
-    onRefused?.(Reason.MaximumConnectTime);
+    onRefused?.(Reason.MaximumConnectTime, address, "no PROXY header arrived in time");
     log.warn("refused a connection by its PROXY header", {
       listener,
       address,
@@ -136,7 +138,7 @@ async function awaitHeader(
   deadline.cancel();
   if (reading === undefined) return undefined;
   if (reading.state === "refused") {
-    onRefused?.(Reason.ProtocolError);
+    onRefused?.(Reason.ProtocolError, address, `the PROXY header is refused: ${reading.reason}`);
     log.warn("refused a connection by its PROXY header", {
       listener,
       address,

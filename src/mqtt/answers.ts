@@ -35,6 +35,7 @@ export class OrderedAnswers implements PublishCallback {
   #next = 0;
   #bytes = 0;
   user = "";
+  address = "";
 
   /**
    * @param write encodes the reply to one publish. It is called synchronously, as soon as that

@@ -83,6 +83,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   readonly listener: string;
   readonly address: string;
   level: 4 | 5 = 5;
+  bytesReceived = 0;
+  #publishes = 0;
+  /** The monotonic time at which the connection opened, in whole seconds. */
+  readonly #openedAt: number;
   #state: MqttConnectionState = "opening";
   /** True if the client is a bridge of another saguin broker. */
   #relays = false;
@@ -121,6 +125,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     this.#broker = broker;
     this.listener = context.listener;
     this.address = arrival.address;
+    this.#openedAt = clock.monotonic() / 1_000 | 0;
     this.keepAlive = new KeepAlive(clock, timers, link, () => this.end(SILENT));
     this.output = new OutputQueue(link, broker.context, this);
     this.output.packets.traced = this;
@@ -128,6 +133,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
       this.pacing.answered();
       this.#requests?.answer(kind, packetId, refusal);
     });
+    this.#answers.address = this.address;
     this.pacing = new Pacing(this.#answers, this.keepAlive, timers);
   }
 
@@ -170,6 +176,15 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     return this.#state === "connected";
   }
 
+  traffic() {
+    return {
+      seconds: (this.#broker.context.clock.monotonic() / 1_000 | 0) - this.#openedAt,
+      publishes: this.#publishes,
+      bytesReceived: this.bytesReceived,
+      bytesSent: this.output.bytesSent,
+    };
+  }
+
   get name(): string {
     return this.#session?.clientId ?? this.address;
   }
@@ -188,6 +203,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     }
     switch (packet.type) {
       case PacketType.Publish:
+        this.#publishes++;
         return this.#requests!.publish(packet);
       case PacketType.Puback:
         this.#session!.outbox.onPuback(packet.packetId, packet.reasonCode >= 0x80);
@@ -307,7 +323,11 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
 
   async #refuse({ clientId, user, refusal }: Rejection): Promise<void> {
     this.arrival.closing();
-    refusedConnection(this.#broker.context, { clientId, user: user ?? "" }, refusal);
+    refusedConnection(
+      this.#broker.context,
+      { clientId, user: user ?? "", address: this.address },
+      refusal,
+    );
     this.#broker.context.log.warn("refused a connection", {
       client: clientId,
       user,
@@ -507,7 +527,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
    */
   #countClose({ code, reason }: CloseReason, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};
-    refusedConnection(this.#broker.context, { clientId, user, topic }, { code, reason });
+    refusedConnection(this.#broker.context, { clientId, user, topic, address: this.address }, {
+      code,
+      reason,
+    });
   }
 
   end(closeReason: CloseReason): void {

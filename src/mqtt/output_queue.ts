@@ -57,6 +57,7 @@ export interface OutputOwner {
  */
 export class OutputQueue implements WriteEvents {
   readonly packets = new PacketWriter();
+  bytesSent = 0;
   readonly #socket: SocketWriter;
   /**
    * How long the current socket write has been stalled. Each check of the write timeout updates
@@ -123,6 +124,7 @@ export class OutputQueue implements WriteEvents {
 
   afterWrite(bytes: number): void {
     this.context.counters.bytesSent += bytes;
+    this.bytesSent += bytes;
     if (this.#socket.pending > 0) return;
     this.context.counters.packetsSent += this.packets.uncounted;
     this.packets.uncounted = 0;

@@ -36,6 +36,8 @@ export interface PacketTaker {
   readonly reading: boolean;
   /** The client id, or the client's address before the CONNECT is accepted. */
   readonly name: string;
+  /** The number of bytes that were read from this connection. */
+  bytesReceived: number;
   readonly pacing: Pacing;
   readonly keepAlive: KeepAlive;
   readonly output: OutputQueue;
@@ -149,6 +151,7 @@ export class PacketInput {
     const decoder = this.#decoder;
     try {
       counters.bytesReceived += count;
+      taker.bytesReceived += count;
       // The rest comes before decoding, which is the step that allocates memory.
       const restMs = memory.restAfter(count);
       if (restMs > 0) {

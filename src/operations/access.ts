@@ -8,6 +8,7 @@ import type { PasswordFile } from "../auth/password_file.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
 import { ACTIONS, scopeCovers, scopesReach } from "../auth/scopes.ts";
 import { type RequestHead, single } from "../listeners/request_head.ts";
+import { carriesToken, LINK_USER } from "./start_link.ts";
 
 /** The facts about a client that come from its connection, not from its request. */
 export interface HttpPeer {
@@ -68,6 +69,7 @@ const OPEN_TO_OPERATORS = ["/", "/v1/operations/me"];
  * skipped for `/health`.
  *
  * @param operators the listener's current password file, or undefined if it has none
+ * @param token the token of the link that the broker printed at its start, if there is one
  */
 export async function decide(
   head: RequestHead,
@@ -75,7 +77,13 @@ export async function decide(
   peer: HttpPeer,
   operators: PasswordFile | undefined,
   checker: PasswordChecker,
+  token?: string,
 ): Promise<AccessDecision> {
+  if (token !== undefined && carriesToken(single(head, "authorization"), token)) {
+    return { served: true, operator: LINK_USER, caller: { name: LINK_USER, scopes: undefined } };
+  }
+  // A browser does not send the link's token with its request for the page, which has no data.
+  if (token !== undefined && operators !== undefined && path === "/") return SERVED;
   if (operators !== undefined && head.fields.has("authorization")) {
     return await byPassword(head, path, operators, checker);
   }

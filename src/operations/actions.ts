@@ -7,6 +7,7 @@ import { type HttpRequest, type HttpResponse, jsonResponse } from "./http/messag
 import { scopesReach } from "../auth/scopes.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Caller } from "./access.ts";
+import { LINK_USER } from "./start_link.ts";
 
 /**
  * The interval in which a user's repeated requests for the same message payloads are logged only
@@ -30,13 +31,19 @@ export class Actions {
    */
   constructor(readonly on: boolean, private readonly log: Log, private readonly clock: Clock) {}
 
+  /** Returns true if actions and payloads are enabled for the user with this name. */
+  isOnFor(name: string | undefined): boolean {
+    return this.on || name === LINK_USER;
+  }
+
   /**
    * Returns true if the user may see message payloads. The configuration must enable this, and the
    * user must have permission for `/v1/operations/topics`. Permission for queue statistics alone
    * does not reveal payloads.
    */
   showsPayloads(caller: Caller | undefined): boolean {
-    return this.on && caller !== undefined && scopesReach(caller.scopes, PAYLOAD_SCOPE);
+    return caller !== undefined && this.isOnFor(caller.name) &&
+      scopesReach(caller.scopes, PAYLOAD_SCOPE);
   }
 
   /**
@@ -44,7 +51,7 @@ export class Actions {
    * this only when the response will contain payloads.
    */
   look(request: HttpRequest, caller: Caller | undefined): boolean {
-    return this.on && caller !== undefined && this.lookAs(request, caller);
+    return caller !== undefined && this.isOnFor(caller.name) && this.lookAs(request, caller);
   }
 
   /**
@@ -98,7 +105,9 @@ export class Actions {
   }
 
   #refusal(head: RequestHead, operator: string | undefined): string | undefined {
-    if (!this.on) return "this listener is read-only; set broker.operations.actions: true";
+    if (!this.isOnFor(operator)) {
+      return "this listener is read-only; set broker.operations.actions: true";
+    }
     if (operator === undefined) return "only a name of the password file without scopes may act";
     return fromAnotherSite(head) ? "a page of another site may not act" : undefined;
   }

@@ -27,6 +27,8 @@ const MOST_PLOTTED = 12;
 export interface DashboardDependencies {
   readonly broker: Broker;
   readonly configuration: Configuration;
+  /** The token of the link that the broker prints at its start, if there is one. */
+  readonly token?: string;
   /** Access to the AMQP queues, connections and counters. Undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
   /** Returns the status of each bridge to another broker. Undefined if no bridge is configured. */
@@ -44,7 +46,7 @@ export class Dashboard {
   readonly history: History;
   /**
    * Serves the web page's topic tree, which shows each topic's last payload. Undefined if
-   * `broker.operations.actions` is off, because nobody may see payloads in that case.
+   * `broker.operations.actions` is off and there is no token, because nobody may then see payloads.
    */
   readonly topics: TopicsRoute | undefined;
   readonly #disks: Disks;
@@ -60,7 +62,9 @@ export class Dashboard {
   constructor(readonly deps: DashboardDependencies) {
     const { broker, configuration } = deps;
     this.collector = new StatsCollector(broker, configuration, deps.amqp);
-    this.topics = configuration.operations?.actions ? new TopicsRoute(broker) : undefined;
+    this.topics = configuration.operations?.actions || deps.token
+      ? new TopicsRoute(broker)
+      : undefined;
     this.#disks = new Disks(configuration);
     this.history = new History(broker.context, this.#mostLasting(), () => {
       this.changed();

@@ -59,6 +59,7 @@ export class Router {
     private readonly routes: HttpRoutes,
     private readonly checker: PasswordChecker,
     private readonly log: Log,
+    private readonly token?: string,
   ) {
     const paths = [...routes.keys()].map((path) =>
       path !== "/" && path.endsWith("/") ? `${path}<name>` : path
@@ -78,7 +79,7 @@ export class Router {
     }
     if (route.open) return await route.answer(request, rest);
     const { head, path } = request;
-    const decision = await decide(head, path, peer, listener.operators, this.checker);
+    const decision = await decide(head, path, peer, listener.operators, this.checker, this.token);
     if (!decision.served) return this.#refuse(request, listener, decision);
     try {
       return await route.answer(request, rest, decision.operator, decision.caller);

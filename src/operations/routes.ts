@@ -6,11 +6,10 @@ import type { Ingest } from "../ingest/ingest.ts";
 import { Actions } from "./actions.ts";
 import { type ApiRoute, apiRoute } from "./api.ts";
 import { health } from "./health.ts";
-import { jsonResponse, textResponse } from "./http/message.ts";
+import { type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
 import type { Family } from "./metrics/exposition.ts";
 import type { Scrape } from "./metrics/family.ts";
 import { Scrapes } from "./metrics/scrape.ts";
-import { pageResponse } from "./page/page.ts";
 import type { HttpRoute, HttpRoutes } from "./router.ts";
 import { unconfirmed } from "./standby.ts";
 import { acl } from "./v1/acl.ts";
@@ -84,7 +83,7 @@ export function routesOf(
     amqp: deps.amqp,
     bridges: deps.bridges,
   });
-  const page = pageResponse();
+  let page: Promise<HttpResponse> | undefined;
   const actions = new Actions(
     configuration.operations?.actions === true,
     broker.context.log,
@@ -98,7 +97,11 @@ export function routesOf(
       !listener.tls?.requireCertificate
     );
   return new Map<string, HttpRoute>([
-    ["/", { methods: ["GET", "HEAD"], answer: () => page }],
+    ["/", {
+      methods: ["GET", "HEAD"],
+      // The page is loaded at its first use, so that it costs nothing at the start.
+      answer: () => page ??= import("./page/page.ts").then(({ pageResponse }) => pageResponse()),
+    }],
     ["/health", {
       methods: ["GET", "HEAD"],
       open: true,
@@ -136,9 +139,9 @@ export function routesOf(
     listing("sessions", () => sessions(broker.sessions.values())),
     listing("sessions/traces", () => jsonResponse(200, packetTrace.report())),
     listing("users", () => users(configuration, credentials().listeners)),
-    ...Object.entries(pageAnswers(dashboard, actions, version, startedAt)).map(([name, answer]) =>
-      listing(name, answer)
-    ),
+    ...Object.entries(pageAnswers(dashboard, actions, version, startedAt, deps.ingest)).map((
+      [name, answer],
+    ) => listing(name, answer)),
     ...actionRoutes(dashboard, actions),
   ]);
 }

@@ -16,6 +16,8 @@ export interface BoundAddresses {
   readonly mqtt: readonly string[];
   readonly amqp: readonly string[];
   readonly operations: readonly string[];
+  /** The token that the link to the page carries, if there is one. */
+  readonly token?: string;
 }
 
 /** One line of the banner's table. */
@@ -29,7 +31,7 @@ export function printBanner(
   const rows: BannerRow[] = [
     ...clientRows("MQTT", configuration.mqtt.listeners, bound.mqtt),
     ...clientRows("AMQP", configuration.amqp?.listeners ?? [], bound.amqp),
-    ...pageRows(configuration, bound.operations),
+    ...pageRows(configuration, bound),
     ...dataRows(configuration),
     ["Recovered", recovered(broker)],
   ];
@@ -69,12 +71,16 @@ function clientRows(
   });
 }
 
-function pageRows({ operations }: Configuration, addresses: readonly string[]): BannerRow[] {
+function pageRows(
+  { operations }: Configuration,
+  { operations: addresses, token }: BoundAddresses,
+): BannerRow[] {
   return (operations?.listeners ?? []).flatMap((listener, i): BannerRow[] => {
     if (listener.kind === "unix") return [];
     const address = addresses[i].replace(/^(0\.0\.0\.0|\[::\]):/, "127.0.0.1:");
     const reach = isLoopback(listener.address) ? "this machine only" : "open to other machines";
-    return [["Page", `${listener.tls === undefined ? "http" : "https"}://${address}/ (${reach})`]];
+    const scheme = listener.tls === undefined ? "http" : "https";
+    return [["Page", `${scheme}://${address}/${token ? `#token=${token}` : ""} (${reach})`]];
   });
 }
 

@@ -11,6 +11,7 @@ import { type HttpRoutes, Router } from "../operations/router.ts";
 import { type RouteDependencies, routesOf } from "../operations/routes.ts";
 import type { Identities } from "./identities.ts";
 import type { PreparedReload } from "./reload.ts";
+import { tokenFor } from "../operations/start_link.ts";
 import { Dashboard } from "../operations/dashboard.ts";
 
 export class OperationsService {
@@ -22,6 +23,8 @@ export class OperationsService {
    */
   readonly #checker = new PasswordChecker();
   #dashboard: Dashboard | undefined;
+  /** The token for the link in the start banner. `serve` creates it, if the settings allow one. */
+  token: string | undefined;
 
   /**
    * Reads the TLS certificate files of every listener.
@@ -56,7 +59,8 @@ export class OperationsService {
   }
 
   /** Starts serving all HTTP routes. The broker must be running. */
-  serve(deps: Omit<RouteDependencies, "credentials">): void {
+  serve(given: Omit<RouteDependencies, "credentials">): void {
+    const deps = { ...given, token: this.token = tokenFor(given.settings()) };
     const { identities } = this;
     const credentials = () => identities.credentials;
     const dashboard = this.#dashboard = new Dashboard(deps);
@@ -66,7 +70,7 @@ export class OperationsService {
       this.configuration.minScrapeIntervalMs,
       dashboard,
     );
-    this.#answerWith(routes);
+    this.#answerWith(routes, deps.token);
   }
 
   /**
@@ -77,9 +81,9 @@ export class OperationsService {
     this.#answerWith(STANDBY_ROUTES);
   }
 
-  #answerWith(routes: HttpRoutes): void {
+  #answerWith(routes: HttpRoutes, token?: string): void {
     const listening = this.#router !== undefined;
-    this.#router = new Router(routes, this.#checker, this.on.log);
+    this.#router = new Router(routes, this.#checker, this.on.log, token);
     if (listening) return;
     for (const listener of this.#listeners) {
       const { name } = listener.configuration;

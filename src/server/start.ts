@@ -224,6 +224,7 @@ export async function startBroker(
         mqtt: listeners.map((listener) => listener.address),
         amqp: amqp?.addresses ?? [],
         operations: operations?.addresses ?? [],
+        token: operations?.token,
       });
     }
     const tried = warnOfFewDescriptors(

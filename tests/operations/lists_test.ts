@@ -87,7 +87,8 @@ Deno.test("05 17.9 topics are a tree of what was accepted, and of what an earlie
 Deno.test("05 17.9 a rate is of the last minute, and silent topics make room for new ones", async () => {
   await using house = await House.open({ provider: "memory" });
   const seen = new SeenTopics(house.broker.context, 1_000);
-  const publish = (topic: string) => seen.published(topic, new Uint8Array(16));
+  const publish = (topic: string) =>
+    seen.published({ topic, payload: new Uint8Array(16), qos: 0, retain: false }, "");
   for (let i = 0; i < 15; i++) {
     publish("a");
     await house.time.leap(10_000);

@@ -53,6 +53,8 @@ export interface PublishCallback {
   readonly retrying?: boolean;
   /** The user name that is recorded if the publish is refused. */
   readonly user?: string;
+  /** The network address that is recorded if the publish is refused. */
+  readonly address?: string;
   /**
    * Called once for each publish, when it is stored or refused. The call may happen synchronously.
    * @param token the number that the caller passed with the publish to identify it
@@ -83,7 +85,7 @@ export interface Pipeline {
   countUnmatched(): void;
   stored(
     channel: Destination | undefined,
-    message: Pick<PublishRequest, "topic" | "payload">,
+    message: AcceptedMessage,
     callback: PublishCallback,
     token: number,
   ): void;
@@ -96,3 +98,8 @@ export interface Pipeline {
     passedOn?: boolean,
   ): void;
 }
+
+/** The parts of an accepted publish that an observer sees. */
+export type AcceptedMessage =
+  & Pick<PublishRequest, "topic" | "payload" | "qos" | "retain">
+  & { readonly clientId?: string };

@@ -26,7 +26,13 @@ import { refusedPublish } from "../refusals/refusing.ts";
 import { DROPPED, type Route } from "../routes.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Destination } from "../destination.ts";
-import type { Destinations, Pipeline, PublishCallback, PublishRequest } from "./pipeline.ts";
+import type {
+  AcceptedMessage,
+  Destinations,
+  Pipeline,
+  PublishCallback,
+  PublishRequest,
+} from "./pipeline.ts";
 import { admitsPublish, OUT_OF_MEMORY } from "../memory_use.ts";
 
 export type { PublishCallback, PublishRequest };
@@ -74,7 +80,7 @@ export class Publisher implements Pipeline {
    * An observer that is called for each accepted publish. The payload is valid only during the
    * call.
    */
-  onPublish: { published(topic: string, payload: Uint8Array): void } | undefined;
+  onPublish: { published(message: AcceptedMessage, clientId: string): void } | undefined;
   /** Remembers the deleted values for bridges. */
   deletions: { copies(message: Message, channel?: Destination): Copies | undefined } | undefined;
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -357,7 +363,7 @@ export class Publisher implements Pipeline {
     const unmatched = subscribers.length === 0 && groups.length === 0 && !request.retain;
     if (unmatched && given === undefined && this.copying.length === 0) {
       this.countUnmatched();
-      return this.stored(undefined, request, callback, token);
+      return this.stored(undefined, request, callback, token, clientId);
     }
     const message = this.broadcastMessage(request, clientId);
     const copies = this.copies(message, undefined, rights, given);
@@ -443,7 +449,12 @@ export class Publisher implements Pipeline {
     token: number,
     refusal: Refusal,
   ): void {
-    const refused = { clientId, user: callback.user ?? "", topic: request.topic };
+    const refused = {
+      clientId,
+      user: callback.user ?? "",
+      topic: request.topic,
+      address: callback.address,
+    };
     if (refusal !== DROPPED) refusedPublish(this.context, refused, refusal);
     callback.answered(token, refusal);
   }
@@ -471,12 +482,13 @@ export class Publisher implements Pipeline {
    */
   stored(
     channel: Destination | undefined,
-    message: Pick<PublishRequest, "topic" | "payload">,
+    message: AcceptedMessage,
     callback: PublishCallback,
     token: number,
+    clientId = message.clientId ?? "",
   ): void {
     this.countStored(channel);
-    this.onPublish?.published(message.topic, message.payload);
+    this.onPublish?.published(message, clientId);
     callback.answered(token, undefined);
   }
 

@@ -11,6 +11,8 @@ export interface RefusalTrace {
   readonly what: "connection" | "publish" | "subscription" | "request";
   readonly clientId: string;
   readonly user: string;
+  /** The network address of the client, or empty if it is not known. */
+  readonly address: string;
   /** The topic or topic filter, or empty if the operation has none. */
   readonly topic: string;
   /** The metric label under which the refusal is counted. */
@@ -33,7 +35,9 @@ export class RecentRefusals {
 
   add(trace: RefusalTrace): void {
     this.total++;
-    const key = [trace.what, trace.clientId, trace.user, trace.topic, trace.reason].join("\0");
+    // Without a client id, only the address tells two machines apart.
+    const who = trace.clientId || trace.address.replace(/:\d+$/, "");
+    const key = [trace.what, who, trace.user, trace.topic, trace.reason].join("\0");
     const count = (this.#rows.get(key)?.count ?? 0) + 1;
     this.#rows.delete(key);
     this.#rows.set(key, { ...trace, count });

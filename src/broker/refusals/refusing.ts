@@ -30,6 +30,7 @@ interface RefusalSubject {
   readonly clientId: string;
   readonly user: string;
   readonly topic?: string;
+  readonly address?: string;
 }
 
 /**
@@ -42,6 +43,11 @@ export function refusedConnection(context: Context, who: RefusalSubject, refusal
   const { reason, lastSeen } = traceRefusal(context, "connection", who, refusal);
   counters.connectionsRefused.add(reason);
   counters.refusedClients.add(who.clientId, who.user, reason, lastSeen, limits.maxTopicLength);
+}
+
+/** Lists a connection that was refused before it could send a client id, for example by TLS. */
+export function refusedHandshake(context: Context, address: string, refusal: Refusal): void {
+  traceRefusal(context, "connection", { clientId: "", user: "", address }, refusal);
 }
 
 export function refusedPublish(context: Context, who: RefusalSubject, refusal: Refusal): void {
@@ -63,7 +69,7 @@ export function refusedPublish(context: Context, who: RefusalSubject, refusal: R
 export function traceRefusal(
   context: Context,
   what: RefusalTrace["what"],
-  { clientId, user, topic = "" }: RefusalSubject,
+  { clientId, user, topic = "", address = "" }: RefusalSubject,
   refusal: Refusal,
 ): RefusalTrace {
   const detail = refusal.cause ?? refusal.reason;
@@ -71,6 +77,7 @@ export function traceRefusal(
     what,
     clientId,
     user,
+    address,
     topic,
     reason: refusalName(refusal),
     detail,
@@ -80,12 +87,13 @@ export function traceRefusal(
 /** Adds a refusal of any protocol to the list of recent refusals, and returns its entry. */
 export function keepRefusal(
   { counters, clock }: Context,
-  { what, clientId, user, topic, reason, detail }: Omit<RefusalTrace, "lastSeen">,
+  { what, clientId, user, address, topic, reason, detail }: Omit<RefusalTrace, "lastSeen">,
 ): RefusalTrace {
   const trace = {
     what,
     clientId: cutToBytes(clientId, LONGEST_TEXT_BYTES),
     user: cutToBytes(user, LONGEST_TEXT_BYTES),
+    address,
     topic: cutToBytes(topic, LONGEST_TEXT_BYTES),
     reason,
     detail: cutToBytes(detail, LONGEST_TEXT_BYTES),

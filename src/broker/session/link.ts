@@ -50,6 +50,8 @@ export interface ClientLink {
   readonly address: string;
   /** The number of bytes that are buffered and not yet written to the socket. */
   readonly buffered: number;
+  /** Returns the age of the connection, and how much the connection has carried. */
+  traffic?(): { seconds: number; publishes: number; bytesReceived: number; bytesSent: number };
   /**
    * Sends a PUBLISH. `packetId` is 0 at QoS 0. Returns false and sends nothing if the packet
    * exceeds the client's Maximum Packet Size.

@@ -159,7 +159,7 @@ export class Subscriptions {
     traceRefusal(
       this.context,
       "subscription",
-      { clientId, user, topic: filters[at].filter },
+      { clientId, user, topic: filters[at].filter, address: session.link?.address },
       refusal,
     );
     this.context.log.warn("refused a subscription", {

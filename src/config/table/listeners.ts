@@ -336,7 +336,8 @@ export const LISTENER_KEYS = [
     kind: flag,
     default: "false",
     doc: "Whether operators may make changes over HTTP, such as disconnecting a client. " +
-      "Enabling `actions` requires a `password_file`.",
+      "Enabling `actions` requires a `password_file`. Writing `false` also removes the token " +
+      "from the link that the broker prints at its start.",
   },
   {
     path: "broker.operations.min_scrape_interval",

@@ -1,5 +1,6 @@
 import type { Broker } from "../../broker/broker.ts";
 import { Reason, type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
+import { refusedHandshake } from "../../broker/refusals/refusing.ts";
 import type { AdmissionSlot } from "../../listeners/admission.ts";
 import { type AcceptedSocket, carry, type Layer } from "../../listeners/layers.ts";
 import type { Timer } from "../../platform/timers.ts";
@@ -74,7 +75,8 @@ export class OpeningConnection {
     if (!this.place.hasSlot && !await this.#waitForSlot()) return undefined;
     const { broker: { context: { log, timers } }, listener, layers } = this.context;
     const closing = () => this.place.leave();
-    const onRefused = (code: ReasonCode) => this.#count(code);
+    const onRefused = (code: ReasonCode, address: string, reason: string) =>
+      this.#count(code, reason, address);
     const context = { log, timers, listener, closing, onRefused };
     const carried = await carry(this.accepted, layers, context);
     if (carried === undefined) {
@@ -121,33 +123,36 @@ export class OpeningConnection {
 
   /** Closes the connection because no CONNECT arrived within `limits.connect_timeout`. */
   #late(): void {
-    this.#count(Reason.MaximumConnectTime);
+    const reason = "there was no CONNECT within limits.connect_timeout";
+    this.#count(Reason.MaximumConnectTime, reason);
     this.context.broker.context.log.warn("refused a connection", {
       listener: this.context.listener,
       address: this.accepted.address,
       code: Reason.MaximumConnectTime,
-      reason: "there was no CONNECT within limits.connect_timeout",
+      reason,
     });
     this.cut();
   }
 
   /**
-   * Adds the connection to the metric of refused connections. Only the first call counts, because a
-   * cancelled TLS or WebSocket handshake can report the same connection again.
+   * Adds the connection to the metric and the list of refused connections. Only the first call
+   * counts, because a cancelled TLS or WebSocket handshake can report the connection again.
    */
-  #count(code: ReasonCode): void {
+  #count(code: ReasonCode, reason: string, address = this.accepted.address): void {
     if (this.#counted) return;
     this.#counted = true;
     this.context.broker.context.counters.connectionsRefused.add(refusalName({ code }));
+    refusedHandshake(this.context.broker.context, address, { code, reason });
   }
 
   #countBusy(address: string): void {
-    this.#count(Reason.ServerBusy);
+    const reason = "every place of limits.max_connections is taken";
+    this.#count(Reason.ServerBusy, reason, address);
     this.context.broker.context.log.warn("refused a connection", {
       listener: this.context.listener,
       address,
       code: Reason.ServerBusy,
-      reason: "every place of limits.max_connections is taken",
+      reason,
     });
   }
 

@@ -18,7 +18,7 @@ export function webSocketLayer(rules: () => OriginRules): Layer {
     const opens = "response" in upgrade;
     if (!opens) {
       closing?.();
-      onRefused?.(codeOf(upgrade.status));
+      onRefused?.(codeOf(upgrade.status), address, `no WebSocket was opened: ${upgrade.reason}`);
       log.warn("answered a request without opening a WebSocket", {
         listener,
         address,
@@ -33,7 +33,7 @@ export function webSocketLayer(rules: () => OriginRules): Layer {
     }
     if (!opens) return undefined;
     const broken = () => {
-      onRefused?.(Reason.ProtocolError);
+      onRefused?.(Reason.ProtocolError, address, "the client broke the WebSocket protocol");
       log.warn("closed a WebSocket whose client broke its protocol", { listener, address });
     };
     return { ...below, link: new WebSocketLink(link, upgrade.rest, broken) };

@@ -6,8 +6,10 @@ import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import { adjustForClockStep, toMilliseconds } from "../../platform/clock.ts";
 import { sessionReader } from "../../storage/contract.ts";
-import { clientOfReader } from "../../storage/readers.ts";
+import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
 import { queuedFor } from "../stats.ts";
+import { HttpError } from "../http/message.ts";
+import type { BridgeRow } from "../views.ts";
 import { visitAll } from "./listing.ts";
 import type { Session } from "../../broker/session/session.ts";
 
@@ -48,17 +50,58 @@ function* positions(broker: Broker) {
   }
 }
 
-export function readerRows(broker: Broker): Iterable<object> {
+/** Lists the readers. A reader is `forgettable` if the action `forget-reader` would accept it. */
+export function readerRows(broker: Broker, bridges: readonly BridgeRow[]): Iterable<object> {
+  const fixed = new Set(bridges.flatMap(({ rules }) => rules.map(({ reader }) => reader)));
+  fixed.add(GROUP_START);
+  const withMembers = new Set<string | undefined>();
+  for (const { group } of broker.groups.readers()) {
+    const [member] = group.members.all;
+    if (member !== undefined) withMembers.add(group.name);
+  }
   return positions(broker).map((
-    { channel: { name, store }, standing: { reader, position, connected } },
+    { channel: { name, store }, standing: { reader, position, connected, session } },
   ) => ({
     reader,
     channel: name,
     connected,
+    forgettable: session?.link === undefined && !fixed.has(reader) &&
+      !withMembers.has(groupOfReader(reader)),
     position,
     behind: store.next() - position,
     missed: Math.max(0, store.floor() - position),
   }));
+}
+
+/** The maximum number of topic filters that the details of a session list. */
+const MOST_FILTERS_SHOWN = 200;
+
+/**
+ * Returns the details of one session that the list of sessions leaves out.
+ * @param withFilters true if the operator may see topics
+ * @throws HttpError if there is no such session
+ */
+export function sessionDetails({ sessions, context }: Broker, id: string, withFilters: boolean) {
+  const session = sessions.get(id);
+  if (session === undefined) throw new HttpError(404, "there is no such session");
+  const traffic = session.link?.traffic?.();
+  const now = toMilliseconds(context.clock.wall());
+  return {
+    connection: traffic
+      ? {
+        since: new Date(now - 1_000 * traffic.seconds),
+        keep_alive: session.lifetime.lastConnection.keepAlive,
+        publishes: traffic.publishes,
+        bytes_received: traffic.bytesReceived,
+        bytes_sent: traffic.bytesSent,
+      }
+      : null,
+    subscriptions: session.subscriptions.size,
+    filters: withFilters
+      ? Iterator.from(session.subscriptions.values()).take(MOST_FILTERS_SHOWN)
+        .map(({ filter, qos }) => ({ filter, qos })).toArray()
+      : null,
+  };
 }
 
 export async function sessionRows(broker: Broker): Promise<Iterable<object>> {

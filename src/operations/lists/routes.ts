@@ -15,11 +15,15 @@ import type { HttpRoute } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "../v1/actions.ts";
 import { groupRows } from "../v1/groups.ts";
 import { lossRow } from "../v1/position_lost.ts";
-import { recentRows } from "../v1/refused.ts";
-import { readerRows, sessionRows } from "./clients.ts";
+import { refusalRows } from "../v1/refused.ts";
+import { readerRows, sessionDetails, sessionRows } from "./clients.ts";
 import { list, type Shape, wholeNumber } from "./listing.ts";
 import { deadLettersOf, jobsOf, listMessages } from "./messages.ts";
 import { holderRows } from "../memory_use.ts";
+import type { Ingest } from "../../ingest/ingest.ts";
+import { tableRows } from "./tables.ts";
+import { TOPIC_ROUTES } from "../topics/one_topic.ts";
+import { NO_FILE } from "../../config/overrides.ts";
 import { memory } from "../../platform/memory/account.ts";
 
 type PageHandlers = Record<string, HttpRoute["answer"]>;
@@ -34,21 +38,50 @@ export function pageAnswers(
   gate: Actions,
   version: string,
   startedAt: number,
+  ingest: () => Ingest | undefined,
 ): PageHandlers {
   const { broker, configuration, amqp, bridges } = dashboard.deps;
   const { clock } = broker.context;
+  const topicsFor = (request: HttpRequest, caller: Caller | undefined) => {
+    if (gate.look(request, caller)) return dashboard.topics!;
+    throw new HttpError(
+      403,
+      "topics and their values need broker.operations.actions: true and a password",
+    );
+  };
+  const tableNames = () => ingest()?.store.tables.map(({ name }) => name) ?? [];
   return {
     ...lists(dashboard),
+    ...Object.fromEntries(TOPIC_ROUTES.map((name): [string, HttpRoute["answer"]] => [
+      `topics/${name}`,
+      (request, _rest, _operator, caller) =>
+        topicsFor(request, caller).about(request, tableNames()).answer(name),
+    ])),
+    "ingest": ({ query }) =>
+      list(
+        query,
+        { texts: ["table"], figures: ["rows", "misfits"], order: ["table"] },
+        clock,
+        () => tableRows(ingest()),
+      ),
+    "sessions/client": ({ query }, _rest, _operator, caller) =>
+      jsonResponse(
+        200,
+        sessionDetails(broker, query.get("client_id") ?? "", gate.showsPayloads(caller)),
+      ),
     "me": (_request, _rest, _operator, caller) =>
       jsonResponse(200, {
         name: caller?.name ?? null,
-        actions_on: gate.on,
+        actions_on: gate.isOnFor(caller?.name),
         actions: ACTION_NAMES.filter((name) =>
-          gate.on && caller && scopesReach(caller.scopes, `${ACTIONS}/${name}`)
+          caller && gate.isOnFor(caller.name) && scopesReach(caller.scopes, `${ACTIONS}/${name}`)
         ),
         payloads: gate.showsPayloads(caller),
         amqp: amqp !== undefined,
         bridges: bridges?.() !== undefined,
+        tables: ingest() !== undefined,
+        link: dashboard.deps.token !== undefined,
+        config_file: configuration.file !== NO_FILE,
         now_ms: toMilliseconds(clock.wall()),
       }),
     "overview/status": async () => {
@@ -73,13 +106,8 @@ export function pageAnswers(
         await dashboard.history.body(wholeNumber(query, "hours", 24) ?? 24, wanted),
       );
     },
-    "topics": (request, _rest, _operator, caller) => {
-      if (gate.look(request, caller)) return dashboard.topics!.answer(request.query);
-      throw new HttpError(
-        403,
-        "topics and their values need broker.operations.actions: true and a password",
-      );
-    },
+    "topics": (request, _rest, _operator, caller) =>
+      topicsFor(request, caller).answer(request.query),
     "amqp-messages": (request, _rest, _operator, caller) => {
       const messages = amqpQueueNamed(dashboard.deps, request.query.get("queue") ?? "");
       return listMessages(messages, request.query, gate.look(request, caller), clock);
@@ -190,7 +218,7 @@ function lists(dashboard: Dashboard): PageHandlers {
       figures: ["channels", "blocked"],
       order: ["connection"],
     }),
-    "consumers/list": of(() => readerRows(broker), {
+    "consumers/list": of(() => readerRows(broker, bridges?.() ?? []), {
       texts: ["reader", "channel"],
       figures: ["connected", "position", "behind", "missed"],
       order: ["-missed", "-behind", "reader"],
@@ -200,8 +228,8 @@ function lists(dashboard: Dashboard): PageHandlers {
       figures: ["records_missed", "count", "reported", "last_seen"],
       order: ["-records_missed"],
     }),
-    "refused/list": of(() => recentRows(counters.recentRefusals), {
-      texts: ["client_id", "user", "what", "topic", "reason", "detail"],
+    "refused/list": of(() => refusalRows(counters.recentRefusals), {
+      texts: ["client_id", "user", "address", "what", "topic", "reason", "detail"],
       figures: ["count", "last_seen"],
       order: [],
     }),

@@ -86,7 +86,7 @@ async function* textOf(
  * Some spreadsheets start a new cell at a semicolon, tab or line break, even inside quotes. Text
  * after those characters is therefore protected too.
  */
-function csvCell(cell: Cell): string {
+export function csvCell(cell: Cell): string {
   if (typeof cell !== "string") return String(cell ?? "");
   const text = cell.replace(/(^|[;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, "$1'");
   return /[",;\t\r\n]|^$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;

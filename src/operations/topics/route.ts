@@ -6,9 +6,11 @@ import { ageOf, toMilliseconds } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import { filterFault, levelEnd, matches } from "../../topics/filter.ts";
-import { HttpError, type HttpResponse } from "../http/message.ts";
+import { HttpError, type HttpRequest, type HttpResponse } from "../http/message.ts";
 import { Listing, visitAll } from "../lists/listing.ts";
-import { payloadFields } from "../lists/payload.ts";
+import { memory } from "../../platform/memory/account.ts";
+import { TopicRequest } from "./one_topic.ts";
+import { payloadFields, PREVIEW_BYTES } from "../lists/payload.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 
@@ -62,6 +64,19 @@ export class TopicsRoute {
    */
   constructor(private readonly broker: Broker) {
     broker.publisher.onPublish = this.#seen = new SeenTopics(broker.context);
+    memory.add({
+      name: "topic_tree",
+      measure: (report) => report(this.#seen.bytes, "broker", "page"),
+    });
+  }
+
+  /**
+   * Prepares a request about one topic.
+   * @param tables the names of the ingest tables
+   * @throws HttpError if the request is invalid
+   */
+  about(request: HttpRequest, tables: readonly string[]): TopicRequest {
+    return new TopicRequest(this.broker, this.#seen, request, tables);
   }
 
   async answer(query: URLSearchParams): Promise<HttpResponse> {
@@ -82,7 +97,7 @@ export class TopicsRoute {
       ...own && {
         channel: this.broker.routes.holder(own.topic)?.name ?? null,
         bytes: own.bytes,
-        ...payloadFields(own.buffer.subarray(0, own.bytes), own.bytes),
+        ...payloadFields(own.payload.subarray(0, PREVIEW_BYTES), own.bytes),
       },
     }));
   }

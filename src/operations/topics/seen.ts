@@ -1,3 +1,5 @@
+import type { AcceptedMessage } from "../../broker/publishing/pipeline.ts";
+import { memory } from "../../platform/memory/account.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Timers } from "../../platform/timers.ts";
 import { visitAll } from "../lists/listing.ts";
@@ -9,13 +11,20 @@ import { PREVIEW_BYTES } from "../lists/payload.ts";
  */
 const MOST_BYTES = 64 * 1024 * 1024;
 /** The estimated memory overhead of one topic, in bytes. */
-const TOPIC_BYTES = 320;
+const TOPIC_BYTES = 344;
 
 /**
  * When the list of topics reaches its memory limit, topics without a message for this many seconds
  * are evicted.
  */
 const SILENT_SECONDS = 600;
+
+/**
+ * A payload of up to `WHOLE_BYTES` is kept whole, as long as all long payloads together stay below
+ * `LONG_PAYLOADS_BYTES`. The topic that an operator has opened last is kept whole at any size.
+ */
+const WHOLE_BYTES = 16 * 1024;
+const LONG_PAYLOADS_BYTES = 4 * 1024 * 1024;
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -26,11 +35,15 @@ export class SeenTopic {
    */
   at = -(2 ** 30);
   /**
-   * The full length in bytes of the topic's last payload. Only the beginning of a long payload is
-   * kept in memory.
+   * The full length in bytes of the topic's last payload. If the payload does not fit `buffer`, only
+   * its beginning is kept.
    */
   bytes = 0;
   buffer = NO_BYTES;
+  qos = 0;
+  retain = false;
+  /** The client id of the last publisher, or empty if the publisher was no MQTT client. */
+  publisher = "";
   /**
    * The number of messages on this topic since the broker started. `inMinute` counts only those in
    * the minute of the topic's last message, and `inMinuteBefore` those in the minute before that.
@@ -40,6 +53,11 @@ export class SeenTopic {
   inMinuteBefore = 0;
 
   constructor(readonly topic: string) {}
+
+  /** The kept bytes of the last payload. The next publish overwrites them. */
+  get payload(): Uint8Array {
+    return this.buffer.subarray(0, this.bytes <= this.buffer.length ? this.bytes : PREVIEW_BYTES);
+  }
 
   /**
    * Estimates the number of messages on this topic in the last 60 seconds. Messages are counted per
@@ -66,6 +84,9 @@ export class SeenTopics {
    */
   overflowed = false;
   #charged = 0;
+  /** The size of all buffers that are longer than a preview. */
+  #long = 0;
+  #watched: SeenTopic | undefined;
   #now = -1;
   #sweptAt = -Infinity;
 
@@ -86,7 +107,22 @@ export class SeenTopics {
     return this.#now;
   }
 
-  published(topic: string, payload: Uint8Array): void {
+  /** The estimated memory of the list, in bytes. */
+  get bytes(): number {
+    return this.#charged;
+  }
+
+  /** Returns a topic's entry, and keeps the topic's next payloads whole. */
+  watch(topic: string): SeenTopic | undefined {
+    const [before, seen] = [this.#watched, this.topics.get(topic)];
+    const isListed = before !== undefined && this.topics.get(before.topic) === before;
+    if (isListed && before !== seen && this.#long > LONG_PAYLOADS_BYTES) {
+      this.#setBuffer(before, before.buffer.slice(0, PREVIEW_BYTES));
+    }
+    return this.#watched = seen;
+  }
+
+  published({ topic, payload, qos, retain }: AcceptedMessage, clientId: string): void {
     const seen = this.topics.get(topic) ?? this.#admit(topic);
     if (seen === undefined) return this.#makeRoom();
     const { now } = this;
@@ -100,6 +136,9 @@ export class SeenTopics {
     }
     seen.messages++;
     seen.inMinute++;
+    seen.qos = qos;
+    seen.retain = retain;
+    seen.publisher = clientId;
     this.#copy(seen, payload);
   }
 
@@ -118,7 +157,7 @@ export class SeenTopics {
   }
 
   #admit(topic: string): SeenTopic | undefined {
-    if (this.#charged >= this.mostBytes) {
+    if (this.#charged >= this.mostBytes || memory.short) {
       this.overflowed = true;
       return undefined;
     }
@@ -129,15 +168,27 @@ export class SeenTopics {
   }
 
   #copy(seen: SeenTopic, payload: Uint8Array): void {
-    const wanted = Math.min(payload.length, PREVIEW_BYTES);
-    if (wanted > seen.buffer.length && (this.#charged < this.mostBytes || seen.messages <= 1)) {
-      const room = wanted + 15 & ~15;
-      this.#charged += room - seen.buffer.length;
-      seen.buffer = new Uint8Array(room);
-    }
+    if (payload.length > seen.buffer.length) this.#grow(seen, payload.length);
     const { buffer } = seen;
     seen.bytes = payload.length;
-    buffer.set(payload.length <= buffer.length ? payload : payload.subarray(0, buffer.length));
+    const fits = payload.length <= buffer.length;
+    buffer.set(fits ? payload : payload.subarray(0, Math.min(buffer.length, PREVIEW_BYTES)));
+  }
+
+  #grow(seen: SeenTopic, length: number): void {
+    const whole = !memory.short &&
+      (seen === this.#watched || length <= WHOLE_BYTES && this.#long < LONG_PAYLOADS_BYTES);
+    const wanted = whole ? length : Math.min(length, PREVIEW_BYTES);
+    if (wanted > seen.buffer.length && (this.#charged < this.mostBytes || seen.messages <= 1)) {
+      this.#setBuffer(seen, new Uint8Array(wanted + 15 & ~15));
+    }
+  }
+
+  #setBuffer(seen: SeenTopic, buffer: Uint8Array<ArrayBuffer>): void {
+    const long = ({ length }: Uint8Array) => length > PREVIEW_BYTES ? length : 0;
+    this.#long += long(buffer) - long(seen.buffer);
+    this.#charged += buffer.length - seen.buffer.length;
+    seen.buffer = buffer;
   }
 
   #makeRoom(): void {
@@ -150,9 +201,9 @@ export class SeenTopics {
   drop(which: (seen: SeenTopic) => boolean): Promise<void> {
     return visitAll(this.topics.values(), this.on.clock, (seen) => {
       if (!which(seen)) return;
-      const { topic, buffer } = seen;
-      this.topics.delete(topic);
-      this.#charged -= TOPIC_BYTES + topic.length + buffer.length;
+      this.#setBuffer(seen, NO_BYTES);
+      this.topics.delete(seen.topic);
+      this.#charged -= TOPIC_BYTES + seen.topic.length;
     });
   }
 }

@@ -17,6 +17,7 @@ import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
 import { seekBridge } from "./seek_bridge.ts";
 import { retryParked, skipParked } from "./parked.ts";
+import { deleteRetained, publishMessage } from "./publishing.ts";
 import { startTrace, stopTrace } from "./traces.ts";
 
 /**
@@ -41,7 +42,9 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Http
       const work = gate.run(request, operator, async (logged) => {
         try {
           const body = await bodyOf(request, action.keys);
-          for (const [key, value] of Object.entries(body)) logged[key] = String(value);
+          for (const [key, value] of Object.entries(body)) {
+            if (key !== "payload") logged[key] = String(value);
+          }
           await action.run(body, (count) => done += count);
           return jsonResponse(200, { done });
         } catch (error) {
@@ -163,6 +166,11 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
   return {
     "trace": once(["client", "topic", "seconds"], startTrace),
     "stop-trace": once(["client", "topic"], stopTrace),
+    "publish": {
+      keys: ["topic", "payload", "qos", "retain"],
+      run: (body, done) => publishMessage(broker, body).then(() => done(1)),
+    },
+    "delete-retained": onOne("retained value", ["topic"], (topic) => deleteRetained(broker, topic)),
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
     "forget-session": onOne("session", ["client_id"], (id) => forgetSession(broker.sessions, id)),
     "forget-reader": onOne(

@@ -14,7 +14,7 @@ export function refused(
   return jsonResponse(200, {
     ...mostOften(refusedClients),
     publishes: mostOften(refusedPublishers),
-    recent: recentRows(recentRefusals),
+    recent: refusalRows(recentRefusals).map(({ address: _, ...row }) => row),
   });
 }
 
@@ -31,7 +31,7 @@ function mostOften(clients: RefusedClients) {
   return { clients: rows, returned: rows.length, tracked: clients.size, beyond: clients.untracked };
 }
 
-export function recentRows(recentRefusals: Counters["recentRefusals"]) {
+export function refusalRows(recentRefusals: Counters["recentRefusals"]) {
   return recentRefusals.newestFirst().map(({ clientId, lastSeen, ...rest }) => ({
     client_id: clientId,
     ...rest,

@@ -1,0 +1,298 @@
+/** The routes below `topics/`, which show the last message and the stored records of one topic. */
+import { Buffer } from "node:buffer";
+import type { Broker } from "../../broker/broker.ts";
+import { Zone } from "../../platform/buckets.ts";
+import { toMilliseconds } from "../../platform/clock.ts";
+import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import type { StoredRecord } from "../../storage/record.ts";
+import { topicFault } from "../../topics/filter.ts";
+import { HttpError, type HttpRequest, type HttpResponse, jsonResponse } from "../http/message.ts";
+import { wholeNumber } from "../lists/listing.ts";
+import { payloadFields, PREVIEW_BYTES } from "../lists/payload.ts";
+import { csvCell } from "../tables/answer_text.ts";
+import { BadParameter, boundOf } from "../tables/parameters.ts";
+import { firstToPlot, MOST_FIELDS, numberOf, numbersIn, visitFields } from "./fields.ts";
+import { receivedMs, type TimeRange, TopicRecords } from "./records.ts";
+import type { SeenTopics } from "./seen.ts";
+import { suggestRoute } from "./suggestion.ts";
+import { Thinning } from "./thinning.ts";
+
+export const TOPIC_ROUTES = ["message", "records", "series", "csv", "suggestion"] as const;
+
+const UTC = new Zone("UTC");
+
+/** A plot with more points is thinned. */
+const MOST_POINTS = 12_000;
+
+/** A plot that takes longer is answered with the part that has been read. */
+const PLOT_MS = 20_000;
+
+/** The number of newest records from which CSV columns and table columns are chosen. */
+const SAMPLE_RECORDS = 20;
+const SAMPLE_BYTES = 64 * 1024;
+
+/** The memory that one request needs for a page of records, the plot's points and the answer. */
+const WORK_BYTES = 4 * 1024 * 1024;
+
+/** A message as these routes show it. `payload` can be only the start of the `bytes` bytes. */
+interface ShownMessage {
+  readonly payload: Uint8Array;
+  readonly bytes: number;
+  readonly atMs: number;
+  readonly qos: number;
+  readonly retain: boolean;
+  readonly publisher: string;
+}
+
+function shown({ message }: StoredRecord): ShownMessage {
+  const { payload, qos, retain, clientId, bridge } = message;
+  const publisher = bridge ? `bridge ${bridge}` : clientId;
+  return { payload, bytes: payload.length, atMs: receivedMs(message), qos, retain, publisher };
+}
+
+function messageFields({ payload, atMs, ...rest }: ShownMessage, most = Infinity) {
+  return { at: new Date(atMs), ...rest, ...payloadFields(payload.subarray(0, most), rest.bytes) };
+}
+
+/**
+ * Sets memory aside for one request.
+ * @throws HttpError if there is no room
+ */
+function reserve(bytes: number) {
+  const reservation = memory.reserve("topic_answers", bytes, "broker", "page");
+  if (reservation === undefined) throw new HttpError(503, NO_MEMORY);
+  return reservation;
+}
+
+/** Answers one request about the topic that the query parameter `topic` names. */
+export class TopicRequest {
+  readonly #topic: string;
+  readonly #range: TimeRange;
+  readonly #now: number;
+
+  /** @throws HttpError if the topic or the time range is invalid */
+  constructor(
+    private readonly broker: Broker,
+    private readonly seen: SeenTopics,
+    private readonly request: HttpRequest,
+    private readonly tables: readonly string[],
+  ) {
+    this.#topic = request.query.get("topic") ?? "";
+    const fault = topicFault(this.#topic);
+    if (fault !== undefined) throw new HttpError(400, `topic is no topic name: ${fault}`);
+    this.#now = toMilliseconds(broker.context.clock.wall());
+    this.#range = { from: this.#time("from"), to: this.#time("to") };
+  }
+
+  #time(name: string): number | undefined {
+    const text = this.request.query.get(name);
+    try {
+      // A channel stores its times as 64-bit nanoseconds, which end in the year 2262.
+      return text === null ? undefined : Math.min(9e12, boundOf(name, text, UTC, this.#now));
+    } catch (error) {
+      throw error instanceof BadParameter ? new HttpError(400, error.message) : error;
+    }
+  }
+
+  /** @throws HttpError or StorageFailure */
+  async answer(route: typeof TOPIC_ROUTES[number]): Promise<HttpResponse> {
+    if (route === "csv") return await this.#csv();
+    const reservation = reserve(WORK_BYTES);
+    try {
+      if (route === "message") return await this.#message();
+      if (route === "records") return await this.#records();
+      if (route === "series") return jsonResponse(200, await this.#series());
+      return jsonResponse(200, suggestRoute(this.#topic, await this.#sample(), this.tables));
+    } finally {
+      reservation.release();
+    }
+  }
+
+  get #channel() {
+    return this.broker.routes.holder(this.#topic);
+  }
+
+  #stored(): Promise<TopicRecords> {
+    const channel = this.#channel;
+    if (channel?.kind !== "append") throw new HttpError(404, "no append channel holds this topic");
+    return TopicRecords.open(channel.store, this.#topic, this.#range, this.broker.context.clock);
+  }
+
+  /** Returns the topic's last message, from memory if it is whole there, and else from storage. */
+  async #last(): Promise<ShownMessage | undefined> {
+    const seen = this.seen.watch(this.#topic);
+    const remembered = seen && {
+      payload: seen.payload.slice(),
+      bytes: seen.bytes,
+      atMs: this.#now - 1_000 * (this.seen.now - seen.at),
+      qos: seen.qos,
+      retain: seen.retain,
+      publisher: seen.publisher,
+    };
+    if (remembered && seen.messages > 0 && remembered.payload.length === remembered.bytes) {
+      return remembered;
+    }
+    if (this.#channel?.kind === "append") {
+      return (await (await this.#stored()).newest(1, shown))[0] ?? remembered;
+    }
+    const value = await currentValue(this.broker, this.#topic);
+    const isLast = !seen?.messages || seen.retain || this.#channel?.kind === "latest";
+    return value && isLast ? shown(value) : remembered;
+  }
+
+  async #message(): Promise<HttpResponse> {
+    const began = this.broker.context.clock.monotonic();
+    const [channel, last] = [this.#channel, await this.#last()];
+    const { kind } = this.broker.routes.route(this.#topic);
+    const hasValue = await currentValue(this.broker, this.#topic) !== undefined;
+    return this.#withPayload(last, (message) => ({
+      topic: this.#topic,
+      channel: channel?.name ?? null,
+      channel_type: channel?.kind ?? null,
+      publishable: kind !== "refused" && kind !== "control",
+      has_retained: hasValue,
+      messages: this.seen.topics.get(this.#topic)?.messages ?? 0,
+      message,
+      numbers: last?.payload.length === last?.bytes && last ? [...numbersIn(last.payload)] : [],
+      took_ms: this.#since(began),
+    }));
+  }
+
+  /** Builds an answer with a whole payload. JSON needs up to six characters for one byte. */
+  #withPayload(message: ShownMessage | undefined, body: (fields: object | null) => object) {
+    const reservation = reserve(8 * (message?.payload.length ?? 0));
+    try {
+      return jsonResponse(200, body(message ? messageFields(message) : null));
+    } finally {
+      reservation.release();
+    }
+  }
+
+  #since(began: number): number {
+    return Math.round(this.broker.context.clock.monotonic() - began);
+  }
+
+  async #records(): Promise<HttpResponse> {
+    const { query } = this.request;
+    const began = this.broker.context.clock.monotonic();
+    const stored = await this.#stored();
+    const offset = wholeNumber(query, "offset");
+    if (offset !== undefined) {
+      const [record] = (await Array.fromAsync(stored.pages(offset, offset + 1))).flat();
+      if (record === undefined) throw new HttpError(404, "the topic has no such record");
+      return this.#withPayload(shown(record), (row) => ({ rows: [{ offset, ...row }] }));
+    }
+    const limit = wholeNumber(query, "limit", 200) ?? 25;
+    const rows = await stored.newest(
+      limit + 1,
+      (record) => ({ offset: record.offset, ...messageFields(shown(record), PREVIEW_BYTES) }),
+      wholeNumber(query, "before"),
+    );
+    const next = rows.length > limit ? rows[limit - 1].offset : null;
+    return jsonResponse(200, { rows: rows.slice(0, limit), next, took_ms: this.#since(began) });
+  }
+
+  async #series(): Promise<object> {
+    const began = this.broker.context.clock.monotonic();
+    const { from = null, to = this.#now } = this.#range;
+    const most = Math.max(2, wholeNumber(this.request.query, "points", MOST_POINTS) ?? MOST_POINTS);
+    const thinning = new Thinning(most, Math.min(to, this.#now));
+    const fields = new Set<string>();
+    let field = this.request.query.get("field") ?? undefined;
+    let [records, complete, min, max, sum] = [0, true, Infinity, -Infinity, 0];
+    for await (const page of (await this.#stored()).pages()) {
+      for (const { message } of page) {
+        field ??= firstToPlot([...numbersIn(message.payload).keys()]);
+        visitFields(message.payload, (name, value) => {
+          const number = numberOf(value);
+          if (number === undefined) return;
+          if (fields.size < MOST_FIELDS) fields.add(name);
+          if (name !== field) return;
+          thinning.add([receivedMs(message), number]);
+          [min, max, sum] = [Math.min(min, number), Math.max(max, number), sum + number];
+        });
+      }
+      records += page.length;
+      if (!(complete = this.#since(began) < PLOT_MS)) break;
+    }
+    const { count, thinned } = thinning;
+    const points = thinning.points();
+    return {
+      field: field ?? null,
+      fields: [...fields],
+      from,
+      to,
+      records,
+      count,
+      ...count > 0 && { min, max, avg: sum / count },
+      thinned,
+      complete,
+      times: points.map(([time]) => time),
+      values: points.map(([, value]) => value),
+      took_ms: this.#since(began),
+    };
+  }
+
+  /** Returns the topic's newest payloads, oldest first. */
+  async #sample(): Promise<Uint8Array[]> {
+    if (this.#channel?.kind !== "append") {
+      const last = await this.#last();
+      return last && last.payload.length === last.bytes ? [last.payload] : [];
+    }
+    const copy = ({ message: { payload } }: StoredRecord) =>
+      payload.slice(0, payload.length > SAMPLE_BYTES ? 0 : undefined);
+    return (await (await this.#stored()).newest(SAMPLE_RECORDS, copy)).reverse();
+  }
+
+  /** Answers with all records of the range. The records are read as fast as the client reads. */
+  async #csv(): Promise<HttpResponse> {
+    const stored = await this.#stored();
+    const names = (await this.#sample()).flatMap((payload) => [...numbersIn(payload).keys()]);
+    const columns = [...new Set(names)].slice(0, MOST_FIELDS);
+    const reservation = reserve(WORK_BYTES);
+    return {
+      status: 200,
+      contentType: "text/csv; charset=utf-8",
+      body: {
+        length: undefined,
+        pieces: csvPieces(stored, columns),
+        close: () => reservation.release(),
+      },
+    };
+  }
+}
+
+async function* csvPieces(stored: TopicRecords, columns: readonly string[]) {
+  const line = (cells: (string | number | null)[]) => `${cells.map(csvCell)}\r\n`;
+  yield Buffer.from(
+    line([
+      "_time",
+      ...columns,
+      "_offset",
+      "_qos",
+      "_retain",
+      "_publisher",
+      "_encoding",
+      "_payload",
+    ]),
+  );
+  for await (const page of stored.pages()) {
+    const lines = page.map((record) => {
+      const numbers = numbersIn(record.message.payload);
+      const { at, qos, retain, publisher, ...body } = messageFields(shown(record));
+      return line([
+        at.toISOString(),
+        ...columns.map((name) => numbers.get(name) ?? null),
+        ...[record.offset, qos, Number(retain), publisher, body.payload_encoding, body.payload],
+      ]);
+    });
+    if (lines.length > 0) yield Buffer.from(lines.join(""));
+  }
+}
+
+/** Returns the retained message of a topic, or the topic's value in a `latest` channel. */
+export async function currentValue({ routes, retained }: Broker, topic: string) {
+  const channel = routes.holder(topic);
+  const record = await (channel?.kind === "latest" ? channel.store : retained).get(topic);
+  return record?.message.payload.length ? record : undefined;
+}

@@ -1,0 +1,96 @@
+/** Reads the records of one topic from an `append` channel, by time range. */
+import {
+  adjustForClockStep,
+  type Clock,
+  fromMilliseconds,
+  toMilliseconds,
+} from "../../platform/clock.ts";
+import { Pace } from "../../platform/pace.ts";
+import type { AppendStore } from "../../storage/contract.ts";
+import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
+
+/** The size of one read. It is small, so that publishes never wait long behind a read. */
+const PAGE_RECORDS = 256;
+const PAGE_BYTES = 256 * 1024;
+
+/** The longest time for which the records of a page are processed without a pause. */
+const STRETCH_MS = 1;
+
+/** The number of offsets that the search for the newest records looks at first. */
+const FIRST_WINDOW = 64;
+
+/** A time range in Unix milliseconds. It includes `from` and excludes `to`. */
+export interface TimeRange {
+  readonly from: number | undefined;
+  readonly to: number | undefined;
+}
+
+/** Returns the time at which the broker received a message, in Unix milliseconds. */
+export function receivedMs({ timestamp }: Message): number {
+  return toMilliseconds(adjustForClockStep(timestamp));
+}
+
+export class TopicRecords {
+  private constructor(
+    private readonly store: AppendStore,
+    private readonly topic: string,
+    private readonly range: TimeRange,
+    private readonly clock: Clock,
+    readonly start: Offset,
+    readonly end: Offset,
+  ) {}
+
+  /**
+   * Finds the offsets at which a time range begins and ends.
+   * @throws StorageFailure
+   */
+  static async open(store: AppendStore, topic: string, range: TimeRange, clock: Clock) {
+    const next = store.next();
+    const offsetAt = async (ms: number) => {
+      const { offset, found } = await store.firstAtOrAfter(fromMilliseconds(Math.max(0, ms)));
+      return found ? offset : next;
+    };
+    const start = range.from === undefined ? store.floor() : await offsetAt(range.from);
+    const end = range.to === undefined ? next : await offsetAt(range.to);
+    return new TopicRecords(store, topic, range, clock, start, end);
+  }
+
+  /**
+   * Yields the topic's records in pages, oldest first. A page can be empty.
+   * @throws StorageFailure
+   */
+  async *pages(start = this.start, end = this.end): AsyncGenerator<StoredRecord[]> {
+    const { from = -Infinity, to = Infinity } = this.range;
+    const pace = new Pace(this.clock, STRETCH_MS);
+    for (let at = start; at < end; await pace.yieldIfDue()) {
+      const most = Math.min(PAGE_RECORDS, end - at);
+      const read = await this.store.readMatching(at, [this.topic], most, PAGE_BYTES);
+      at = read.belowFloor ? read.floor : read.next;
+      if (read.belowFloor) continue;
+      yield read.records.filter(({ offset, message }) =>
+        offset < end && receivedMs(message) >= from && receivedMs(message) < to
+      );
+    }
+  }
+
+  /**
+   * Returns the newest `count` records below the offset `before`, newest first. A log can only be
+   * read forwards, so the search reads ever larger parts from the log's end.
+   * @param keep converts a record into the small value that is kept
+   * @throws StorageFailure
+   */
+  async newest<T>(count: number, keep: (record: StoredRecord) => T, before = Infinity) {
+    const found: T[] = [];
+    let end = Math.min(before, this.end);
+    for (let size = FIRST_WINDOW; end > this.start && found.length < count; size *= 4) {
+      const start = Math.max(this.start, end - size);
+      let last: T[] = [];
+      for await (const page of this.pages(start, end)) {
+        last = [...last, ...page.slice(-count).map(keep)].slice(found.length - count);
+      }
+      found.push(...last.reverse());
+      end = start;
+    }
+    return found;
+  }
+}
