@@ -47,12 +47,11 @@ VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
-.PHONY: run test test-long check peers interop compat bench bench-smoke campaign build deb npm test-executable \
+.PHONY: page run test test-long check peers interop compat bench bench-smoke campaign build deb npm test-executable \
 	compat-executable test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
 	ci built-and-benches clean dependencies
 
 run: bin/saguin run/saguin.yaml
-	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
 	exec bin/saguin --config run/saguin.yaml
 
 # Some files alone: make test TESTS='tests/topics/tree_test.ts'
@@ -62,8 +61,15 @@ test: bin/saguin
 test-long: bin/saguin
 	@$(SIDE_BY_SIDE) $(LONG_TESTS)
 
+# Bundles page/ into src/operations/page/bundle.html, which is committed.
+page: dependencies
+	$(DENO) run --allow-all --cached-only packaging/page.ts
+
+# The page is checked apart, so that the broker's code does not get the types of a browser.
 check: dependencies
 	@$(DENO) check --quiet --cached-only $(TYPED)
+	$(DENO) check --quiet --cached-only page/app.ts
+	$(DENO) run --allow-read --cached-only packaging/page.ts --check
 	$(DENO) lint --quiet
 	$(DENO) fmt --check --quiet
 	tests/every_test_runs.sh

@@ -6,7 +6,7 @@
 import { Plant } from "../tests/operations/plant.ts";
 import { left, subscribed } from "../tests/support/clients.ts";
 import { sleep, until } from "../tests/support/wait.ts";
-import { restAfter } from "../src/operations/page/figures.js";
+import { restAfter } from "../page/figures.ts";
 import { cost } from "./growth/scene.ts";
 import { median, table, whole } from "./support/measure.ts";
 import { fill, forEach, kept } from "./support/traffic.ts";

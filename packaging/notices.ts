@@ -43,10 +43,10 @@ function heading(text: string): string {
   return `${text}\n${"=".repeat(text.length)}`;
 }
 
-/** Returns the npm packages that the process or its threads import, directly or not, sorted. */
+/** Returns the npm packages that the process, its threads or its web page import, sorted. */
 async function bundledPackages(root: string): Promise<readonly NpmPackage[]> {
   const found = new Map<string, NpmPackage>();
-  for (const entry of ["main.ts", "worker.ts"]) {
+  for (const entry of ["main.ts", "worker.ts", "page/app.ts"]) {
     const graph = JSON.parse(
       await output(Deno.execPath(), ["info", "--json", "--frozen", entry], { cwd: root }),
     ) as Graph;

@@ -12,7 +12,7 @@ export interface Found {
   readonly text: string;
 }
 
-const FOLDERS = [".github", "bench", "fixtures", "packaging", "rfcs", "src", "tests"];
+const FOLDERS = [".github", "bench", "fixtures", "packaging", "page", "rfcs", "src", "tests"];
 const SLASH_COMMENTS = /\.(ts|m?js|c|h|css)$/;
 const HASH_COMMENTS = /(\.(sh|py|yaml|service)|Makefile|Containerfile)$/;
 

@@ -75,6 +75,15 @@ export class Browser implements AsyncDisposable {
     return this.#ask("hover", { selector });
   }
 
+  drag(selector: string): Promise<void> {
+    return this.#ask("drag", { selector });
+  }
+
+  /** Clicks, and returns the text of the file that the click saves. */
+  download(selector: string): Promise<string> {
+    return this.#ask("download", { selector });
+  }
+
   scheme(colorScheme: "light" | "dark"): Promise<void> {
     return this.#ask("scheme", { colorScheme });
   }

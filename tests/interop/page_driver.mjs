@@ -1,6 +1,7 @@
 // Drives a headless Chromium for tests/interop/browser.ts: a command in JSON a line on standard input,
 // an answer in JSON a line on standard output.
 import { createInterface } from "node:readline";
+import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 
 const require = createRequire(process.env.PLAYWRIGHT);
@@ -47,6 +48,18 @@ const commands = {
   },
   click: ({ selector }) => page.locator(selector).first().click(),
   hover: ({ selector }) => page.locator(selector).first().hover(),
+  /** Drags over the first fifth of an element. */
+  async drag({ selector }) {
+    const { x, y, width, height } = await page.locator(selector).boundingBox();
+    await page.mouse.move(x + 2, y + height / 2);
+    await page.mouse.down();
+    await page.mouse.move(x + width / 5, y + height / 2, { steps: 3 });
+    await page.mouse.up();
+  },
+  async download({ selector }) {
+    const [file] = await Promise.all([page.waitForEvent("download"), page.click(selector)]);
+    return await readFile(await file.path(), "utf8");
+  },
   scheme: (media) => page.emulateMedia(media),
   fill: ({ selector, text }) => page.locator(selector).fill(text),
   press: ({ key }) => page.keyboard.press(key),

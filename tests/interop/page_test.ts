@@ -139,13 +139,14 @@ Deno.test("05 17.12 the page in a browser", async (t) => {
     "plots reach back before the restart, with scale, time and the pointed value",
     async () => {
       await view("overview");
-      await browser.hover("[data-series=connected] svg");
+      await browser.hover("[data-series=connected] .u-over");
       await browser.until("[data-series=connected] .reading", "^77at .*\\d\\d:\\d\\d$");
       assert.equal(await browser.text("[data-series=connected] .scale"), "80");
-      const line = await browser.evaluate<string>(
-        "document.querySelector('[data-series=connected] .line').getAttribute('d')",
-      );
-      assert.ok(line.split("M").length > 2, "the outage is a gap");
+      // The arrow keys move a quarter of an hour. The outage ended five hours ago.
+      await browser.evaluate("document.querySelector('[data-series=connected] .chart').focus()");
+      await browser.hover("h1");
+      for (let i = 0; i < 22; i++) await browser.press("ArrowLeft");
+      await browser.until("[data-series=connected] .reading", "^–at");
       await browser.click("button:text-is('1 h')");
       await browser.until("[data-series=connected] .scale", "^60$");
     },

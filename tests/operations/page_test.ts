@@ -39,10 +39,10 @@ Deno.test("the page writes text and never markup, and posts to actions only", ()
   );
   assert.doesNotMatch(inside("script"), /XMLHttpRequest|sendBeacon|WebSocket/);
   assert.equal(inside("script").match(/method:/g)?.length, 1);
-  assert.match(inside("script"), /ask\(`actions\/\$\{name\}`, \{\s*method: "POST"/);
+  assert.match(inside("script"), /\(`\/v1\/actions\/\$\{[\w$]+\}`,\{method:"POST"/);
 });
 
 Deno.test("the page asks by its origin, since an address with a password in it can fetch nothing", () => {
-  const asked = inside("script").match(/fetch\([^`]*`[^`]*`[^)]*\)/g);
-  assert.deepEqual(asked, ["fetch(new URL(`/v1/${route}`, location.origin)"]);
+  assert.equal(inside("script").match(/\bfetch\(/g)?.length, 1);
+  assert.match(inside("script"), /new URL\([^;]*?`\/v1\/operations\/[^;]*?,location\.origin\)/);
 });

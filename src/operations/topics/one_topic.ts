@@ -145,6 +145,9 @@ export class TopicRequest {
     const [channel, last] = [this.#channel, await this.#last()];
     const { kind } = this.broker.routes.route(this.#topic);
     const hasValue = await currentValue(this.broker, this.#topic) !== undefined;
+    const numbers = numbersIn(
+      last && last.payload.length === last.bytes ? last.payload : new Uint8Array(),
+    );
     return this.#withPayload(last, (message) => ({
       topic: this.#topic,
       channel: channel?.name ?? null,
@@ -153,7 +156,8 @@ export class TopicRequest {
       has_retained: hasValue,
       messages: this.seen.topics.get(this.#topic)?.messages ?? 0,
       message,
-      numbers: last?.payload.length === last?.bytes && last ? [...numbersIn(last.payload)] : [],
+      numbers: [...numbers],
+      first_to_plot: firstToPlot([...numbers.keys()]) ?? null,
       took_ms: this.#since(began),
     }));
   }

@@ -1,8 +1,15 @@
-import { bytes } from "../figures.js";
-import { statusFeed } from "../plots.js";
-import { figure, listSection, words } from "../table.js";
+import { type Content } from "../dom.ts";
+import { bytes } from "../figures.ts";
+import { statusFeed } from "../plots.ts";
+import { figure, type List, listSection, words } from "../table.ts";
 
-const MEMORY_HOLDERS = {
+interface HolderRow {
+  readonly holder: string;
+  readonly bytes: number;
+  readonly refused: number;
+}
+
+const MEMORY_HOLDERS: List<HolderRow> = {
   id: "holders",
   title: "What holds the memory",
   route: "overview/memory",
@@ -14,7 +21,14 @@ const MEMORY_HOLDERS = {
   ],
 };
 
-const MEMORY_OWNERS = {
+interface OwnerRow {
+  readonly name: string;
+  readonly kind: string;
+  readonly holder: string;
+  readonly bytes: number;
+}
+
+const MEMORY_OWNERS: List<OwnerRow> = {
   id: "owners",
   title: "Largest users of memory",
   route: "memory/owners",
@@ -28,7 +42,7 @@ const MEMORY_OWNERS = {
   ],
 };
 
-export function memorySections() {
+export function memorySections(): Content {
   const use = statusFeed().body?.memory;
   const about = use &&
     `The broker uses ${bytes(use.resident)} of its limit of ${bytes(use.limit)}.`;

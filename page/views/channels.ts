@@ -1,17 +1,33 @@
-import { actionButton } from "../dialogs.js";
-import { h } from "../dom.js";
-import { bytes, count, exact, rate } from "../figures.js";
-import { plotSection } from "../plots.js";
-import { withQuery } from "../state.js";
-import { ago, badge, figure, listSection, words } from "../table.js";
-import { waited } from "./overview.js";
+import { actionButton } from "../dialogs.ts";
+import { type Content, h } from "../dom.ts";
+import { bytes, count, exact, rate, waited } from "../figures.ts";
+import { plotSection } from "../plots.ts";
+import { withQuery } from "../state.ts";
+import { ago, badge, figure, type List, listSection, words } from "../table.ts";
 
-const CHANNELS = {
+interface ChannelRow {
+  readonly channel: string;
+  readonly type: string;
+  readonly filter: string;
+  readonly provider: string;
+  readonly per_second: number;
+  readonly records: number;
+  readonly bytes: number;
+  readonly floor_offset: number;
+  readonly next_offset: number;
+  readonly consumers: number;
+  readonly behind: number;
+  readonly dead_letters: boolean;
+  readonly losing: boolean;
+}
+
+const CHANNELS: List<ChannelRow> = {
   id: "channels",
   title: "Channels",
   route: "overview/channels",
   key: (row) => row.channel,
-  empty: "No channel is configured, so every topic is plain MQTT.",
+  empty:
+    "No channel is configured, so every topic is plain MQTT. Open a topic to see how to keep its history.",
   columns: [
     words("channel", "Channel"),
     words("type", "Type", {
@@ -40,11 +56,11 @@ const CHANNELS = {
   ],
 };
 
-export function channelsView() {
+export function channelsView(): Content {
   return [listSection(CHANNELS)];
 }
 
-function forgetButton(channel, reader) {
+function forgetButton(channel: string, reader: string): Content {
   return actionButton({
     name: "forget-reader",
     label: "Forget",
@@ -57,7 +73,17 @@ function forgetButton(channel, reader) {
   });
 }
 
-const READERS = {
+interface ReaderRow {
+  readonly reader: string;
+  readonly channel: string;
+  readonly position: number;
+  readonly behind: number;
+  readonly missed: number;
+  readonly forgettable: boolean;
+  readonly connected: boolean | null;
+}
+
+const READERS: List<ReaderRow> = {
   id: "readers",
   title: "Readers",
   route: "consumers/list",
@@ -75,10 +101,21 @@ const READERS = {
     figure("behind", "Records behind", { on: "phone" }),
     figure("missed", "Lost to retention", { on: "phone", tone: (row) => row.missed > 0 && "bad" }),
   ],
-  actions: ({ channel, reader, connected }) => !connected && forgetButton(channel, reader),
+  actions: ({ channel, reader, forgettable }) => forgettable && forgetButton(channel, reader),
 };
 
-const GROUPS = {
+interface GroupRow {
+  readonly group: string;
+  readonly filter: string;
+  readonly channel: string;
+  readonly connected: number;
+  readonly members: number;
+  readonly inflight: number;
+  readonly lag_records: number;
+  readonly lag_seconds: number;
+}
+
+const GROUPS: List<GroupRow> = {
   id: "groups",
   title: "Consumer groups",
   route: "overview/groups",
@@ -103,7 +140,16 @@ const GROUPS = {
     members === 0 && channel && forgetButton(channel, `group:${group}/${filter}`),
 };
 
-const LOST = {
+interface LossRow {
+  readonly reader: string;
+  readonly channel: string;
+  readonly last_seen: string;
+  readonly records_missed: number;
+  readonly count: number;
+  readonly reported: boolean;
+}
+
+const LOST: List<LossRow> = {
   id: "lost",
   title: "Records lost to retention",
   route: "position-lost/list",
@@ -119,6 +165,11 @@ const LOST = {
   ],
 };
 
-export function readersView() {
-  return [[READERS, GROUPS, LOST].map(listSection), plotSection(["behind", "group_lag"])];
+export function readersView(): Content {
+  return [
+    listSection(READERS),
+    listSection(GROUPS),
+    listSection(LOST),
+    plotSection(["behind", "group_lag"]),
+  ];
 }

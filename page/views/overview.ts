@@ -1,16 +1,18 @@
-import { h } from "../dom.js";
-import { bytes, duration, exact } from "../figures.js";
-import { plotSection, statusFeed } from "../plots.js";
-import { state, withQuery } from "../state.js";
-import { badge, figure, listSection, words } from "../table.js";
-import { memorySections } from "./memory.js";
+import { type Content, h } from "../dom.ts";
+import { bytes } from "../figures.ts";
+import { plotSection, type Problem, statusFeed } from "../plots.ts";
+import { type Query, state, withQuery } from "../state.ts";
+import { badge, figure, type List, listSection, words } from "../table.ts";
+import { memorySections } from "./memory.ts";
+import { recentTopics } from "./topics.ts";
 
 /**
  * Returns the view in which a problem can be fixed, and the query that selects the affected item.
  */
-export function remedyOf({ kind, subject }) {
+export function remedyOf({ kind, subject }: Problem): readonly [view: string, query?: Query] {
   const name = subject || undefined;
-  return {
+  const remedies: Record<string, readonly [string, Query?]> = {
+    misfit: ["tables", { table: name }],
     bridge: ["bridges"],
     reader_passed: ["readers", { "readers.filter": name }],
     records_lost: ["readers", { "lost.filter": name }],
@@ -24,10 +26,11 @@ export function remedyOf({ kind, subject }) {
     slow: ["clients"],
     dropped: ["clients", { "clients.sort": "-waiting" }],
     refused: ["refused", { "refused.filter": name }],
-  }[kind] ?? ["storage"];
+  };
+  return remedies[kind] ?? ["storage"];
 }
 
-function problemLines() {
+function problemLines(): Content {
   const { body, error } = statusFeed();
   if (state.gone) {
     return h(
@@ -53,7 +56,7 @@ function problemLines() {
   });
 }
 
-export function overviewView() {
+export function overviewView(): Content {
   return [
     h(
       "section",
@@ -62,6 +65,7 @@ export function overviewView() {
         h("h2.title", null, "Needs attention"),
       h("ul.panel", { id: "problems" }, problemLines()),
     ),
+    recentTopics(),
     plotSection([
       "publishes",
       "deliveries",
@@ -79,7 +83,20 @@ export function overviewView() {
   ];
 }
 
-const PROVIDERS = {
+interface ProviderRow {
+  readonly provider: string;
+  readonly type: string;
+  readonly bytes: number;
+  readonly max_bytes: number;
+  readonly disk_free: number;
+  readonly commits: number;
+  readonly waiting: number;
+  readonly unflushed_seconds: number;
+  readonly errors: number;
+  readonly flush_failing: boolean;
+}
+
+const PROVIDERS: List<ProviderRow> = {
   id: "storage",
   title: "Storage",
   route: "overview/providers",
@@ -104,71 +121,10 @@ const PROVIDERS = {
   ],
 };
 
-export function storageView() {
+export function storageView(): Content {
   return [
     listSection(PROVIDERS),
     plotSection(["stored", "disk_free", "memory"]),
-    ...memorySections(),
+    memorySections(),
   ];
-}
-
-export function waited(seconds) {
-  return seconds < 1 ? "–" : duration(seconds);
-}
-
-/**
- * Lists the messages that a bridge dropped, by cause. A value that was replaced by a newer one does
- * not count as lost.
- */
-function bridgeDrops({ unsent, unstored }) {
-  return [unsent, unstored].flatMap(Object.entries)
-    .filter(([cause, number]) => number > 0 && cause !== "superseded")
-    .map(([cause, number]) => `${exact(number)} ${cause.replaceAll("_", " ")}`).join(", ");
-}
-
-const BRIDGES = {
-  id: "bridges",
-  title: "Bridges",
-  route: "overview/bridges",
-  key: (row) => row.name,
-  empty: "No bridge is configured.",
-  columns: [
-    words("name", "Bridge"),
-    words("peer", "Peer", { kind: "sentence" }),
-    words("state", "State", {
-      on: "phone",
-      width: "narrow",
-      show: (row) =>
-        badge(
-          row.connected && row.held ? "held" : row.state,
-          row.reason ? "bad" : row.connected && "good",
-        ),
-    }),
-    figure(undefined, "In this state for", {
-      on: "details",
-      show: (row) => duration(row.state_seconds),
-    }),
-    words("reason", "Reason", {
-      kind: "sentence",
-      width: "wide",
-      show: (row) => row.reason ?? row.last_drop ?? "–",
-    }),
-    figure("lag_records", "Waiting", { on: "phone" }),
-    figure("lag_seconds", "Oldest", { as: waited }),
-    figure("sent", "Sent"),
-    figure("received", "Received"),
-    figure("retries", "Retries", { on: "details" }),
-    words(undefined, "Dropped", { on: "details", show: bridgeDrops }),
-    words(undefined, "Rules", {
-      on: "details",
-      show: ({ rules }) =>
-        rules.map(({ direction, filter, lag_records: lag, reason }) =>
-          h("div", null, `${direction} ${filter}: ${reason ?? `${exact(lag)} waiting`}`)
-        ),
-    }),
-  ],
-};
-
-export function bridgesView() {
-  return [listSection(BRIDGES), plotSection(["bridge_lag", "bridge_up"])];
 }

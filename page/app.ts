@@ -1,32 +1,42 @@
 // Draws the page's header and the current view, and starts the refresh loop.
-import { closeDialog } from "./dialogs.js";
-import { h, patch } from "./dom.js";
-import { clockTime, duration } from "./figures.js";
-import { statusFeed } from "./plots.js";
+/// <reference lib="dom" />
+/// <reference lib="dom.iterable" />
+import { dropRemovedCharts } from "./chart.ts";
+import { closeDialog } from "./dialogs.ts";
+import { type Content, h, patch } from "./dom.ts";
+import { clockTime, duration } from "./figures.ts";
+import { type Problem, type Status, statusFeed } from "./plots.ts";
 import {
   change,
   dropUndrawn,
   feed,
+  type Me,
   phone,
   place,
   readAllAgain,
   readWhatIsDue,
   state,
-} from "./state.js";
-import { channelsView, readersView } from "./views/channels.js";
-import { clientsView, refusedView } from "./views/clients.js";
-import { bridgesView, overviewView, remedyOf, storageView } from "./views/overview.js";
-import { queuesView } from "./views/queues.js";
-import { topicsView } from "./views/topics.js";
+  takeToken,
+} from "./state.ts";
+import { channelsView, readersView } from "./views/channels.ts";
+import { clientsView, refusedView } from "./views/clients.ts";
+import { bridgesView } from "./views/bridges.ts";
+import { exchangesView } from "./views/exchanges.ts";
+import { tablesView } from "./views/tables.ts";
+import { overviewView, remedyOf, storageView } from "./views/overview.ts";
+import { queuesView } from "./views/queues.ts";
+import { topicsView } from "./views/topics.ts";
 
-const VIEWS = new Map(Object.entries({
+const VIEWS = new Map<string, () => Content>(Object.entries({
   overview: overviewView,
   topics: topicsView,
+  tables: tablesView,
   clients: clientsView,
   refused: refusedView,
   channels: channelsView,
   readers: readersView,
   queues: queuesView,
+  exchanges: exchangesView,
   bridges: bridgesView,
   storage: storageView,
 }));
@@ -34,9 +44,9 @@ const VIEWS = new Map(Object.entries({
 /** After this time without a response, the page shows the broker as unreachable. */
 const GONE_AFTER_MS = 8_000;
 
-function tab(name, current, problems = []) {
+function tab(name: string, current: string, problems: readonly Problem[] = []): Content {
   const worst = problems.find((problem) => remedyOf(problem)[0] === name);
-  return (name !== "bridges" || state.me?.bridges) &&
+  return (name !== "bridges" || state.me?.bridges) && (name !== "exchanges" || state.me?.amqp) &&
     h(
       "a",
       { href: `#${name}`, "aria-current": name === current && "page" },
@@ -50,7 +60,7 @@ function tab(name, current, problems = []) {
     );
 }
 
-function header(view, status) {
+function header(view: string, status: Status | undefined): Content {
   const { me, gone, paused } = state;
   const [word, tone] = gone
     ? ["no answer", "bad"]
@@ -62,7 +72,7 @@ function header(view, status) {
   const about = [
     status && `saguin ${status.version}`,
     status && !gone && `up ${duration(status.uptime_ms / 1_000)}`,
-    me?.name,
+    me?.name !== "link:start" && me?.name,
     me?.actions.length === 0 && "read-only",
   ];
   return h(
@@ -94,44 +104,47 @@ function header(view, status) {
   );
 }
 
-function draw() {
-  const { body: me, error: gone, heardAt } = feed("me", "me", { patienceMs: GONE_AFTER_MS });
+function draw(): void {
+  const { body: me, error: gone, heardAt } = feed<Me>("me", "me", { patienceMs: GONE_AFTER_MS });
   if (state.gone && !gone) readAllAgain();
   Object.assign(state, { me, gone });
   const status = statusFeed().body;
   const view = VIEWS.has(place().view) ? place().view : "overview";
   const mark = gone
     ? "(no answer) "
-    : status?.problems.length > 0
+    : status?.problems.length
     ? `(${status.problems.length}) `
     : "";
   document.title = `${mark}${status ? `${status.id} – ` : ""}saguin`;
   const asking = me && state.dialog;
-  patch(document.getElementById("page"), [
+  patch(document.getElementById("page")!, [
     header(view, status),
     gone &&
     h(
       "p",
       { id: "gone", role: "alert" },
       h("strong", null, `${gone.message}. `),
-      me && `The data below is from ${clockTime(heardAt)}. `,
+      me && `The data below is from ${clockTime(heardAt!)}. `,
       "The page keeps trying.",
     ),
-    h("main", { key: view, class: gone && "stale" }, me && VIEWS.get(view)()),
+    h("main", { key: view, class: gone && "stale" }, me && VIEWS.get(view)!()),
     h("dialog", { "aria-labelledby": "dialog-title", oncancel: closeDialog }, asking?.()),
     h("div", { id: "notice", role: "status" }, state.notice),
   ]);
-  const dialog = document.querySelector("dialog");
+  const dialog = document.querySelector("dialog")!;
   if (asking && !dialog.open) dialog.showModal();
   if (!asking && dialog.open) dialog.close();
+  dropRemovedCharts();
   dropUndrawn();
   readWhatIsDue();
 }
 
 addEventListener("hashchange", () => {
+  takeToken();
   change({ dialog: undefined, pointedAt: undefined });
   scrollTo(0, 0);
 });
 phone.addEventListener("change", draw);
 setInterval(readWhatIsDue, 250);
+takeToken();
 change({ draw });

@@ -1,15 +1,28 @@
-import { actionButton } from "../dialogs.js";
-import { h } from "../dom.js";
-import { bytes, exact, payloadText, rate, some } from "../figures.js";
-import { plotSection } from "../plots.js";
-import { feed, place, state, withQuery } from "../state.js";
-import { ago, figure, listSection, words } from "../table.js";
+import { type Action, actionButton } from "../dialogs.ts";
+import { type Content, h } from "../dom.ts";
+import { bytes, exact, type Payload, payloadText, rate, some } from "../figures.ts";
+import { plotSection } from "../plots.ts";
+import { feed, place, type Query, state, withQuery } from "../state.ts";
+import { ago, figure, type List, type ListPage, listSection, trail, words } from "../table.ts";
 
-function queueLink(kind, name) {
+function queueLink(kind: string, name: string): Content {
   return h("a.name", { href: withQuery("#queues", { [kind]: name }), title: name }, name);
 }
 
-const QUEUES = {
+interface QueueRow {
+  readonly channel: string;
+  readonly filter: string;
+  readonly per_second: number;
+  readonly depth: number;
+  readonly inflight: number;
+  readonly workers: number;
+  readonly acknowledged: number;
+  readonly returned: number;
+  readonly redelivered: number;
+  readonly open_dead_letters: number;
+}
+
+const QUEUES: List<QueueRow> = {
   id: "queues",
   title: "Queues",
   route: "overview/queues",
@@ -36,7 +49,17 @@ const QUEUES = {
   ],
 };
 
-const AMQP_QUEUES = {
+interface AmqpQueueRow {
+  readonly queue: string;
+  readonly ready: number;
+  readonly unacked: number;
+  readonly consumers: number;
+  readonly dropped: number;
+  readonly missed: number;
+  readonly stored: boolean;
+}
+
+const AMQP_QUEUES: List<AmqpQueueRow> = {
   id: "amqp",
   title: "AMQP queues",
   route: "overview/amqp-queues",
@@ -60,7 +83,15 @@ const AMQP_QUEUES = {
   ],
 };
 
-const SUSPENDED_BINDINGS = {
+interface SuspendedRow {
+  readonly id: string;
+  readonly destination: string;
+  readonly destination_type: string;
+  readonly exchange: string;
+  readonly routing_key: string;
+}
+
+const SUSPENDED_BINDINGS: List<SuspendedRow> = {
   id: "suspended",
   title: "Suspended AMQP bindings",
   route: "overview/amqp-suspended-bindings",
@@ -77,21 +108,46 @@ const SUSPENDED_BINDINGS = {
 };
 
 /** Draws the list of suspended bindings, but only if there are any, which is rare. */
-function suspendedSection() {
-  const { body } = feed("suspended-count", SUSPENDED_BINDINGS.route);
-  return body?.total > 0 && listSection(SUSPENDED_BINDINGS);
+function suspendedSection(): Content {
+  const { body } = feed<ListPage<SuspendedRow>>("suspended-count", SUSPENDED_BINDINGS.route);
+  return !!body?.total && listSection(SUSPENDED_BINDINGS);
 }
 
-export function whyNoPayloads() {
+export function whyNoPayloads(): string {
+  if (state.me.link && state.me.name === null) {
+    return "To see payloads, open the link with the token that the broker printed at its start.";
+  }
   return state.me.actions_on && state.me.name !== null
     ? "Payloads need the scope /v1/operations/topics."
     : "Payloads are shown with broker.operations.actions: true and a password.";
 }
 
-function wholeMessage(route, query, row) {
+interface MessageRow extends Payload {
+  readonly properties?: object;
+  readonly topic: string;
+  readonly state: string;
+  readonly by: string;
+  readonly at: string;
+  readonly id: number;
+  readonly attempts: number;
+  readonly bytes: number;
+}
+
+/** The texts and actions of one kind of listed messages, such as dead letters. */
+interface MessageKind {
+  readonly id: string;
+  readonly title: string;
+  readonly noun: string;
+  readonly labels: { topic?: string; state: string; by?: string; at: string };
+  readonly retry?: Pick<Action, "name" | "consequence">;
+  readonly purge: Pick<Action, "name" | "consequence">;
+}
+
+function wholeMessage(route: string, query: Query, row: MessageRow): Content {
   if (!state.me.payloads) return h("p.about", null, whyNoPayloads());
   const asked = withQuery(route, { ...query, id: row.id });
-  const whole = feed(asked, asked, { everyMs: Infinity }).body?.rows[0] ?? row;
+  const whole = feed<ListPage<MessageRow>>(asked, asked, { everyMs: Infinity }).body?.rows[0] ??
+    row;
   const properties = Object.entries(whole.properties ?? {}).map(([name, value]) =>
     `${name}: ${JSON.stringify(value)}`
   );
@@ -105,7 +161,12 @@ function wholeMessage(route, query, row) {
 /**
  * Returns the action buttons for one message, or for all `total` messages if `row` is undefined.
  */
-function messageButtons({ noun, retry, purge }, queue, row, total) {
+function messageButtons(
+  { noun, retry, purge }: MessageKind,
+  queue: string,
+  row?: MessageRow,
+  total?: number,
+): Content {
   const body = row ? { queue, id: row.id } : { queue, all: true };
   const one = row && `${noun} ${row.id} (${row.topic}) of ${queue}`;
   return [
@@ -127,9 +188,9 @@ function messageButtons({ noun, retry, purge }, queue, row, total) {
   ];
 }
 
-function messageSection(kind, queue, route, query) {
+function messageSection(kind: MessageKind, queue: string, route: string, query: Query): Content {
   const { id, title, noun, labels } = kind;
-  return listSection({
+  return listSection<MessageRow>({
     id,
     title,
     route,
@@ -144,19 +205,30 @@ function messageSection(kind, queue, route, query) {
         on: "phone",
         show: (row) => row.state.replaceAll("_", " ") + (row.by && ` ${labels.by} ${row.by}`),
       }),
-      state.me.payloads &&
-      words(undefined, "Payload", { kind: "payload", width: "wide", show: payloadText }),
+      ...state.me.payloads
+        ? [
+          words<MessageRow>(undefined, "Payload", {
+            kind: "payload",
+            width: "wide",
+            show: payloadText,
+          }),
+        ]
+        : [],
       figure("bytes", "Size", { as: bytes, on: "details" }),
       figure("attempts", "Attempts"),
       figure("at", labels.at, { as: ago }),
-    ].filter(Boolean),
+    ],
     more: (row) => wholeMessage(route, query, row),
     actions: (row) => messageButtons(kind, queue, row),
-    all: (total) => messageButtons(kind, queue, undefined, total),
+    // The broker refuses to retry a message that is no dead letter.
+    all: (total, rows) => {
+      const retry = rows.every((row) => row.state !== "waiting") ? kind.retry : undefined;
+      return messageButtons({ ...kind, retry }, queue, undefined, total);
+    },
   });
 }
 
-const DEAD_LETTERS = {
+const DEAD_LETTERS: MessageKind = {
   id: "letters",
   title: "Dead letters",
   noun: "dead letter",
@@ -169,7 +241,7 @@ const DEAD_LETTERS = {
   purge: { name: "purge-dead-letters", consequence: "This cannot be undone." },
 };
 
-const JOBS = {
+const JOBS: MessageKind = {
   id: "jobs",
   title: "Jobs",
   noun: "job",
@@ -181,7 +253,7 @@ const JOBS = {
   },
 };
 
-const AMQP_MESSAGES = {
+const AMQP_MESSAGES: MessageKind = {
   id: "messages",
   title: "Ready messages",
   noun: "message",
@@ -196,20 +268,14 @@ const AMQP_MESSAGES = {
   },
 };
 
-export function queuesView() {
+export function queuesView(): Content {
   const { queue, amqp } = Object.fromEntries(place().query);
-  const trail = h(
-    "p.trail",
-    null,
-    h("a", { href: "#queues" }, "Queues"),
-    " / ",
-    h("strong", null, amqp ?? queue),
-  );
-  if (amqp) return [trail, messageSection(AMQP_MESSAGES, amqp, "amqp-messages", { queue: amqp })];
+  const heading = trail("Queues", amqp ?? queue);
+  if (amqp) return [heading, messageSection(AMQP_MESSAGES, amqp, "amqp-messages", { queue: amqp })];
   if (queue) {
     const route = `queues/${encodeURIComponent(queue)}`;
     return [
-      trail,
+      heading,
       messageSection(DEAD_LETTERS, queue, route, { list: "dead-letters" }),
       messageSection(JOBS, queue, route, { list: "jobs" }),
     ];

@@ -1,0 +1,188 @@
+// Draws a line over time with uPlot, inside an element of the virtual DOM.
+import uPlot from "uplot";
+import { type Described, h } from "./dom.ts";
+import { axisTime, measured } from "./figures.ts";
+
+/** The data of a chart. Times are Unix milliseconds, and a null value makes a gap. */
+export interface Curve {
+  readonly times: readonly number[];
+  readonly values: readonly (number | null)[];
+  /** The lowest and highest value around each point, drawn as a band. */
+  readonly band?: readonly [low: readonly (number | null)[], high: readonly (number | null)[]];
+  readonly from: number;
+  readonly to: number;
+  /** The top of the vertical axis of a small chart. A small chart begins at 0 and has no axes. */
+  readonly top?: number;
+}
+
+interface ChartEvents {
+  /** Receives the time under the pointer, or undefined when the pointer leaves. */
+  readonly point: (time: number | undefined) => void;
+  /** Receives the range that the user has dragged over. */
+  readonly zoom?: (from: number, to: number) => void;
+}
+
+interface Chart {
+  readonly plot: uPlot;
+  readonly observer: ResizeObserver;
+  readonly live: { curve: Curve; events: ChartEvents };
+}
+
+const charts = new Map<HTMLElement, Chart>();
+
+function colour(name: string, opacity = ""): () => string {
+  return () => getComputedStyle(document.body).getPropertyValue(`--${name}`).trim() + opacity;
+}
+
+function dataOf({ times, values, band = [[], []] }: Curve): uPlot.AlignedData {
+  const whole = (line: readonly (number | null)[]) => times.map((_, i) => line[i] ?? null);
+  return [[...times], whole(values), whole(band[1]), whole(band[0])];
+}
+
+function axes(small: boolean): uPlot.Axis[] {
+  const common = {
+    stroke: colour("quiet"),
+    font: "12px system-ui, sans-serif",
+    ticks: { show: false },
+    grid: { stroke: colour("line"), width: 1 },
+  };
+  if (small) {
+    const splits = (plot: uPlot) => [0, 0.5, 1].map((share) => share * plot.scales.y.max!);
+    return [{ show: false }, { ...common, size: 0, splits, values: () => [] }];
+  }
+  return [
+    {
+      ...common,
+      size: 28,
+      space: 80,
+      values: (_plot, times, _axis, _space, step) => times.map((time) => axisTime(time, step)),
+    },
+    {
+      ...common,
+      size: (_plot, labels) =>
+        16 + 7.5 * Math.max(2, ...(labels ?? []).map(({ length }) => length)),
+      values: (_plot, values) => values.map(measured),
+    },
+  ];
+}
+
+function create(element: HTMLElement, live: Chart["live"]): Chart {
+  const small = live.curve.top !== undefined;
+  const size = () => ({ width: element.clientWidth, height: element.clientHeight });
+  const edge = { stroke: "transparent", points: { show: false } };
+  const zoom = (plot: uPlot) => {
+    const { left, width } = plot.select;
+    if (width < 4) return;
+    const [from, to] = [left, left + width].map((x) => plot.posToVal(x, "x"));
+    plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+    live.events.zoom?.(Math.floor(from), Math.ceil(to));
+  };
+  const plot = new uPlot(
+    {
+      ...size(),
+      ms: 1,
+      padding: small ? [2, 0, 2, 0] : [10, 18, 0, 0],
+      legend: { show: false },
+      cursor: { y: false, drag: { x: live.events.zoom !== undefined, setScale: false } },
+      scales: {
+        x: { range: () => [live.curve.from, live.curve.to] },
+        y: small ? { range: () => [0, live.curve.top!] } : {},
+      },
+      axes: axes(small),
+      series: [
+        {},
+        {
+          stroke: colour("accent"),
+          fill: small ? colour("accent", "22") : undefined,
+          width: 1.5,
+          points: {
+            show: ({ data }) => data[0].length <= (small ? 1 : 60),
+            size: 5,
+            fill: colour("accent"),
+          },
+        },
+        edge,
+        edge,
+      ],
+      bands: [{ series: [2, 3], fill: colour("accent", "30") }],
+      hooks: { setSelect: [zoom] },
+    },
+    dataOf(live.curve),
+    element,
+  );
+  plot.over.onpointermove = plot.over.onpointerdown = ({ clientX }) =>
+    live.events.point(plot.posToVal(clientX - plot.over.getBoundingClientRect().left, "x"));
+  plot.over.onpointerleave = ({ pointerType }) => {
+    if (pointerType !== "touch") live.events.point(undefined);
+  };
+  const observer = new ResizeObserver(() => plot.setSize(size()));
+  observer.observe(element);
+  return { plot, observer, live };
+}
+
+/**
+ * Describes a chart. The chart is redrawn only if `curve` is another object than before.
+ * @param pointedAt the time that the arrow keys move from
+ */
+export function chart(
+  label: string,
+  curve: Curve,
+  events: ChartEvents,
+  pointedAt?: number,
+): Described {
+  const { from, to } = curve;
+  return {
+    ...h("div.chart", {
+      key: "chart",
+      role: "img",
+      "aria-label": label,
+      tabindex: 0,
+      onblur: () => queueMicrotask(() => events.point(undefined)),
+      onkeydown({ key }: KeyboardEvent) {
+        const way = { ArrowLeft: -1, ArrowRight: 1 }[key];
+        if (way) {
+          events.point(Math.min(to, Math.max(from, (pointedAt ?? to) + way * (to - from) / 96)));
+        }
+      },
+    }),
+    fill(element) {
+      if (!charts.has(element)) charts.set(element, create(element, { curve, events }));
+      const { live, plot } = charts.get(element)!;
+      const changed = live.curve !== curve;
+      Object.assign(live, { curve, events });
+      if (changed) plot.setData(dataOf(curve));
+    },
+  };
+}
+
+/** Frees the charts that have left the document. Call it after each redraw. */
+export function dropRemovedCharts(): void {
+  for (const [element, { plot, observer }] of charts) {
+    if (element.isConnected) continue;
+    observer.disconnect();
+    plot.destroy();
+    charts.delete(element);
+  }
+}
+
+const curves = new WeakMap<object, Curve>();
+
+/** Returns the curve for an answer. It is cached, because moving the pointer redraws the page. */
+export function curveFor(answer: object, make: () => Curve): Curve {
+  if (!curves.has(answer)) curves.set(answer, make());
+  return curves.get(answer)!;
+}
+
+/** Returns the index of the point that is nearest to `time`, or undefined if none is `within` ms. */
+export function nearest({ times, values }: Curve, time: number, within = Infinity) {
+  let best: number | undefined;
+  times.forEach((each, i) => {
+    if (values[i] === null || Math.abs(each - time) > within) return;
+    [best, within] = [i, Math.abs(each - time)];
+  });
+  return best;
+}
+
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
+  for (const { plot } of charts.values()) plot.redraw();
+});

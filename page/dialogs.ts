@@ -1,0 +1,195 @@
+// The dialogs that show the details of a row and confirm an action, and the notices after them.
+import { type Content, type FieldEvent, h } from "./dom.ts";
+import { exact } from "./figures.ts";
+import { ask, change, fetchBody, readAllAgain, type RouteError, state } from "./state.ts";
+
+const NOTICE_MS = 8_000;
+
+export function closeDialog(): void {
+  change({ dialog: undefined });
+}
+
+export type Facts = readonly (readonly [label: string, value: Content])[];
+
+/** Draws labelled values. A fact without a value is left out. */
+export function factList(facts: Facts): Content {
+  const told = facts.filter(([, value]) => value !== "" && value !== undefined);
+  return h("dl", null, told.map(([label, value]) => [h("dt", null, label), h("dd", null, value)]));
+}
+
+/**
+ * Opens a dialog with the details of a row.
+ * @param content is called at every redraw
+ */
+export function showDetails(
+  title: Content,
+  content: () => { facts?: Facts; more?: Content; buttons?: Content },
+): void {
+  change({
+    dialog() {
+      const { facts, more, buttons } = content();
+      return [
+        h("h2", { id: "dialog-title" }, title),
+        facts && factList(facts),
+        more,
+        h(
+          "footer",
+          { key: "buttons" },
+          h("button", { onclick: closeDialog, autofocus: true }, "Close"),
+          buttons,
+        ),
+      ];
+    },
+  });
+}
+
+type ActionBody = Record<string, string | number | boolean | undefined>;
+
+/** An input of an action's dialog. The type of the body's value decides the kind of input. */
+interface ActionField {
+  readonly name: string;
+  readonly label: string;
+  readonly lines?: number;
+  readonly choices?: readonly (string | number)[];
+}
+
+export interface Action {
+  /** The last segment of the action's path. */
+  readonly name: string;
+  readonly label: string;
+  readonly body: Readonly<ActionBody>;
+  /** The values of the body that the user can change before confirming. */
+  readonly fields?: readonly ActionField[];
+  readonly question: string;
+  readonly consequence: string;
+  readonly danger?: boolean;
+  /** Turns the number of changed items into a message. */
+  readonly done: (count: number) => string;
+}
+
+/** Returns the button for an action, or false if the operator may not use it. */
+export function actionButton(action: Action): Content {
+  const { name, label, danger } = action;
+  return state.me.actions.includes(name) &&
+    h("button", { key: label, class: danger && "danger", onclick: () => askFirst(action) }, label);
+}
+
+function fieldInput({ name, label, lines, choices }: ActionField, body: ActionBody): Content {
+  const value = body[name];
+  const oninput = ({ target }: FieldEvent) => {
+    body[name] = choices?.find((each) => String(each) === target.value) ??
+      (typeof value === "boolean" ? target.checked : target.value);
+  };
+  const text = { name, value, oninput, autocapitalize: "off", spellcheck: "false" };
+  return h(
+    "label.field",
+    { key: name },
+    h("span", null, label),
+    choices
+      ? h("select", text, choices.map((each) => h("option", { value: each }, each)))
+      : typeof value === "boolean"
+      ? h("input", { name, type: "checkbox", checked: value, oninput })
+      : h(lines ? "textarea" : "input", { ...text, rows: lines }),
+  );
+}
+
+function askFirst(action: Action): void {
+  const { name, label, fields, question, consequence, done, danger } = action;
+  const body = { ...action.body };
+  // After the action, a dialog with the details of a row would show old facts. A trace is the
+  // exception, because its packets appear in that dialog.
+  const after = name.endsWith("trace") ? state.dialog : undefined;
+  let busy = false;
+  let failure: string | undefined;
+  const dialog = () => [
+    h("h2", { id: "dialog-title" }, question),
+    h("p", null, consequence),
+    fields?.map((field) => fieldInput(field, body)),
+    failure && h("p.failure", { role: "alert" }, failure),
+    h(
+      "footer",
+      { key: "buttons" },
+      h("button", { onclick: closeDialog, autofocus: true }, busy || failure ? "Close" : "Cancel"),
+      h("button.primary", {
+        id: "confirm",
+        class: danger && "danger",
+        disabled: busy,
+        onclick: act,
+      }, busy ? "Working…" : label),
+    ),
+  ];
+  async function act() {
+    busy = true;
+    state.draw();
+    try {
+      const answer = await ask<{ done: number; running?: boolean }>(`/v1/actions/${name}`, {
+        method: "POST",
+        headers: { "Content-Type": "application/json" },
+        body: JSON.stringify(body),
+      });
+      if (state.dialog === dialog) state.dialog = after;
+      notify(
+        answer.running
+          ? `${exact(answer.done)} done so far. The broker continues in the background.`
+          : done(answer.done),
+      );
+    } catch (error) {
+      failure = failureText(error as RouteError);
+      state.dialog = dialog;
+    }
+    busy = false;
+    readAllAgain();
+    state.draw();
+  }
+  change({ dialog });
+}
+
+function failureText({ status, done, message }: RouteError): string {
+  if (status === undefined || status >= 500 && done === undefined) {
+    return `${message}. The action may have been done or may still be running. Check before you repeat it.`;
+  }
+  return done
+    ? `Done for ${exact(done)}, but not for the rest: ${message}.`
+    : `Not done: ${message}.`;
+}
+
+let noticeTimer: ReturnType<typeof setTimeout> | undefined;
+
+function notify(notice: string): void {
+  clearTimeout(noticeTimer);
+  noticeTimer = setTimeout(() => change({ notice: undefined }), NOTICE_MS);
+  change({ notice });
+}
+
+/** Returns a button that saves the answer of a route as a CSV file. */
+export function exportButton(route: string, name: string): Content {
+  const save = async () => {
+    notify("The export is running…");
+    try {
+      const href = URL.createObjectURL(await fetchBody(route));
+      const download = `${name.replace(/[^\p{L}\d.-]+/gu, "_").slice(0, 100)}.csv`;
+      Object.assign(document.createElement("a"), { href, download }).click();
+      setTimeout(() => URL.revokeObjectURL(href), 60_000);
+      notify(`Saved ${download}.`);
+    } catch (error) {
+      notify(`The export failed: ${(error as Error).message}.`);
+    }
+  };
+  return h("button", { key: "export", onclick: save }, "Export CSV");
+}
+
+/** Draws text for the configuration file. One click selects all of the text. */
+export function snippet(text: string): Content {
+  const copy = () =>
+    navigator.clipboard.writeText(text).then(
+      () => notify("Copied."),
+      () => notify("The browser refused to copy. Click the text to select it."),
+    );
+  // A browser offers the clipboard only to pages from localhost or with TLS.
+  return h(
+    "div.snippet",
+    null,
+    h("pre", null, text),
+    isSecureContext && h("button", { onclick: copy }, "Copy"),
+  );
+}

@@ -1,0 +1,117 @@
+// Formats numbers, sizes and times for display.
+
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+
+export function exact(value: number | undefined): string {
+  return Number.isFinite(value) ? whole.format(value!) : "–";
+}
+
+export function count(value = NaN): string {
+  return value >= 1_000_000 ? short.format(value) : exact(value);
+}
+
+export function some(number: number, noun: string): string {
+  return `${exact(number)} ${noun}${number === 1 ? "" : "s"}`;
+}
+
+export function rate(value = NaN): string {
+  return value > 0 && value < 10 ? String(Number(value.toPrecision(2))) : count(value);
+}
+
+export function bytes(value = NaN): string {
+  if (!Number.isFinite(value)) return "–";
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  let unit = 0;
+  for (; value >= 1024 && unit < units.length - 1; unit++) value /= 1024;
+  return `${unit === 0 || value >= 100 ? exact(value) : Number(value.toFixed(1))} ${units[unit]}`;
+}
+
+export function duration(seconds: number): string {
+  if (seconds >= 0xffff_ffff) return "forever";
+  for (const [unit, size] of [["d", 86_400], ["h", 3_600], ["min", 60]] as const) {
+    if (seconds >= size * 2) return `${exact(Math.floor(seconds / size))} ${unit}`;
+  }
+  return `${exact(seconds)} s`;
+}
+
+const TIME = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" } as const;
+const ofToday = new Intl.DateTimeFormat("en", TIME);
+const ofAnotherDay = new Intl.DateTimeFormat("en", { ...TIME, weekday: "short" });
+
+export function clockTime(ms: number): string {
+  return (new Date(ms).toDateString() === new Date().toDateString() ? ofToday : ofAnotherDay)
+    .format(ms);
+}
+
+const SECONDS = { ...TIME, second: "2-digit" } as const;
+const DAY = { month: "short", day: "numeric" } as const;
+const ofAnyDay = new Intl.DateTimeFormat("en", { ...SECONDS, ...DAY, year: "numeric" });
+const withSeconds = new Intl.DateTimeFormat("en", SECONDS);
+const dayOnly = new Intl.DateTimeFormat("en", DAY);
+
+export function fullTime(time: number | string): string {
+  const date = new Date(time);
+  return Number.isNaN(date.getTime()) ? "–" : ofAnyDay.format(date);
+}
+
+/** Formats a label of a time axis whose labels are `stepMs` apart. */
+export function axisTime(ms: number, stepMs: number): string {
+  if (stepMs < 60_000) return withSeconds.format(ms);
+  const text = ofToday.format(ms);
+  return stepMs >= 86_400_000 || text === "00:00" ? dayOnly.format(ms) : text;
+}
+
+export function waited(seconds: number): string {
+  return seconds < 1 ? "–" : duration(seconds);
+}
+
+const reading = new Intl.NumberFormat("en", { maximumSignificantDigits: 7 });
+
+/** Formats a measured value of any size. */
+export function measured(value: number | null | undefined): string {
+  if (typeof value !== "number") return "–";
+  const size = Math.abs(value);
+  if (size >= 1e15 || size > 0 && size < 1e-6) return value.toExponential(3);
+  return size >= 1e6 ? exact(value) : reading.format(value);
+}
+
+/** The fields with which a route describes a payload. They are missing if it may not be shown. */
+export interface Payload {
+  readonly payload?: string;
+  readonly payload_encoding?: "text" | "base64";
+  readonly payload_cut?: boolean;
+}
+
+/** Formats a payload as text, or as hexadecimal bytes if it is binary. */
+export function payloadText({ payload, payload_encoding: encoding, payload_cut: cut }: Payload) {
+  if (payload === undefined) return "";
+  const hex = (c: string) => c.charCodeAt(0).toString(16).padStart(2, "0");
+  const text = encoding === "text" ? payload : `hex ${Array.from(atob(payload), hex).join(" ")}`;
+  return cut ? `${text}…` : text || "(empty)";
+}
+
+/** Formats a payload for reading. JSON is indented, and each value keeps its spelling. */
+export function wholePayload(message: Payload): string {
+  const text = payloadText(message);
+  try {
+    if (typeof JSON.parse(text) !== "object") return text;
+  } catch {
+    return text;
+  }
+  let depth = 0;
+  const line = () => `\n${"  ".repeat(Math.min(depth, 16))}`;
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") return (depth++, token + line());
+    if (token === "}" || token === "]") return (depth--, line() + token);
+    return token === "," ? `,${line()}` : token === ":" ? ": " : token.trim();
+  });
+}
+
+/**
+ * Returns the delay in milliseconds before a route is polled again. The delay grows with the time
+ * that the broker spent on the last response.
+ */
+export function restAfter(tookMs = 0): number {
+  return Math.min(200 * tookMs, 10_000 + 20 * tookMs);
+}

@@ -1,0 +1,219 @@
+// The state of the page: the current view, which is kept in the URL, and the latest responses of
+// the routes.
+import type { Content } from "./dom.ts";
+import { restAfter } from "./figures.ts";
+
+const EVERY_MS = 2_000;
+
+/** The answer of the route `me`: who the operator is, and what the broker offers. */
+export interface Me {
+  readonly name: string | null;
+  readonly actions_on: boolean;
+  readonly actions: readonly string[];
+  readonly payloads: boolean;
+  readonly amqp: boolean;
+  readonly bridges: boolean;
+  readonly tables: boolean;
+  /** True if the broker printed a link with a token at its start. */
+  readonly link: boolean;
+  readonly config_file: boolean;
+  readonly now_ms: number;
+}
+
+export const state = {
+  paused: false,
+  /** The response of the `me` route. Views are drawn only after it has arrived. */
+  me: undefined as unknown as Me,
+  /** The error of the `me` route, while that route fails. */
+  gone: undefined as Error | undefined,
+  /** The time that the pointer is on in the plots. */
+  pointedAt: undefined as number | undefined,
+  /** A function that describes the open dialog, or undefined if none is open. */
+  dialog: undefined as (() => Content) | undefined,
+  notice: undefined as string | undefined,
+  draw: () => {},
+};
+
+export const phone = matchMedia("(max-width: 900px)");
+
+export function change(fields: Partial<typeof state>): void {
+  Object.assign(state, fields);
+  state.draw();
+}
+
+// -------------------------------------------------------------------------------------- address
+
+/** Query parameters. A parameter whose value is undefined is left out. */
+export type Query = Readonly<Record<string, string | number | undefined>>;
+
+export function place() {
+  const [view, query] = location.hash.slice(1).split("?");
+  return { view: view || "overview", query: new URLSearchParams(query) };
+}
+
+export function withQuery(path: string, fields: Query = {}): string {
+  const given = Object.entries(fields).filter(([, value]) => value !== undefined);
+  const query = String(new URLSearchParams(given.map(([name, value]) => [name, String(value)])));
+  return query === "" ? path : `${path}?${query}`;
+}
+
+export function setQuery(fields: Query): void {
+  const { view, query } = place();
+  history.replaceState(
+    null,
+    "",
+    withQuery(`#${view}`, { ...Object.fromEntries(query), ...fields }),
+  );
+  state.draw();
+}
+
+// ---------------------------------------------------------------------------------------- token
+
+/** Returns the browser's storage for this origin, or undefined if the browser forbids its use. */
+function storage(): Storage | undefined {
+  try {
+    return localStorage;
+  } catch {
+    return undefined;
+  }
+}
+
+// The token is not a cookie, because a browser sends a cookie to every port of the machine.
+let token = storage()?.getItem("token") ?? undefined;
+
+/** Takes the token out of the link that the broker printed, and removes it from the address bar. */
+export function takeToken(): void {
+  const given = /^#token=([\w-]+)$/.exec(location.hash)?.[1];
+  if (given === undefined) return;
+  storage()?.setItem("token", token = given);
+  history.replaceState(null, "", location.pathname);
+  readAllAgain();
+}
+
+// --------------------------------------------------------------------------------------- routes
+
+/** A failed request. `status` is undefined if the broker did not respond. */
+export class RouteError extends Error {
+  constructor(reason: string, readonly status?: number, readonly done?: number) {
+    super(reason);
+  }
+}
+
+const REFUSALS: Readonly<Record<number, string>> = {
+  401: "The password is no longer accepted",
+  403: "This operator may not read it",
+};
+
+/**
+ * Fetches a route and returns its body. A route without a leading slash is below `/v1/operations/`.
+ * @throws RouteError
+ */
+export async function fetchBody(route: string, options: RequestInit = {}): Promise<Blob> {
+  const url = new URL(route.startsWith("/") ? route : `/v1/operations/${route}`, location.origin);
+  const sent = token;
+  const headers = { ...options.headers, ...sent && { Authorization: `Bearer ${sent}` } };
+  let response, body;
+  try {
+    response = await fetch(url, { ...options, headers });
+    body = await response.blob();
+  } catch {
+    throw new RouteError("The broker does not answer");
+  }
+  const { ok, status } = response;
+  if (ok) return body;
+  if (status === 401 && sent !== undefined) {
+    // The token is from an earlier start, so the browser may now ask for a password.
+    if (token === sent) token = undefined;
+    storage()?.removeItem("token");
+    return fetchBody(route, options);
+  }
+  const text = await body.text();
+  const told = body.type === "application/json" ? JSON.parse(text) : undefined;
+  const plain = body.type.startsWith("text/plain") ? text.trim() : undefined;
+  const reason = told?.reason ?? REFUSALS[status] ?? plain ??
+    `The broker does not answer (HTTP ${status})`;
+  throw new RouteError(reason, status, told?.done);
+}
+
+/**
+ * Fetches a route and returns its JSON body.
+ * @throws RouteError
+ */
+export async function ask<T>(route: string, options?: RequestInit): Promise<T> {
+  const body = await fetchBody(route, options);
+  if (body.type !== "application/json") throw new RouteError("The broker does not answer");
+  return JSON.parse(await body.text());
+}
+
+/** The latest answer of a route that the page polls. */
+export interface Feed<T> {
+  body?: T;
+  /** The answer before `body`. */
+  before?: T;
+  error?: RouteError;
+  heardAt?: number;
+}
+
+interface Polling extends Feed<{ readonly loading?: boolean; readonly took_ms?: number }> {
+  route: string;
+  everyMs: number;
+  patienceMs: number;
+  drawn: boolean;
+  asked?: string;
+  busy?: boolean;
+  dueAt?: number;
+}
+
+const feeds = new Map<string, Polling>();
+
+/**
+ * Returns the latest answer of a route, and keeps polling the route as long as the page displays
+ * it. When the query changes, the old body stays until the new one arrives.
+ */
+export function feed<T>(
+  key: string,
+  route: string,
+  { everyMs = EVERY_MS, patienceMs = 30_000 } = {},
+): Feed<T> {
+  const polling = Object.assign(feeds.get(key) ?? {}, { route, everyMs, patienceMs, drawn: true });
+  feeds.set(key, polling);
+  return polling as Feed<T>;
+}
+
+/** Stops polling the routes that the last redraw did not use. Call it after each redraw. */
+export function dropUndrawn(): void {
+  for (const [key, each] of feeds) {
+    if (!each.drawn) feeds.delete(key);
+    each.drawn = false;
+  }
+}
+
+export function readAllAgain(): void {
+  for (const each of feeds.values()) each.asked = undefined;
+}
+
+export function readWhatIsDue(): void {
+  const running = !state.paused && !document.hidden;
+  for (const each of feeds.values()) {
+    const due = running && performance.now() >= (each.dueAt ?? 0);
+    if (!each.busy && (each.asked !== each.route || due)) read(each);
+  }
+}
+
+async function read(each: Polling): Promise<void> {
+  Object.assign(each, { busy: true, asked: each.route });
+  try {
+    const signal = AbortSignal.timeout(each.patienceMs);
+    const body = await ask<NonNullable<Polling["body"]>>(each.route, { signal });
+    Object.assign(each, { before: each.body, body, error: undefined, heardAt: Date.now() });
+    each.dueAt = performance.now() +
+      Math.max(each.everyMs, body.loading ? 0 : restAfter(body.took_ms));
+  } catch (error) {
+    const { status = Infinity } = each.error = error as RouteError;
+    // Retry slowly after a refusal, because the broker logs each one.
+    each.dueAt = performance.now() + (status in REFUSALS ? 60_000 : EVERY_MS);
+    if (status < 500) each.body = undefined;
+  }
+  each.busy = false;
+  state.draw();
+}

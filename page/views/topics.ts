@@ -1,0 +1,145 @@
+import { type Content, h } from "../dom.ts";
+import { count, type Payload, payloadText, rate, some } from "../figures.ts";
+import { feed, place, state, withQuery } from "../state.ts";
+import {
+  ago,
+  figure,
+  type List,
+  type ListPage,
+  listSection,
+  pager,
+  settingsOf,
+  shownColumns,
+  tableRow,
+  words,
+} from "../table.ts";
+import { whyNoPayloads } from "./queues.ts";
+import { publishButton, topicView } from "./topic.ts";
+
+/** The expanded branches of the topic tree, with the page number that each shows. */
+const openBranches = new Map<string, number>();
+
+/** The maximum indentation level. More would leave no space for the topic names. */
+const DEEPEST_INDENT = 8;
+
+interface TopicRow extends Payload {
+  readonly channel?: string | null;
+  readonly topic: string;
+  readonly at: string;
+  readonly below: number;
+  readonly per_minute: number;
+  readonly messages: number;
+}
+
+function topicLink(topic: string, text = topic): Content {
+  return h("a.name", { href: withQuery("#topics", { topic }), title: topic }, text);
+}
+
+const TOPICS: List<TopicRow> = {
+  id: "topics",
+  title: "Topics",
+  route: "topics",
+  key: (row) => `topic ${row.topic}`,
+  empty: "Nothing has been published yet. Point a device at the broker, or publish a test message.",
+  hint: "Words, or a filter: plant/+/state",
+  rows: (rows) => settingsOf("topics").filter?.trim() ? undefined : branchRows(rows, 0),
+  link: (row) => topicLink(row.topic),
+  buttons: () => publishButton("test/hello", '{"celsius": 21.5}'),
+  columns: [
+    words("topic", "Topic"),
+    words(undefined, "Latest value", {
+      on: "phone",
+      kind: "payload",
+      show: (row) => payloadText(row) || h("span.quiet", null, some(row.below, "topic")),
+    }),
+    words(undefined, "Channel", { width: "narrow", show: (row) => row.channel ?? "" }),
+    figure("per_minute", "Messages per minute", { as: rate }),
+    figure("messages", "Since the start", { as: count }),
+    figure("at", "Last", { as: ago }),
+  ],
+};
+
+function turnBranch(topic: string, page: number | undefined): void {
+  if (page === undefined) openBranches.delete(topic);
+  else openBranches.set(topic, page);
+  state.draw();
+}
+
+function branchRows(rows: readonly TopicRow[], depth: number): Content {
+  return rows.map((row) => {
+    const { topic, below } = row;
+    const open = below > 0 && openBranches.has(topic);
+    const level = topic.slice(topic.lastIndexOf("/") + 1) || "(empty level)";
+    const toggle = () => turnBranch(topic, open ? undefined : 1);
+    const name = h(
+      "div.branch",
+      null,
+      Array.from({ length: Math.min(depth, DEEPEST_INDENT) }, () => h("span.indent")),
+      below === 0 ? h("span.twig") : h("button.plain.twig", {
+        "aria-expanded": String(open),
+        "aria-label": `Below ${topic}`,
+        onclick: toggle,
+      }),
+      "payload" in row
+        ? topicLink(topic, level)
+        : h("span.name.folder", { title: topic, onclick: toggle }, level),
+    );
+    return [tableRow(TOPICS, row, name), open && rowsBelow(topic, depth + 1)];
+  });
+}
+
+function rowsBelow(topic: string, depth: number): Content {
+  const route = withQuery("topics", {
+    ...settingsOf("topics"),
+    below: topic,
+    page: openBranches.get(topic),
+  });
+  const { body, error } = feed<ListPage<TopicRow>>(`below ${topic}`, route);
+  const end = body
+    ? pager(body, (page) => turnBranch(topic, page))
+    : h("p.empty", null, error?.message ?? "Reading…");
+  return [
+    body && branchRows(body.rows, depth),
+    end &&
+    h("tr", { key: `end ${topic}` }, h("td.whole", { colspan: shownColumns(TOPICS).length }, end)),
+  ];
+}
+
+/** Draws a card for each of the topics that had a message last. One click opens a topic's plot. */
+export function recentTopics(): Content {
+  if (!state.me.payloads) return state.me.link && h("p.about", { key: "recent" }, whyNoPayloads());
+  const { body } = feed<ListPage<TopicRow>>("recent", "topics?filter=%23&sort=-at&page_size=4");
+  // The cards are in the order of their names, so that a new message does not move them.
+  const rows = body?.rows.toSorted((a, b) => a.topic < b.topic ? -1 : 1) ?? [];
+  return rows.length > 0 && h(
+    "section",
+    { key: "recent", "aria-label": "Latest messages" },
+    h("div.title", null, h("h2", null, "Latest messages")),
+    h(
+      "div.recent",
+      null,
+      rows.map((row) =>
+        h(
+          "a.panel",
+          { key: row.topic, href: withQuery("#topics", { topic: row.topic }), title: row.topic },
+          h("span.name", null, h("bdi", null, row.topic)),
+          h("code", null, payloadText(row)),
+          h("span.quiet", null, ago(row.at), row.channel && ` · ${row.channel}`),
+        )
+      ),
+    ),
+  );
+}
+
+export function topicsView(): Content {
+  const topic = place().query.get("topic");
+  if (state.me.payloads && topic !== null) return topicView(topic);
+  return state.me.payloads ? [recentTopics(), listSection(TOPICS)] : [
+    h(
+      "section.panel.empty",
+      null,
+      "The tree of topics shows their latest payloads. ",
+      whyNoPayloads(),
+    ),
+  ];
+}

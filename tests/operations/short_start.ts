@@ -1,0 +1,64 @@
+/** A broker process with a short configuration, which prints a link with a token. */
+import assert from "node:assert/strict";
+import { BrokerProcess } from "../support/broker_process.ts";
+import { freePort } from "../support/ports.ts";
+import { until } from "../support/wait.ts";
+
+export class ShortStart implements AsyncDisposable {
+  broker!: BrokerProcess;
+  link = "";
+  readonly url = `http://127.0.0.1:${freePort()}`;
+
+  /**
+   * @param broker one more line below `broker`
+   * @param more further top-level blocks
+   * @param operations further keys of `broker.operations`, each followed by a comma
+   */
+  static async open(broker = "", more = "", operations = ""): Promise<ShortStart> {
+    const start = new ShortStart();
+    start.broker = await BrokerProcess.start(({ port, directory }) =>
+      `broker:
+  mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
+  operations: {${operations} listen: {tcp: {address: "${new URL(start.url).host}"}}}
+  storage: {providers: {disk: {type: sqlite, file_path: ${directory}/saguin.db}}}
+  ${broker}
+${more}\n`
+    );
+    await until("the banner", () => start.broker.stderr.includes("Recovered"));
+    start.link = /Page +(\S+)/.exec(start.broker.stderr)![1];
+    return start;
+  }
+
+  get port(): number {
+    return this.broker.port;
+  }
+
+  get token(): string {
+    return this.link.split("#token=")[1];
+  }
+
+  /** Sends a request with the token. A `body` makes it a POST. */
+  ask(path: string, body?: object, headers = {}): Promise<Response> {
+    return fetch(`${this.url}/v1/${path}`, {
+      headers: { authorization: `Bearer ${this.token}`, "content-type": "application/json", ...headers },
+      ...body && { method: "POST", body: JSON.stringify(body) },
+    });
+  }
+
+  async status(path: string, body?: object, headers = {}): Promise<number> {
+    const response = await this.ask(path, body, headers);
+    await response.body?.cancel();
+    return response.status;
+  }
+
+  async read(route: string) {
+    const response = await this.ask(`operations/${route}`);
+    const text = await response.text();
+    assert.equal(response.status, 200, `${route}: ${text}`);
+    return JSON.parse(text);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.broker[Symbol.asyncDispose]();
+  }
+}
