@@ -11,6 +11,8 @@ export interface Me {
   readonly actions_on: boolean;
   readonly actions: readonly string[];
   readonly payloads: boolean;
+  /** True if the operator may see a topic's whole message and its stored records. */
+  readonly messages: boolean;
   readonly amqp: boolean;
   readonly bridges: boolean;
   readonly tables: boolean;

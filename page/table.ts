@@ -263,7 +263,7 @@ function table<Row>(list: List<Row>, rows: readonly Row[], sort = ""): Content {
   );
 }
 
-export function detailsButton<Row>(list: List<Row>, row: Row): Content {
+export function detailsButton<Row>(list: List<Row>, row: Row, text?: string): Content {
   const [first, ...rest] = list.columns;
   const open = () =>
     showDetails(first.show(row) || list.title, () => ({
@@ -279,7 +279,7 @@ export function detailsButton<Row>(list: List<Row>, row: Row): Content {
   return h(
     "button.plain.name",
     { onclick: open, title: first.show(row) },
-    first.show(row) || "(no name)",
+    text ?? (first.show(row) || "(no name)"),
   );
 }
 

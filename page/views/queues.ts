@@ -114,7 +114,7 @@ function suspendedSection(): Content {
 }
 
 export function whyNoPayloads(): string {
-  if (state.me.link && state.me.name === null) {
+  if (state.me.link && !state.me.actions_on) {
     return "To see payloads, open the link with the token that the broker printed at its start.";
   }
   return state.me.actions_on && state.me.name !== null

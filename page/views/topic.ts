@@ -107,7 +107,7 @@ function lastMessage({ message }: Topic): Content {
 
 function storedPlot({ topic, first_to_plot: first }: Topic): Content {
   const field = place().query.get("field") ?? first ?? undefined;
-  const asked = withQuery("topics/series", { topic, field, ...chosenRange() });
+  const asked = withQuery("messages/series", { topic, field, ...chosenRange() });
   const answer = feed<Series>(`series ${topic}`, asked);
   const { body } = answer;
   const note = body?.complete === false
@@ -212,7 +212,7 @@ function keepHistory({ topic }: Topic): Content {
 
 function showRecord(topic: string, row: TopicRecord): void {
   showDetails(`Record ${exact(row.offset)}`, () => {
-    const asked = withQuery("topics/records", { topic, offset: row.offset });
+    const asked = withQuery("messages/records", { topic, offset: row.offset });
     const { body } = feed<{ rows: TopicRecord[] }>(asked, asked, { everyMs: Infinity });
     return { facts: messageFacts(row), more: h("pre", null, wholePayload(body?.rows[0] ?? row)) };
   });
@@ -222,7 +222,7 @@ function storedRecords({ topic }: Topic): Content {
   const before = place().query.get("before") ?? undefined;
   const answer = feed<{ rows: TopicRecord[]; next: number | null }>(
     `records ${topic}`,
-    withQuery("topics/records", { topic, ...chosenRange(), before, limit: 10 }),
+    withQuery("messages/records", { topic, ...chosenRange(), before, limit: 10 }),
   );
   const { body } = answer;
   const wide = !phone.matches;
@@ -234,7 +234,7 @@ function storedRecords({ topic }: Topic): Content {
       null,
       h("h2", null, "Stored records"),
       !!body?.rows.length &&
-        exportButton(withQuery("topics/csv", { topic, ...chosenRange() }), topic),
+        exportButton(withQuery("messages/csv", { topic, ...chosenRange() }), topic),
     ),
     h(
       "div.panel",
@@ -258,7 +258,7 @@ function storedRecords({ topic }: Topic): Content {
 
 function showSuggestion(topic: string): void {
   showDetails("Copy this topic into a table", () => {
-    const asked = withQuery("topics/suggestion", { topic });
+    const asked = withQuery("messages/suggestion", { topic });
     const answer = feed<{ yaml: string; left_out: string[] }>(asked, asked, { everyMs: Infinity });
     const { body } = answer;
     return {
@@ -300,7 +300,7 @@ function buttons({ topic, message, publishable, has_retained: hasRetained, chann
 }
 
 export function topicView(topic: string): Content {
-  const answer = feed<Topic>(`topic ${topic}`, withQuery("topics/message", { topic }), {
+  const answer = feed<Topic>(`topic ${topic}`, withQuery("messages/last", { topic }), {
     everyMs: 1_000,
   });
   const { body } = answer;

@@ -3,6 +3,7 @@ import { count, type Payload, payloadText, rate, some } from "../figures.ts";
 import { feed, place, state, withQuery } from "../state.ts";
 import {
   ago,
+  detailsButton,
   figure,
   type List,
   type ListPage,
@@ -31,8 +32,18 @@ interface TopicRow extends Payload {
   readonly messages: number;
 }
 
-function topicLink(topic: string, text = topic): Content {
-  return h("a.name", { href: withQuery("#topics", { topic }), title: topic }, text);
+function whyNoMessages(): string {
+  return state.me.payloads
+    ? "A topic's whole payload, records and plot need the scope /v1/operations/messages."
+    : whyNoPayloads();
+}
+
+/** Links to the view of a topic. An operator who may not open that view gets the row's dialog. */
+function topicLink(row: TopicRow, text = row.topic): Content {
+  const { topic } = row;
+  return state.me.messages
+    ? h("a.name", { href: withQuery("#topics", { topic }), title: topic }, text)
+    : detailsButton(TOPICS, row, text);
 }
 
 const TOPICS: List<TopicRow> = {
@@ -43,7 +54,8 @@ const TOPICS: List<TopicRow> = {
   empty: "Nothing has been published yet. Point a device at the broker, or publish a test message.",
   hint: "Words, or a filter: plant/+/state",
   rows: (rows) => settingsOf("topics").filter?.trim() ? undefined : branchRows(rows, 0),
-  link: (row) => topicLink(row.topic),
+  link: (row) => topicLink(row),
+  more: (row) => [h("pre", null, payloadText(row)), h("p.about", null, whyNoMessages())],
   buttons: () => publishButton("test/hello", '{"celsius": 21.5}'),
   columns: [
     words("topic", "Topic"),
@@ -81,7 +93,7 @@ function branchRows(rows: readonly TopicRow[], depth: number): Content {
         onclick: toggle,
       }),
       "payload" in row
-        ? topicLink(topic, level)
+        ? topicLink(row, level)
         : h("span.name.folder", { title: topic, onclick: toggle }, level),
     );
     return [tableRow(TOPICS, row, name), open && rowsBelow(topic, depth + 1)];
@@ -108,6 +120,7 @@ function rowsBelow(topic: string, depth: number): Content {
 /** Draws a card for each of the topics that had a message last. One click opens a topic's plot. */
 export function recentTopics(): Content {
   if (!state.me.payloads) return state.me.link && h("p.about", { key: "recent" }, whyNoPayloads());
+  if (!state.me.messages) return undefined;
   const { body } = feed<ListPage<TopicRow>>("recent", "topics?filter=%23&sort=-at&page_size=4");
   // The cards are in the order of their names, so that a new message does not move them.
   const rows = body?.rows.toSorted((a, b) => a.topic < b.topic ? -1 : 1) ?? [];
@@ -133,7 +146,9 @@ export function recentTopics(): Content {
 
 export function topicsView(): Content {
   const topic = place().query.get("topic");
-  if (state.me.payloads && topic !== null) return topicView(topic);
+  if (topic !== null) {
+    return state.me.messages ? topicView(topic) : h("section.panel.empty", null, whyNoMessages());
+  }
   return state.me.payloads ? [recentTopics(), listSection(TOPICS)] : [
     h(
       "section.panel.empty",

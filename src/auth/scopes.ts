@@ -25,6 +25,19 @@ export const ACTION_NAMES = [
   "delete-retained",
 ] as const;
 
+/** The routes that show the whole last message and the stored records of a topic. */
+export const MESSAGES = "/v1/operations/messages";
+
+/**
+ * The paths that an operator may use only if the password file names exactly that path. A password
+ * file that is older than these routes therefore does not grant them.
+ */
+export const EXPLICIT_SCOPES: readonly string[] = [
+  MESSAGES,
+  `${ACTIONS}/publish`,
+  `${ACTIONS}/delete-retained`,
+];
+
 export type ActionName = typeof ACTION_NAMES[number];
 
 /**
@@ -41,6 +54,7 @@ export const SCOPED_ROUTES: readonly string[] = [
   "/v1/operations/groups",
   "/v1/operations/ingest",
   "/v1/operations/memory",
+  MESSAGES,
   "/v1/operations/overview",
   "/v1/operations/position-lost",
   "/v1/operations/queues",
@@ -99,11 +113,14 @@ export function scopeCovers(scope: string, path: string): boolean {
 }
 
 /**
- * Whether an operator with these scopes (allowed URL path prefixes) may request `path`. An operator
- * without scopes may use every route. Routes under `/v1/actions` change the broker and need a scope
- * that begins with `/v1/actions`, so `/v1` alone allows only reading.
+ * Returns true if an operator with these scopes (allowed URL path prefixes) may request `path`. An
+ * operator without scopes may use every route except those of `EXPLICIT_SCOPES`. Routes under
+ * `/v1/actions` change the broker and need a scope that begins with `/v1/actions`, so `/v1` alone
+ * allows only reading.
  */
 export function scopesReach(scopes: readonly string[] | undefined, path: string): boolean {
+  const explicit = EXPLICIT_SCOPES.find((scope) => scopeCovers(scope, path));
+  if (explicit !== undefined) return scopes?.includes(explicit) ?? false;
   const acts = scopeCovers(ACTIONS, path);
   return scopes?.some((scope) =>
     scopeCovers(scope, path) && (!acts || scopeCovers(ACTIONS, scope))

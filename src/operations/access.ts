@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer";
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
-import { ACTIONS, scopeCovers, scopesReach } from "../auth/scopes.ts";
+import { ACTIONS, EXPLICIT_SCOPES, scopeCovers, scopesReach } from "../auth/scopes.ts";
 import { type RequestHead, single } from "../listeners/request_head.ts";
 import { carriesToken, LINK_USER } from "./start_link.ts";
 
@@ -51,6 +51,12 @@ export type AccessDecision =
 
 const SERVED: AccessDecision = { served: true };
 
+/** The holder of the link that the broker printed at its start has every scope. */
+const LINK_CALLER: Caller = {
+  name: LINK_USER,
+  scopes: ["/metrics", "/v1", "/api", ACTIONS, ...EXPLICIT_SCOPES],
+};
+
 /**
  * The only HTTP path that a client may read if it has a verified identity but no entry in the
  * password file. The identity comes from a TLS client certificate or from a proxy.
@@ -80,7 +86,7 @@ export async function decide(
   token?: string,
 ): Promise<AccessDecision> {
   if (token !== undefined && carriesToken(single(head, "authorization"), token)) {
-    return { served: true, operator: LINK_USER, caller: { name: LINK_USER, scopes: undefined } };
+    return { served: true, operator: LINK_USER, caller: LINK_CALLER };
   }
   // A browser does not send the link's token with its request for the page, which has no data.
   if (token !== undefined && operators !== undefined && path === "/") return SERVED;
@@ -141,7 +147,10 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
     const acts = scopes === undefined || scopeCovers(ACTIONS, path);
     return { served: true, operator: acts ? name : undefined, caller: { name, scopes } };
   }
-  return refused(403, "the scopes of this name do not reach this route", name);
+  const needed = EXPLICIT_SCOPES.find((scope) => scopeCovers(scope, path));
+  return needed === undefined
+    ? refused(403, "the scopes of this name do not reach this route", name)
+    : refused(403, `this route needs the scope ${needed}, written in the password file`, name);
 }
 
 /**

@@ -40,18 +40,18 @@ export class Actions {
    * Returns true if the user may see message payloads. The configuration must enable this, and the
    * user must have permission for `/v1/operations/topics`. Permission for queue statistics alone
    * does not reveal payloads.
+   * @param scope the permission to check in place of `/v1/operations/topics`
    */
-  showsPayloads(caller: Caller | undefined): boolean {
-    return caller !== undefined && this.isOnFor(caller.name) &&
-      scopesReach(caller.scopes, PAYLOAD_SCOPE);
+  showsPayloads(caller: Caller | undefined, scope = PAYLOAD_SCOPE): boolean {
+    return caller !== undefined && this.isOnFor(caller.name) && scopesReach(caller.scopes, scope);
   }
 
   /**
    * Returns true if the user may see message payloads, and logs that the user has viewed them. Call
    * this only when the response will contain payloads.
    */
-  look(request: HttpRequest, caller: Caller | undefined): boolean {
-    return caller !== undefined && this.isOnFor(caller.name) && this.lookAs(request, caller);
+  look(request: HttpRequest, caller: Caller | undefined, scope = PAYLOAD_SCOPE): boolean {
+    return caller !== undefined && this.isOnFor(caller.name) && this.lookAs(request, caller, scope);
   }
 
   /**
@@ -59,8 +59,8 @@ export class Actions {
    * case. Unlike `look`, this method ignores the setting `broker.operations.actions`. The routes
    * below `/api` use it.
    */
-  lookAs({ path, query }: HttpRequest, caller: Caller): boolean {
-    if (!scopesReach(caller.scopes, PAYLOAD_SCOPE)) return false;
+  lookAs({ path, query }: HttpRequest, caller: Caller, scope = PAYLOAD_SCOPE): boolean {
+    if (!scopesReach(caller.scopes, scope)) return false;
     if (this.clock.monotonic() - this.#looksFrom > LOOK_LOGGED_MS) {
       this.#looksFrom = this.clock.monotonic();
       this.#looks.clear();

@@ -67,7 +67,7 @@ ingest: {routes: [{filter: iot/#, table: readings, columns: {celsius: REAL, note
     await act("Publish", "was published", { payload: "23" });
     await browser.until("#plot .reading", "^23");
     await act("Delete retained", "was deleted");
-    assert.equal((await start.read("topics/message?topic=home/lamp")).has_retained, false);
+    assert.equal((await start.read("messages/last?topic=home/lamp")).has_retained, false);
     await published(device, "home/lamp", "22", { retain: true });
   });
 

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { BrokerProcess } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
-import { until } from "../support/wait.ts";
 
 export class ShortStart implements AsyncDisposable {
   broker!: BrokerProcess;
@@ -24,8 +23,7 @@ export class ShortStart implements AsyncDisposable {
   ${broker}
 ${more}\n`
     );
-    await until("the banner", () => start.broker.stderr.includes("Recovered"));
-    start.link = /Page +(\S+)/.exec(start.broker.stderr)![1];
+    start.link = /http\S+/.exec(await start.broker.line(/^ +Page /))![0];
     return start;
   }
 

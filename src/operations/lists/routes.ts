@@ -4,7 +4,7 @@
  * Each path extends the path of the public API for the same data, as `sessions/list` extends
  * `sessions`. Permissions apply to path prefixes, so the web page needs no separate permissions.
  */
-import { ACTION_NAMES, ACTIONS, scopesReach } from "../../auth/scopes.ts";
+import { ACTION_NAMES, ACTIONS, MESSAGES, scopesReach } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Caller } from "../access.ts";
 import type { Actions } from "../actions.ts";
@@ -42,8 +42,8 @@ export function pageAnswers(
 ): PageHandlers {
   const { broker, configuration, amqp, bridges } = dashboard.deps;
   const { clock } = broker.context;
-  const topicsFor = (request: HttpRequest, caller: Caller | undefined) => {
-    if (gate.look(request, caller)) return dashboard.topics!;
+  const topicsFor = (request: HttpRequest, caller: Caller | undefined, scope?: string) => {
+    if (gate.look(request, caller, scope)) return dashboard.topics!;
     throw new HttpError(
       403,
       "topics and their values need broker.operations.actions: true and a password",
@@ -53,9 +53,9 @@ export function pageAnswers(
   return {
     ...lists(dashboard),
     ...Object.fromEntries(TOPIC_ROUTES.map((name): [string, HttpRoute["answer"]] => [
-      `topics/${name}`,
+      `messages/${name}`,
       (request, _rest, _operator, caller) =>
-        topicsFor(request, caller).about(request, tableNames()).answer(name),
+        topicsFor(request, caller, MESSAGES).about(request, tableNames()).answer(name),
     ])),
     "ingest": ({ query }) =>
       list(
@@ -77,6 +77,7 @@ export function pageAnswers(
           caller && gate.isOnFor(caller.name) && scopesReach(caller.scopes, `${ACTIONS}/${name}`)
         ),
         payloads: gate.showsPayloads(caller),
+        messages: gate.showsPayloads(caller, MESSAGES),
         amqp: amqp !== undefined,
         bridges: bridges?.() !== undefined,
         tables: ingest() !== undefined,

@@ -1,4 +1,4 @@
-/** The routes below `topics/`, which show the last message and the stored records of one topic. */
+/** The routes below `messages/`, which show the last message and the stored records of one topic. */
 import { Buffer } from "node:buffer";
 import type { Broker } from "../../broker/broker.ts";
 import { Zone } from "../../platform/buckets.ts";
@@ -17,7 +17,7 @@ import type { SeenTopics } from "./seen.ts";
 import { suggestRoute } from "./suggestion.ts";
 import { Thinning } from "./thinning.ts";
 
-export const TOPIC_ROUTES = ["message", "records", "series", "csv", "suggestion"] as const;
+export const TOPIC_ROUTES = ["last", "records", "series", "csv", "suggestion"] as const;
 
 const UTC = new Zone("UTC");
 
@@ -99,7 +99,7 @@ export class TopicRequest {
     if (route === "csv") return await this.#csv();
     const reservation = reserve(WORK_BYTES);
     try {
-      if (route === "message") return await this.#message();
+      if (route === "last") return await this.#message();
       if (route === "records") return await this.#records();
       if (route === "series") return jsonResponse(200, await this.#series());
       return jsonResponse(200, suggestRoute(this.#topic, await this.#sample(), this.tables));
