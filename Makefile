@@ -52,6 +52,8 @@ BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 	ci built-and-benches clean dependencies
 
 run: bin/saguin run/saguin.yaml
+	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
+	@echo 'To see messages there, open the link with the token that the broker prints next.'
 	exec bin/saguin --config run/saguin.yaml
 
 # Some files alone: make test TESTS='tests/topics/tree_test.ts'

@@ -28,6 +28,11 @@ interface Chart {
   readonly live: { curve: Curve; events: ChartEvents };
 }
 
+const NO_SELECTION = { left: 0, top: 0, width: 0, height: 0 };
+
+/** A finger that moves less than this points at a value and does not zoom. */
+const LEAST_TOUCH_PIXELS = 20;
+
 const charts = new Map<HTMLElement, Chart>();
 
 function colour(name: string, opacity = ""): () => string {
@@ -74,7 +79,7 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
     const { left, width } = plot.select;
     if (width < 4) return;
     const [from, to] = [left, left + width].map((x) => plot.posToVal(x, "x"));
-    plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+    plot.setSelect(NO_SELECTION, false);
     live.events.zoom?.(Math.floor(from), Math.ceil(to));
   };
   const plot = new uPlot(
@@ -110,8 +115,28 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
     dataOf(live.curve),
     element,
   );
-  plot.over.onpointermove = plot.over.onpointerdown = ({ clientX }) =>
-    live.events.point(plot.posToVal(clientX - plot.over.getBoundingClientRect().left, "x"));
+  const leftOf = ({ clientX }: PointerEvent) =>
+    Math.max(0, Math.min(plot.over.clientWidth, clientX - plot.over.getBoundingClientRect().left));
+  // uPlot lets only a mouse select a range, so these handlers select for a finger.
+  let touchedAt: number | undefined;
+  plot.over.onpointerdown = (event) => {
+    touchedAt = event.pointerType !== "mouse" && live.events.zoom ? leftOf(event) : undefined;
+    live.events.point(plot.posToVal(leftOf(event), "x"));
+  };
+  plot.over.onpointermove = (event) => {
+    const x = leftOf(event);
+    if (touchedAt !== undefined) {
+      const [left, width] = [Math.min(x, touchedAt), Math.abs(x - touchedAt)];
+      plot.setSelect({ left, width, top: 0, height: plot.over.clientHeight }, false);
+    }
+    live.events.point(plot.posToVal(x, "x"));
+  };
+  plot.over.onpointerup = plot.over.onpointercancel = ({ type }) => {
+    if (touchedAt === undefined) return;
+    touchedAt = undefined;
+    if (type === "pointerup" && plot.select.width >= LEAST_TOUCH_PIXELS) zoom(plot);
+    else plot.setSelect(NO_SELECTION, false);
+  };
   plot.over.onpointerleave = ({ pointerType }) => {
     if (pointerType !== "touch") live.events.point(undefined);
   };

@@ -2,11 +2,18 @@ import { type Action, actionButton } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import { bytes, exact, type Payload, payloadText, rate, some } from "../figures.ts";
 import { plotSection } from "../plots.ts";
-import { feed, place, type Query, state, withQuery } from "../state.ts";
+import { feed, phone, place, type Query, state, withQuery } from "../state.ts";
 import { ago, figure, type List, type ListPage, listSection, trail, words } from "../table.ts";
 
-function queueLink(kind: string, name: string): Content {
-  return h("a.name", { href: withQuery("#queues", { [kind]: name }), title: name }, name);
+function queueLink(kind: string, name: string, text = name): Content {
+  return h("a.name", { href: withQuery("#queues", { [kind]: name }), title: text }, text);
+}
+
+/** Formats the name by which the routes know an AMQP queue or exchange of any virtual host. */
+function amqpName(unique: string): string {
+  const [, vhost, name] = /^amq\.vhost\/([^/]+)\/(.*)$/s.exec(unique) ?? [];
+  if (vhost === undefined) return unique;
+  return `${name} (virtual host ${vhost.replaceAll("%2F", "/").replaceAll("%25", "%")})`;
 }
 
 interface QueueRow {
@@ -51,6 +58,8 @@ const QUEUES: List<QueueRow> = {
 
 interface AmqpQueueRow {
   readonly queue: string;
+  readonly vhost: string;
+  readonly name: string;
   readonly ready: number;
   readonly unacked: number;
   readonly consumers: number;
@@ -64,10 +73,13 @@ const AMQP_QUEUES: List<AmqpQueueRow> = {
   title: "AMQP queues",
   route: "overview/amqp-queues",
   key: (row) => row.queue,
-  link: (row) => queueLink("amqp", row.queue),
+  link: (row) => queueLink("amqp", row.queue, phone.matches ? amqpName(row.queue) : row.name),
   empty: "No client has declared a queue.",
   columns: [
-    words("queue", "Queue"),
+    words("name", "Queue"),
+    words("vhost", "Virtual host", {
+      show: (row) => row.vhost || h("span.quiet", null, "default"),
+    }),
     words(undefined, "Kept", {
       width: "narrow",
       show: (row) => row.stored ? "stored" : "not stored",
@@ -100,9 +112,9 @@ const SUSPENDED_BINDINGS: List<SuspendedRow> = {
     "To restore one, bind it again as a user who has the permission.",
   empty: "No binding is suspended.",
   columns: [
-    words("destination", "Destination"),
+    words("destination", "Destination", { show: (row) => amqpName(row.destination) }),
     words("destination_type", "Kind", { width: "narrow" }),
-    words("exchange", "From exchange", { on: "phone" }),
+    words("exchange", "From exchange", { on: "phone", show: (row) => amqpName(row.exchange) }),
     words("routing_key", "Routing key"),
   ],
 };
@@ -168,13 +180,13 @@ function messageButtons(
   total?: number,
 ): Content {
   const body = row ? { queue, id: row.id } : { queue, all: true };
-  const one = row && `${noun} ${row.id} (${row.topic}) of ${queue}`;
+  const one = row && `${noun} ${row.id} (${row.topic}) of ${amqpName(queue)}`;
   return [
     retry && row?.state !== "waiting" && actionButton({
       ...retry,
       body,
       label: row ? "Offer again" : "Offer all again",
-      question: `Offer ${one ?? `all dead letters of ${queue}`} again?`,
+      question: `Offer ${one ?? `all dead letters of ${amqpName(queue)}`} again?`,
       done: (count) => `Offered ${some(count, "dead letter")} again.`,
     }),
     row?.state !== "leased" && actionButton({
@@ -182,7 +194,9 @@ function messageButtons(
       body,
       danger: true,
       label: row ? "Delete" : "Purge",
-      question: row ? `Delete ${one}?` : `Purge all ${noun}s of ${queue} (${exact(total)} now)?`,
+      question: row
+        ? `Delete ${one}?`
+        : `Purge all ${noun}s of ${amqpName(queue)} (${exact(total)} now)?`,
       done: (count) => `Deleted ${some(count, noun)}.`,
     }),
   ];
@@ -203,7 +217,8 @@ function messageSection(kind: MessageKind, queue: string, route: string, query: 
       figure("id", "Number", { as: exact, on: "details" }),
       words("state", labels.state, {
         on: "phone",
-        show: (row) => row.state.replaceAll("_", " ") + (row.by && ` ${labels.by} ${row.by}`),
+        show: (row) =>
+          row.state.replaceAll("_", " ") + (row.by && ` ${labels.by} ${amqpName(row.by)}`),
       }),
       ...state.me.payloads
         ? [
@@ -270,7 +285,7 @@ const AMQP_MESSAGES: MessageKind = {
 
 export function queuesView(): Content {
   const { queue, amqp } = Object.fromEntries(place().query);
-  const heading = trail("Queues", amqp ?? queue);
+  const heading = trail("Queues", amqp ? amqpName(amqp) : queue);
   if (amqp) return [heading, messageSection(AMQP_MESSAGES, amqp, "amqp-messages", { queue: amqp })];
   if (queue) {
     const route = `queues/${encodeURIComponent(queue)}`;

@@ -144,12 +144,24 @@ export function recentTopics(): Content {
   );
 }
 
+/** Offers to open the topic in the filter field, because the tree can lack a stored topic. */
+function typedTopic(): Content {
+  const topic = settingsOf("topics").filter?.trim();
+  return state.me.messages && !!topic && !/[+#]/.test(topic) &&
+    h(
+      "p.about",
+      { key: "typed" },
+      "A topic that has been silent since the start may be missing here. ",
+      h("a", { href: withQuery("#topics", { topic }) }, `Open the topic ${topic}`),
+    );
+}
+
 export function topicsView(): Content {
   const topic = place().query.get("topic");
   if (topic !== null) {
     return state.me.messages ? topicView(topic) : h("section.panel.empty", null, whyNoMessages());
   }
-  return state.me.payloads ? [recentTopics(), listSection(TOPICS)] : [
+  return state.me.payloads ? [recentTopics(), listSection(TOPICS), typedTopic()] : [
     h(
       "section.panel.empty",
       null,

@@ -192,13 +192,18 @@ function* ofStats({ channels, groups, counters }: BrokerStats): Iterable<Problem
 }
 
 function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
+  const named = (unique: string) => {
+    const [vhost, name] = amqp.splitName(unique);
+    return vhost === "" ? `“${name}”` : `“${name}” of virtual host “${vhost}”`;
+  };
   const alarm = amqp.alarm();
   if (alarm !== undefined) yield critical("storage", "", `AMQP publishers are blocked: ${alarm}`);
   for (const { exchange, destination, destination_type: type } of amqp.suspendedBindings()) {
     yield warning(
       "suspended_binding",
       destination,
-      `The binding of AMQP ${type} “${destination}” to “${exchange}” is suspended: its user lacks the permission`,
+      `The binding of AMQP ${type} ${named(destination)} to “${amqp.splitName(exchange)[1]}” ` +
+        "is suspended: its user lacks the permission",
     );
   }
   for (const { queue, ready, consumers, missed } of amqp.queues()) {
@@ -206,14 +211,14 @@ function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
       yield warning(
         "missed",
         queue,
-        `AMQP queue “${queue}” has missed ${some(missed, "message")} since the start`,
+        `AMQP queue ${named(queue)} has missed ${some(missed, "message")} since the start`,
       );
     }
     if (ready === 0 || consumers > 0 || amqp.delays(queue)) continue;
     yield warning(
       "no_consumer",
       queue,
-      `AMQP queue “${queue}” has ${some(ready, "message")} and no consumer`,
+      `AMQP queue ${named(queue)} has ${some(ready, "message")} and no consumer`,
     );
   }
 }

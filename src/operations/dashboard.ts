@@ -14,6 +14,7 @@ import { type BrokerStats, StatsCollector } from "./stats.ts";
 import { channelRow, owed, providerRow } from "./v1/overview.ts";
 import type { Problem } from "./attention.ts";
 import type { AmqpView, BridgeRow, ParkedView, SeekableBridge } from "./views.ts";
+import { MOST_BYTES_WITHOUT_ACTIONS } from "./topics/seen.ts";
 import { TopicsRoute } from "./topics/route.ts";
 
 const FRESH_MS = 1_000;
@@ -62,9 +63,8 @@ export class Dashboard {
   constructor(readonly deps: DashboardDependencies) {
     const { broker, configuration } = deps;
     this.collector = new StatsCollector(broker, configuration, deps.amqp);
-    this.topics = configuration.operations?.actions || deps.token
-      ? new TopicsRoute(broker)
-      : undefined;
+    if (configuration.operations?.actions) this.topics = new TopicsRoute(broker);
+    else if (deps.token) this.topics = new TopicsRoute(broker, MOST_BYTES_WITHOUT_ACTIONS);
     this.#disks = new Disks(configuration);
     this.history = new History(broker.context, this.#mostLasting(), () => {
       this.changed();

@@ -104,6 +104,11 @@ export interface AmqpView {
    * expected to have no consumer.
    */
   delays(queue: string): boolean;
+  /**
+   * Splits the name of a queue or an exchange, as the rows of this view spell it. The virtual host
+   * is empty for the default host.
+   */
+  splitName(unique: string): [vhost: string, name: string];
   connections(): Iterable<object>;
   disconnect(connection: string): boolean;
   messages(queue: string): Retriable | undefined;

@@ -5,6 +5,7 @@
 import type { Amqp } from "../amqp/amqp.ts";
 import { AMQP_COUNTERS } from "../amqp/counters.ts";
 import { type Binding, Exchange } from "../amqp/exchanges/exchange.ts";
+import { splitName } from "../amqp/hosts/names.ts";
 import { propertiesJson } from "../amqp/management/json.ts";
 import {
   batchesOf,
@@ -39,6 +40,7 @@ export function amqpView({ hosts }: Amqp): AmqpView {
       [...hosts.all()].flatMap(({ prefix, suspendedBindings }) =>
         [...suspendedBindings.keys()].map((binding) => suspendedRow(prefix, binding))
       ),
+    splitName,
     delays(name) {
       const { deadLetterExchange, messageTtlMs } = hosts.findQueue(name)!.queue.policy;
       return deadLetterExchange !== undefined && messageTtlMs !== Infinity;

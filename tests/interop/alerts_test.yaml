@@ -169,3 +169,28 @@ tests:
               description: "They count until they are offered again or purged under Queues on the page, or retention removes them."
       - eval_time: 65m
         alertname: SaguinDeadLetters
+
+  # Prometheus is new. Only the events that happened in the last quarter of an hour count.
+  - interval: 1m
+    input_series:
+      - series: 'saguin_uptime_seconds{instance="old"}'
+        values: "90000+60x40"
+      - series: 'saguin_publish_refused_total{instance="old", reason="long ago"}'
+        values: "5000x40"
+      - series: 'saguin_storage_errors_total{instance="old", provider="disk"}'
+        values: "3x40"
+      - series: 'saguin_publish_refused_total{instance="old", reason="first burst"}'
+        values: "_x3 300x37"
+      - series: 'saguin_uptime_seconds{instance="young"}'
+        values: "30+60x40"
+      - series: 'saguin_publish_refused_total{instance="young", reason="before the first scrape"}'
+        values: "300x40"
+    promql_expr_test:
+      - expr: sum by (alertname, reason) (ALERTS)
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="SaguinRefusesPublishes", reason="first burst"}', value: 1 }
+          - labels: '{alertname="SaguinRefusesPublishes", reason="before the first scrape"}'
+            value: 1
+      - expr: ALERTS
+        eval_time: 25m

@@ -79,7 +79,8 @@ async function makeRun(
     const elapsed = performance.now() - start;
     assert.match(await (await fetch(`http://${PAGE}/`)).text(), /<title>/);
     child.kill("SIGTERM");
-    const { stderr } = await within("make to end after SIGTERM", output, STOP_MS);
+    const { stdout, stderr } = await within("make to end after SIGTERM", output, STOP_MS);
+    assert.ok(new TextDecoder().decode(stdout).includes(`The page is at http://${PAGE}/\n`));
     assert.ok(new TextDecoder().decode(stderr).includes(`http://${PAGE}/#token=`));
     await until("the port to be closed", () => closed(port), STOP_MS);
     return elapsed;

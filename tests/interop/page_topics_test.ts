@@ -36,7 +36,9 @@ ingest: {routes: [{filter: iot/#, table: readings, columns: {celsius: REAL, note
     browser.evaluate(`location.hash = "${place}?${new URLSearchParams(query)}"`);
   const act = async (label: string, outcome: string, fields = {}) => {
     await browser.click(`button:text-is('${label}')`);
-    for (const [name, text] of Object.entries<string>(fields)) await browser.fill(`[name=${name}]`, text);
+    for (const [name, text] of Object.entries<string>(fields)) {
+      await browser.fill(`[name=${name}]`, text);
+    }
     await browser.click("#confirm");
     await browser.until("#notice", outcome);
   };

@@ -23,6 +23,9 @@ const SCOPES = {
   ada: "",
   reader: ":/v1",
   viewer: ":/v1/operations/overview,/v1/operations/queues/welds",
+  historian: ":/v1/operations/messages",
+  tester: ":/v1/actions/publish",
+  runner: ":/v1,/v1/actions",
   porter: ":/v1/operations/sessions,/v1/actions/disconnect",
 };
 

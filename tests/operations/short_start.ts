@@ -38,7 +38,11 @@ ${more}\n`
   /** Sends a request with the token. A `body` makes it a POST. */
   ask(path: string, body?: object, headers = {}): Promise<Response> {
     return fetch(`${this.url}/v1/${path}`, {
-      headers: { authorization: `Bearer ${this.token}`, "content-type": "application/json", ...headers },
+      headers: {
+        authorization: `Bearer ${this.token}`,
+        "content-type": "application/json",
+        ...headers,
+      },
       ...body && { method: "POST", body: JSON.stringify(body) },
     });
   }

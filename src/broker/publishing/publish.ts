@@ -274,7 +274,11 @@ export class Publisher implements Pipeline {
         this.#publish(
           relayed,
           clientId,
-          { user: callback.user, answered: (_, refusal) => answer(refusal) },
+          {
+            user: callback.user,
+            address: callback.address,
+            answered: (_, refusal) => answer(refusal),
+          },
           0,
           rules,
         ),

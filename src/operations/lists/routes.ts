@@ -16,6 +16,7 @@ import { amqpQueueNamed, queueNamed } from "../v1/actions.ts";
 import { groupRows } from "../v1/groups.ts";
 import { lossRow } from "../v1/position_lost.ts";
 import { refusalRows } from "../v1/refused.ts";
+import type { AmqpView } from "../views.ts";
 import { readerRows, sessionDetails, sessionRows } from "./clients.ts";
 import { list, type Shape, wholeNumber } from "./listing.ts";
 import { deadLettersOf, jobsOf, listMessages } from "./messages.ts";
@@ -137,6 +138,14 @@ export function queueList(
   return listMessages(messages, request.query, gate.look(request, caller), clock);
 }
 
+/** Lists the AMQP queues with their virtual hosts. The default host is the empty text. */
+function amqpQueueRows(amqp: AmqpView): Iterable<object> {
+  return Iterator.from(amqp.queues()).map((row) => {
+    const [vhost, name] = amqp.splitName(row.queue);
+    return { ...row, vhost, name };
+  });
+}
+
 function memoryUse() {
   const status = memory.status();
   return status && { state: status.state, resident: status.resident, limit: status.limit };
@@ -167,8 +176,8 @@ function lists(dashboard: Dashboard): PageHandlers {
       ],
       order: ["channel"],
     }),
-    "overview/amqp-queues": of(() => amqp?.queues() ?? [], {
-      texts: ["queue"],
+    "overview/amqp-queues": of(() => amqp ? amqpQueueRows(amqp) : [], {
+      texts: ["queue", "vhost", "name"],
       figures: ["ready", "unacked", "consumers", "dropped", "missed"],
       order: ["queue"],
     }),

@@ -1,4 +1,5 @@
 /** Reads the records of one topic from an `append` channel, by time range. */
+import { firstReceivedMs } from "../../broker/publishing/origin_times.ts";
 import {
   adjustForClockStep,
   type Clock,
@@ -25,9 +26,12 @@ export interface TimeRange {
   readonly to: number | undefined;
 }
 
-/** Returns the time at which the broker received a message, in Unix milliseconds. */
-export function receivedMs({ timestamp }: Message): number {
-  return toMilliseconds(adjustForClockStep(timestamp));
+/**
+ * Returns the time at which a message was received, in Unix milliseconds. For a message that came
+ * over a bridge, this is the time at the first broker, so that a backlog keeps its times.
+ */
+export function receivedMs(message: Message): number {
+  return Math.min(toMilliseconds(adjustForClockStep(message.timestamp)), firstReceivedMs(message));
 }
 
 export class TopicRecords {
@@ -51,8 +55,15 @@ export class TopicRecords {
       return found ? offset : next;
     };
     const start = range.from === undefined ? store.floor() : await offsetAt(range.from);
-    const end = range.to === undefined ? next : await offsetAt(range.to);
-    return new TopicRecords(store, topic, range, clock, start, end);
+    if (range.to === undefined) return new TopicRecords(store, topic, range, clock, start, next);
+    // A bridge can deliver records of the range after the range has ended. The range therefore ends
+    // at the topic's first record that has a later time.
+    const after = { from: range.to, to: undefined };
+    const later = new TopicRecords(store, topic, after, clock, await offsetAt(range.to), next);
+    for await (const [first] of later.pages()) {
+      if (first) return new TopicRecords(store, topic, range, clock, start, first.offset);
+    }
+    return new TopicRecords(store, topic, range, clock, start, next);
   }
 
   /**

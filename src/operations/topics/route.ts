@@ -61,9 +61,10 @@ export class TopicsRoute {
   /**
    * Creates the route and starts recording the topic and payload of every accepted publish, for the
    * topic tree.
+   * @param mostBytes the memory limit of the topic tree
    */
-  constructor(private readonly broker: Broker) {
-    broker.publisher.onPublish = this.#seen = new SeenTopics(broker.context);
+  constructor(private readonly broker: Broker, mostBytes?: number) {
+    broker.publisher.onPublish = this.#seen = new SeenTopics(broker.context, mostBytes);
     memory.add({
       name: "topic_tree",
       measure: (report) => report(this.#seen.bytes, "broker", "page"),

@@ -10,6 +10,8 @@ import { PREVIEW_BYTES } from "../lists/payload.ts";
  * clients can create any number of topics. About 150,000 topics with short payloads fit.
  */
 const MOST_BYTES = 64 * 1024 * 1024;
+/** The lower limit that applies while `broker.operations.actions` is off. */
+export const MOST_BYTES_WITHOUT_ACTIONS = 16 * 1024 * 1024;
 /** The estimated memory overhead of one topic, in bytes. */
 const TOPIC_BYTES = 344;
 

@@ -1,7 +1,7 @@
 /** The actions that publish a message and delete a retained value. */
 import type { Broker } from "../../broker/broker.ts";
-import { NO_PROPERTIES, type QoS } from "../../storage/record.ts";
-import { topicFault } from "../../topics/filter.ts";
+import { NO_PROPERTIES, type QoS, utf8Length } from "../../storage/record.ts";
+import { levels, topicFault } from "../../topics/filter.ts";
 import { HttpError } from "../http/message.ts";
 import { currentValue } from "../topics/one_topic.ts";
 
@@ -24,6 +24,9 @@ export async function publishMessage(
     ? topicFault(topic)
     : "it has a character that MQTT forbids";
   if (fault !== undefined) throw new HttpError(400, `topic is no topic name: ${fault}`);
+  if (utf8Length(topic) > limits.maxTopicLength || levels(topic) > limits.maxTopicLevels) {
+    throw new HttpError(400, "topic exceeds limits.max_topic_length or limits.max_topic_levels");
+  }
   const bytes = new TextEncoder().encode(payload);
   if (bytes.length > limits.maxMessageSize) {
     throw new HttpError(400, "the payload is larger than limits.max_message_size");

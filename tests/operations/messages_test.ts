@@ -1,0 +1,150 @@
+/** The routes that show one topic, the link with the token, and the scopes that both need. */
+import assert from "node:assert/strict";
+import * as fc from "fast-check";
+import { digest } from "../../src/broker/publishing/relays.ts";
+import { type PlotPoint, Thinning } from "../../src/operations/topics/thinning.ts";
+import { published, subscribed } from "../support/clients.ts";
+import { ask } from "../support/http.ts";
+import { WireClient } from "../support/wire.ts";
+import { by, Plant } from "./plant.ts";
+import { ShortStart } from "./short_start.ts";
+
+const HOUR_MS = 3_600_000;
+
+Deno.test("05 17.20 05 17.22 the holder of the printed link reads a topic and acts", async (t) => {
+  await using start = await ShortStart.open(
+    "",
+    "channels: {events: {type: append, filter: iot/#}, state: {type: latest, filter: state/#}}",
+  );
+  using device = await WireClient.connected(start.port, { clientId: "kiln", keepAlive: 90 });
+  await subscribed(device, "commands/#");
+  for (let i = 0; i < 30; i++) {
+    await published(device, "iot/kiln", `{"ts":${i},"celsius":${i === 7 ? 900 : i},"note":"=1,2"}`);
+    await published(device, "iot/kiln/fan", "ON");
+  }
+
+  await t.step("the plot, the records and the CSV hold only the topic", async () => {
+    const series = await start.read("messages/series?topic=iot/kiln&from=-7d");
+    assert.deepEqual([series.field, series.count, series.max], ["celsius", 30, 900]);
+    const thinned = await start.read("messages/series?topic=iot/kiln&points=4");
+    assert.ok(thinned.thinned && thinned.values.length <= 4 && thinned.values.includes(900));
+    assert.equal((await start.read("messages/series?topic=iot/kiln&to=-1h")).count, 0);
+    const offsets = [];
+    for (let before = ""; before !== "&before=null";) {
+      const { rows, next } = await start.read(`messages/records?topic=iot/kiln&limit=7${before}`);
+      offsets.push(...rows.map((row: { offset: number }) => row.offset));
+      before = `&before=${next}`;
+    }
+    assert.deepEqual(offsets, Array.from({ length: 30 }, (_, i) => 59 - 2 * i));
+    const csv = await (await start.ask("operations/messages/csv?topic=iot/kiln")).text();
+    const lines = csv.trimEnd().split("\r\n");
+    assert.equal(lines.length, 31);
+    assert.match(lines[8], /Z,7,900,15,1,0,kiln,text,"\{""ts"":7,/);
+    for (const query of ["topic=iot/%23", "topic=iot/kiln&from=soon", ""]) {
+      assert.equal(await start.status(`operations/messages/series?${query}`), 400, query);
+    }
+  });
+
+  await t.step("the backlog of a bridge is plotted at the times of the first broker", async () => {
+    const now = Date.now();
+    for (const hours of [5, 4, 3]) {
+      const seal = digest({ topic: "iot/far", payload: new TextEncoder().encode(`${hours}`) });
+      const userProperties = [["saguin-via", `${seal};1;far`], [
+        "saguin-received",
+        `${now - hours * HOUR_MS}`,
+      ]];
+      await published(device, "iot/far", `${hours}`, { properties: { userProperties } });
+    }
+    const { times } = await start.read("messages/series?topic=iot/far&from=-6h&to=-210m");
+    assert.deepEqual(times, [now - 5 * HOUR_MS, now - 4 * HOUR_MS]);
+  });
+
+  await t.step("a retained value is shown whole, and is deleted", async () => {
+    const payload = "x".repeat(40_000);
+    for (const topic of ["home/lamp", "state/lamp", "iot/lamp"]) {
+      await published(device, topic, payload, { retain: true });
+      const { message, has_retained } = await start.read(`messages/last?topic=${topic}`);
+      assert.deepEqual([message.payload, message.qos, message.publisher], [payload, 1, "kiln"]);
+      assert.equal(
+        await start.status("actions/delete-retained", { topic }),
+        has_retained ? 200 : 404,
+      );
+      assert.equal(has_retained, topic !== "iot/lamp", topic);
+      assert.equal(await start.status("actions/delete-retained", { topic }), 404);
+    }
+  });
+
+  await t.step("a test message reaches subscribers, and a bad one is refused", async () => {
+    const body = { topic: "commands/stop", payload: "secret-payload", qos: 2 };
+    assert.equal(await start.status("actions/publish", body), 200);
+    assert.equal((await device.expectPublish()).topic, "commands/stop");
+    for (const topic of ["a/#", "", "a\0", "a/".repeat(2_000), "x".repeat(3_000)]) {
+      assert.equal(await start.status("actions/publish", { topic }), 400, topic);
+    }
+    assert.equal(await start.status("actions/publish", { topic: "$saguin/nothing" }), 409);
+  });
+
+  await t.step("a client's details", async () => {
+    const { connection, filters } = await start.read("sessions/client?client_id=kiln");
+    assert.deepEqual(filters, [{ filter: "commands/#", qos: 1 }]);
+    assert.deepEqual([connection.keep_alive, connection.publishes], [90, 66]);
+    assert.ok(connection.bytes_received > 120_000 && connection.bytes_sent > 0);
+  });
+
+  await t.step("others read no message and do not act", async () => {
+    const wrong = { authorization: `Bearer ${"A".repeat(start.token.length)}` };
+    for (const route of ["topics", "messages/last", "messages/csv", "messages/suggestion"]) {
+      assert.equal(await start.status(`operations/${route}?topic=iot/kiln`, undefined, wrong), 403);
+    }
+    for (const headers of [wrong, { origin: "http://other.example" }]) {
+      assert.equal(await start.status("actions/publish", { topic: "a" }, headers), 403);
+    }
+    const where = { hostname: "127.0.0.1", port: Number(new URL(start.url).port) };
+    const rebound = await ask(where, "/v1/operations/me", { Host: "other.example" });
+    assert.equal(rebound.status, 403);
+  });
+
+  await t.step("only the banner has the token, and the log has no payload", async () => {
+    await start.broker.line(/an operator acted.*user=link:start.*commands\/stop/);
+    const lines = start.broker.lines;
+    assert.equal(lines.filter((line) => line.includes(start.token)).length, 1);
+    assert.doesNotMatch(lines.join("\n"), /secret-payload/);
+    for (const route of ["config", "me", "users"]) {
+      assert.ok(!JSON.stringify(await start.read(route)).includes(start.token), route);
+    }
+  });
+});
+
+Deno.test("05 17.21 an operator gets records, publishing and deleting only from a written scope", async () => {
+  await using plant = await Plant.open({ provider: "memory" });
+  const route = "messages/series?topic=plant/press/readings";
+  const message = { topic: "plant/press/readings", payload: "4" };
+  for (const user of ["ada", "reader", "runner"] as const) {
+    assert.match(await plant.read(route, by(user), 403), /scope \/v1\/operations\/messages/);
+    assert.deepEqual(await plant.act("publish", message, by(user)), [403]);
+    assert.deepEqual(await plant.act("delete-retained", { topic: "a" }, by(user)), [403]);
+    const { messages, actions, link } = await plant.read("me", by(user));
+    assert.deepEqual([messages, actions.includes("publish"), link], [false, false, false]);
+  }
+  assert.deepEqual(await plant.act("publish", message, by("tester")), [200, 1]);
+  assert.deepEqual((await plant.read(route, by("historian"))).values, [4]);
+  assert.doesNotMatch(plant.broker.lines.join("\n"), /token/);
+});
+
+Deno.test("05 17.22 a thinned plot keeps the peaks and stays within its size", () => {
+  const values = fc.array(fc.integer(), { minLength: 1, maxLength: 200, size: "max" });
+  fc.assert(
+    fc.property(values, fc.integer({ min: 2, max: 40 }), (values, most) => {
+      const thinning = new Thinning(most, values.length);
+      values.forEach((value, time) => thinning.add([time, value]));
+      const points: PlotPoint[] = thinning.points();
+      const kept = points.map(([, value]) => value);
+      assert.ok(points.length <= most && points.every(([time, value]) => values[time] === value));
+      assert.deepEqual(
+        [Math.min(...kept), Math.max(...kept)],
+        [Math.min(...values), Math.max(...values)],
+      );
+    }),
+    { seed: 30 },
+  );
+});
