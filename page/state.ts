@@ -74,7 +74,7 @@ export function setQuery(fields: Query): void {
 /** Returns the browser's storage for this origin, or undefined if the browser forbids its use. */
 function storage(): Storage | undefined {
   try {
-    return localStorage;
+    return globalThis.localStorage;
   } catch {
     return undefined;
   }
