@@ -22,6 +22,8 @@ export interface ReaderOptions extends MqttOptions {
   readonly filters: readonly string[];
   readonly qos: Qos;
   readonly destination: Destination;
+  /** The number of jobs that a worker asks for. */
+  readonly prefetch?: number;
   /** Turns the topic of a delivery into the topic that was published. */
   readonly originalTopic?: (topic: string) => string;
 }
@@ -55,9 +57,12 @@ export class MqttReader extends MqttClient implements Consumer {
     }
     this.online = this.#granted !== undefined;
     if (this.online) return;
-    const { filters, qos } = this.reading;
+    const { filters, qos, prefetch } = this.reading;
     const subscriptions = filters.map((filter) => ({ filter, qos }));
-    this.write(encodeSubscribe({ level: this.level, subscriptions }));
+    const userProperties = prefetch ? [["saguin-prefetch", String(prefetch)] as const] : undefined;
+    this.write(
+      encodeSubscribe({ level: this.level, subscriptions, properties: { userProperties } }),
+    );
   }
 
   protected override handle(packet: ServerPacket): void {

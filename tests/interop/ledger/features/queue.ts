@@ -1,6 +1,7 @@
 /**
  * A `queue` channel with two workers. A job has arrived when a worker has answered `ack` or it is a
- * dead letter. The workers return some jobs every time, and those have to become dead letters.
+ * dead letter. The workers return some jobs every time, and those have to become dead letters. Other
+ * jobs crash every worker that gets them. One worker prefetches, and hangs on its first job.
  */
 import { encodePublish } from "../../../support/mqtt_bytes.ts";
 import type { Received } from "../../../support/wire.ts";
@@ -10,12 +11,17 @@ import type { Feature } from "../plan.ts";
 
 const area: Area = { name: "jobs", kind: "queue" };
 const EVERY_NTH_FAILS = 9;
+const EVERY_NTH_CRASHES = 31;
 
 class Worker extends MqttReader {
   #packetId = 0;
+  #hangs = this.reading.prefetch !== undefined;
 
   protected override deliver({ topic, properties }: Received<"publish">, payload: string): void {
-    const fails = (this.run.ledger.find(payload)?.id ?? 1) % EVERY_NTH_FAILS === 0;
+    const id = this.run.ledger.find(payload)?.id ?? 1;
+    const fails = id % EVERY_NTH_FAILS === 0;
+    if (this.#hangs) return void (this.#hangs = false);
+    if (id % EVERY_NTH_CRASHES === 0) return this.cut();
     this.answer(() => {
       if (!fails) this.reading.destination.receive(topic, payload, `(${this.name})`);
       this.#packetId = this.#packetId % 65_535 + 1;
@@ -38,15 +44,15 @@ export const queue: Feature = {
     run.set("channels.jobs", {
       type: "queue",
       visibility_timeout: "2s",
-      retry: { max_attempts: 3 },
+      retry: { max_attempts: 3, count_lost_connections: true },
     });
   },
   async start(run) {
     const terms = { name: "jobs", takes: within([area]), ordered: false, once: false };
     const destination = run.ledger.destination(terms);
-    for (const name of ["worker-a", "worker-b"]) {
+    for (const [name, prefetch] of [["worker-a", undefined], ["worker-b", 4]] as const) {
       const filters = ["$saguin/queue/jobs"];
-      await run.addConsumer(new Worker(run, { name, filters, qos: 1, destination }));
+      await run.addConsumer(new Worker(run, { name, filters, qos: 1, destination, prefetch }));
     }
     await run.addConsumer(
       new MqttReader(run, {
