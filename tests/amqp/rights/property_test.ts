@@ -3,8 +3,8 @@
  * with all the grants, and with some removed. The second play may achieve nothing that the first did not,
  * and in neither does a message get where the file forbids it.
  *
- * A further protocol, or a further kind of place such as a virtual host, adds entries to `READERS` and
- * `WRITERS`, and its rules to `GRANTS`.
+ * A further protocol adds entries to `READERS` and `WRITERS`, and its rules to `GRANTS`. The last test plays
+ * the same readers and writers in several virtual hosts.
  */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
@@ -366,5 +366,59 @@ Deno.test("R19 removing a grant never allows more, and nobody receives what the 
   assert.ok(
     deliveries > 40 && narrowed > 4,
     `only ${deliveries} deliveries, ${narrowed} narrowed plays`,
+  );
+});
+
+const HOSTS = ["/", "shop", "lab"];
+
+Deno.test("A90 nothing passes between virtual hosts, and a rule counts only in its own host", async () => {
+  await using site = await Site.start({
+    root: [...ROOT, { ...ALL_NAMES, vhost: "*" }],
+    ann: ROOT,
+    bob: [{ ...ALL_NAMES, vhost: "shop" }, { amqp: "unused", vhost: "lab", allow: ["read"] }],
+  }, { channels: CHANNELS });
+  for (const host of HOSTS.slice(1)) await site.addHost(host);
+  for (const login of ["ann@shop", "bob@/"]) {
+    await assert.rejects(site.amqp(login), /530|NOT_ALLOWED/);
+  }
+  assert.equal(await site.attempt("bob@shop", amqp.queueDeclare(1, "q")), "done");
+  assert.equal(await site.attempt("bob@lab", amqp.queueDeclare(1, "q")), 403);
+  assert.equal(await site.attempt("bob@lab", amqp.publish(1, "amq.topic", "home", "m")), 403);
+
+  const rootIn = (host: string) => host === "/" ? "root" : `root@${host}`;
+  const writer = fc.record({
+    host: fc.constantFrom(...HOSTS),
+    by: fc.constantFrom(...Object.keys(WRITERS)),
+    topic: fc.constantFrom("home/lamp", "log/a/b", "log/a/state"),
+  });
+  await fc.assert(
+    fc.asyncProperty(fc.array(writer, { minLength: 4, maxLength: 12 }), async (writers) => {
+      const id = crypto.randomUUID();
+      // All hosts use the same names, so a lookup in the wrong host would find an object.
+      const readers: [host: string, collect: () => Promise<string[]>][] = [];
+      for (const host of HOSTS) {
+        const user = rootIn(host);
+        await site.does(user, ...boundQueue("all", "#"));
+        for (const [i, { by, topic }] of writers.entries()) {
+          await site.does(user, ...WRITERS[by].route?.(`${id}-${i}`, keyOf(topic)) ?? []);
+        }
+        readers.push([host, () => site.drain(user, "all")]);
+      }
+      const subscribed = await READERS.subscription({ site, user: "root", name: "" }, "#");
+      const origins = writers.map(({ host, by }) => by.startsWith("MQTT") ? "/" : host);
+      for (const [i, { by, topic }] of writers.entries()) {
+        const [user, name] = [rootIn(origins[i]), `${id}-${i}`];
+        await WRITERS[by].send({ site, user, name }, topic, `${id} ${i}`);
+        if (by.startsWith("dead letter")) await site.rejectAll(user, name);
+      }
+      const numbers = (bodies: string[]) =>
+        bodies.filter((body) => body.startsWith(id)).map((body) => Number(body.slice(id.length)));
+      for (const [host, collect] of readers) {
+        const expected = [...origins.keys()].filter((i) => origins[i] === host);
+        assert.deepEqual(numbers(await collect()), expected, host);
+      }
+      for (const i of numbers(await subscribed!())) assert.equal(origins[i], "/", "reached MQTT");
+    }),
+    { seed: seeded("virtual hosts").below(2 ** 31), numRuns: 5 * CAMPAIGN },
   );
 });

@@ -13,7 +13,7 @@ import { WireClient } from "../../support/wire.ts";
 import * as amqp from "./amqp_bytes.ts";
 import { AmqpClient } from "./client.ts";
 
-export type Rule = WrittenRule & { readonly amqp?: string };
+export type Rule = WrittenRule & { readonly amqp?: string; readonly vhost?: string };
 
 /** The rules of each user. Everybody may also log in by AMQP. */
 export type Rules = Readonly<Record<string, readonly Rule[]>>;
@@ -84,10 +84,11 @@ export class Site implements AsyncDisposable {
     );
   }
 
-  /** The user's one AMQP connection. */
+  /** The user's one AMQP connection. `ann@shop` stands for the user `ann` in the virtual host `shop`. */
   async amqp(user: string): Promise<AmqpClient> {
     let client = this.#amqp.get(user);
-    client ??= await AmqpClient.connected(this.amqpPort, { user, password: SECRET });
+    const [name, vhost] = user.split("@");
+    client ??= await AmqpClient.connected(this.amqpPort, { user: name, vhost, password: SECRET });
     this.#amqp.set(user, client);
     return client;
   }
@@ -153,6 +154,12 @@ export class Site implements AsyncDisposable {
     });
     await response.body?.cancel();
     return response.status;
+  }
+
+  async addHost(name: string): Promise<void> {
+    const response = await this.#fetch(`api/vhosts/${name}`, { method: "PUT" });
+    await response.body?.cancel();
+    assert.equal(response.status, 201);
   }
 
   async metrics(): Promise<Metrics> {
