@@ -1,5 +1,6 @@
 /** Compiles the regular expressions of RabbitMQ's policies and permissions. */
 import { ApiError } from "../management/json.ts";
+import { Automaton, UnsupportedExpression } from "./automaton.ts";
 
 /** The escapes that mean the same in RabbitMQ (PCRE) and in JavaScript. */
 const SAME_ESCAPE = /^\\(?:[dDwWsSbBnrtf]|x[0-9a-fA-F]{2}|[^0-9A-Za-z])/;
@@ -15,7 +16,7 @@ const SPECIAL = /\\x[0-9a-fA-F]{2}|\\.|\[:\^?[a-z]+:\]|\[\^?\]/gs;
  * JavaScript would accept with another meaning.
  * @throws ApiError if the expression is invalid or not supported
  */
-export function expressionFrom(source: unknown, what: string): RegExp {
+export function expressionFrom(source: unknown, what: string): Automaton {
   if (typeof source !== "string") throw new ApiError(400, `${what} is not a text`);
   const ignoresCase = source.startsWith("(?i)");
   const translated = source.slice(ignoresCase ? 4 : 0).replace(SPECIAL, (part) => {
@@ -23,8 +24,14 @@ export function expressionFrom(source: unknown, what: string): RegExp {
     throw new ApiError(400, `${what} '${source}' uses ${part}, which saguin does not support`);
   });
   try {
-    return new RegExp(translated, ignoresCase ? "i" : "");
+    return new Automaton(translated, ignoresCase ? "i" : "");
   } catch (error) {
+    if (error instanceof UnsupportedExpression) {
+      throw new ApiError(
+        400,
+        `${what} '${source}' ${error.message}, so saguin does not support it`,
+      );
+    }
     if (!(error instanceof SyntaxError)) throw error;
     throw new ApiError(400, `${what} '${source}' is not a regular expression that saguin supports`);
   }

@@ -1,5 +1,6 @@
 import { AMQP_VERBS, type AmqpVerb } from "../../auth/acl/document.ts";
 import { ApiError, flagFrom, type Json, wordFrom } from "../management/json.ts";
+import type { Automaton } from "./automaton.ts";
 import { expressionFrom } from "./expressions.ts";
 import { type AppliedPolicies, bestPolicy, policyFrom, type PolicyTarget } from "./policies.ts";
 import { DefinitionTable, type Parsed } from "./table.ts";
@@ -19,7 +20,7 @@ export type HostJson = {
 };
 
 /** For each verb, the expression that matches the permitted names. */
-type Permission = Readonly<Record<AmqpVerb, RegExp>>;
+type Permission = Readonly<Record<AmqpVerb, Automaton>>;
 
 const DEFAULT_SETTINGS = settingsFrom({}).value;
 
@@ -106,13 +107,15 @@ function permissionFrom(json: Json): Parsed<Permission> {
   // As in RabbitMQ, an empty expression grants nothing.
   const expression = (verb: AmqpVerb) =>
     expressionFrom(json[verb] === "" ? "^$" : json[verb], verb);
+  const value = {
+    configure: expression("configure"),
+    write: expression("write"),
+    read: expression("read"),
+  };
   return {
     json: Object.fromEntries(AMQP_VERBS.map((verb) => [verb, json[verb]])),
-    value: {
-      configure: expression("configure"),
-      write: expression("write"),
-      read: expression("read"),
-    },
+    value,
+    expressionBytes: AMQP_VERBS.reduce((sum, verb) => sum + value[verb].bytes, 0),
   };
 }
 

@@ -2,6 +2,7 @@
 import { ApiError, type Json, tableFrom, tableJson, wordFrom } from "../management/json.ts";
 import { invalidValue, NAME } from "../queues/arguments.ts";
 import { type FieldTable, type FieldValue, integerOf, textOf } from "../wire/table.ts";
+import type { Automaton } from "./automaton.ts";
 import { expressionFrom } from "./expressions.ts";
 import type { DefinitionEntry, DefinitionTable, Parsed } from "./table.ts";
 
@@ -32,7 +33,7 @@ export const TUNING_KEY =
   /^(ha-.+|queue-(mode|version|master-locator|leader-locator)|target-group-size|max-in-memory-.+)$/;
 
 export interface Policy {
-  readonly pattern: RegExp;
+  readonly pattern: Automaton;
   readonly applyTo: string;
   readonly priority: number;
   readonly definition: FieldTable;
@@ -73,6 +74,7 @@ export function policyFrom(json: Json): Parsed<Policy> {
       priority,
     },
     value: { pattern, applyTo, priority, definition },
+    expressionBytes: pattern.bytes,
   };
 }
 

@@ -7,6 +7,8 @@ const LONGEST_DEFINITION = 16_384;
 export interface Parsed<T> {
   readonly json: Json;
   readonly value: T;
+  /** The memory of the compiled regular expressions in `value`, in bytes. */
+  readonly expressionBytes?: number;
 }
 
 export interface DefinitionEntry<T> extends Parsed<T> {
@@ -31,7 +33,10 @@ export class DefinitionTable<T> {
 
   /** The approximate size of all definitions in memory, in bytes. */
   get bytes(): number {
-    return this.all().reduce((sum, { text }) => sum + 2 * text.length, 0);
+    return this.all().reduce(
+      (sum, { text, expressionBytes = 0 }) => sum + 2 * text.length + expressionBytes,
+      0,
+    );
   }
 
   get(name: string): T | undefined {

@@ -1,0 +1,209 @@
+/**
+ * Matches regular expressions without backtracking, by simulating a finite automaton (Thompson's
+ * construction). The time of a match is at most the number of states times the length of the text.
+ *
+ * RE2 and V8's linear engine cannot be used, because they lack lookahead. The common RabbitMQ
+ * pattern `^(?!amq\.)` needs lookahead.
+ */
+
+/** The maximum size of an expression: its characters, and its parts after repetitions are copied. */
+const MAX_EXPRESSION_SIZE = 4096;
+
+/** The maximum depth of nested groups. The compiler is recursive, so the depth needs a limit. */
+const MAX_DEPTH = 100;
+
+/** The approximate memory of one part of a compiled expression, in bytes. */
+const PART_BYTES = 400;
+
+/** The expression is valid JavaScript, but it is too large or uses syntax that is not supported. */
+export class UnsupportedExpression extends Error {}
+
+/** Tests the position `at` of a text. Position 0 is before the first character. */
+type PositionTest = (text: string, at: number) => boolean;
+
+/** A state reads one character, tests a position, or only leads to other states. */
+interface State {
+  readonly reads?: (character: string) => boolean;
+  readonly holds?: PositionTest;
+  readonly next: State[];
+  /** The number of the last step that reached this state. */
+  reachedIn: number;
+}
+
+/** Builds the states of one part of an expression in front of `next`, and returns the first state. */
+type Part = (next: State, backward: boolean) => State;
+
+/** Splits an expression into group openings, quantifiers, classes, escapes and single characters. */
+const TOKEN =
+  /\((?:\?(?:<?[=!]|:|<\w+>)?)?|(?:[*+?]|\{\d+(?:,\d*)?\})\??|\[(?:\\.|[^\\\]])*\]|\\x..|\\.|./gs;
+const QUANTIFIER = /^(?:([*+?])|\{(\d+)(,?)(\d*)\})/;
+
+const isWord = (character = "") => /\w/.test(character);
+const ANCHOR_TESTS = new Map<string, PositionTest>([
+  ["^", (_, at) => at === 0],
+  ["$", (text, at) => at === text.length],
+  ["\\b", (text, at) => isWord(text[at - 1]) !== isWord(text[at])],
+  ["\\B", (text, at) => isWord(text[at - 1]) === isWord(text[at])],
+]);
+
+let steps = 0;
+
+function stateOf(next: State[], reads?: State["reads"], holds?: PositionTest): State {
+  return { reads, holds, next, reachedIn: 0 };
+}
+
+/**
+ * Reads `text` once, and calls `found` with each position at which a match ends. A match may begin
+ * anywhere. The function stops and returns true as soon as `found` returns true.
+ */
+function scan(first: State, text: string, backward: boolean, found: (at: number) => boolean) {
+  let pending: State[] = [];
+  for (let read = 0; read <= text.length; read++) {
+    const at = backward ? text.length - read : read;
+    const character = text[backward ? at - 1 : at];
+    const step = ++steps;
+    const following: State[] = [];
+    for (let state: State | undefined = first; state !== undefined; state = pending.pop()) {
+      if (state.reachedIn === step) continue;
+      state.reachedIn = step;
+      if (state.reads !== undefined) {
+        if (character !== undefined && state.reads(character)) following.push(state.next[0]);
+      } else if (state.next.length === 0) {
+        if (found(at)) return true;
+      } else if (state.holds?.(text, at) ?? true) {
+        for (const next of state.next) pending.push(next);
+      }
+    }
+    pending = following;
+  }
+  return false;
+}
+
+/** Turns the text of a valid expression into states. */
+class Compiler {
+  /** The tokens that have not been parsed yet, in reverse order. */
+  readonly #tokens: string[];
+  #depth = 0;
+  /** The number of parts that have been built. */
+  size = 0;
+
+  constructor(source: string, private readonly flags: string) {
+    this.#tokens = source.match(TOKEN)?.reverse() ?? [];
+  }
+
+  /** Parses alternatives up to the end of the current group. */
+  alternatives(): Part {
+    if (this.#depth++ > MAX_DEPTH) throw new UnsupportedExpression("is nested too deeply");
+    const choices: Part[][] = [[]];
+    for (let token; (token = this.#tokens.pop() ?? ")") !== ")";) {
+      if (token === "|") choices.push([]);
+      else choices.at(-1)!.push(this.#repeated(this.#counted(this.#atom(token))));
+    }
+    this.#depth--;
+    return (next, backward) => {
+      const prepend = (rest: State, part: Part) => part(rest, backward);
+      const firsts = choices.map((parts) =>
+        backward ? parts.reduce(prepend, next) : parts.reduceRight(prepend, next)
+      );
+      this.#grow(choices.length - 1);
+      return firsts.length === 1 ? firsts[0] : stateOf(firsts);
+    };
+  }
+
+  #grow(parts: number): void {
+    this.size += parts;
+    if (this.size > MAX_EXPRESSION_SIZE) throw new UnsupportedExpression("is too large");
+  }
+
+  #counted(part: Part): Part {
+    return (next, backward) => {
+      this.#grow(1);
+      return part(next, backward);
+    };
+  }
+
+  #atom(token: string): Part {
+    if (token === "(?") throw new UnsupportedExpression("uses a group with flags");
+    if (/^\(\?<?[=!]$/.test(token)) return this.#lookaround(token);
+    if (token.startsWith("(")) return this.alternatives();
+    const holds = ANCHOR_TESTS.get(token);
+    if (holds !== undefined) return (next) => stateOf([next], undefined, holds);
+    // JavaScript's own engine tests a single character, which needs no backtracking.
+    const single = new RegExp(token, this.flags);
+    return (next) => stateOf([next], (character) => single.test(character));
+  }
+
+  /** Parses a lookahead or lookbehind. One scan of a text finds all positions where its body matches. */
+  #lookaround(opening: string): Part {
+    const ahead = !opening.includes("<");
+    const wanted = opening.endsWith("=");
+    const first = this.alternatives()(stateOf([]), ahead);
+    let scanned: string | undefined;
+    const positions = new Set<number>();
+    const holds: PositionTest = (text, at) => {
+      if (text !== scanned) {
+        positions.clear();
+        scan(first, text, ahead, (end) => {
+          positions.add(end);
+          return false;
+        });
+        scanned = text;
+      }
+      return positions.has(at) === wanted;
+    };
+    return (next) => stateOf([next], undefined, holds);
+  }
+
+  /** Applies the quantifier that follows `part`, if there is one. */
+  #repeated(part: Part): Part {
+    const quantifier = QUANTIFIER.exec(this.#tokens.at(-1) ?? "");
+    if (quantifier === null) return part;
+    this.#tokens.pop();
+    const [, sign, from, comma, to] = quantifier;
+    const least = sign === undefined ? Number(from) : sign === "+" ? 1 : 0;
+    const endless = sign === undefined ? comma !== "" && to === "" : sign !== "?";
+    const most = sign === "?" ? 1 : to ? Number(to) : least;
+    return (next, backward) => {
+      let first = next;
+      if (endless) {
+        first = stateOf([next]);
+        first.next.push(part(first, backward));
+      }
+      for (let i = least; i < most; i++) first = stateOf([next, part(first, backward)]);
+      for (let i = 0; i < least; i++) first = part(first, backward);
+      return first;
+    };
+  }
+}
+
+/** A compiled regular expression, in the syntax of JavaScript without backreferences. */
+export class Automaton {
+  /** The approximate size of the expression in memory, in bytes. */
+  readonly bytes: number;
+  readonly #first: State;
+  /** The last text and its result. A publisher tests the same exchange name for every message. */
+  #lastText: string | undefined;
+  #lastResult = false;
+
+  /**
+   * @throws SyntaxError if the expression is invalid
+   * @throws UnsupportedExpression
+   */
+  constructor(source: string, flags: "" | "i") {
+    if (source.length > MAX_EXPRESSION_SIZE) throw new UnsupportedExpression("is too large");
+    // JavaScript checks the syntax, so that the compiler gets only valid expressions.
+    new RegExp(source, flags);
+    const compiler = new Compiler(source, flags);
+    this.#first = compiler.alternatives()(stateOf([]), false);
+    this.bytes = compiler.size * PART_BYTES;
+  }
+
+  /** Returns true if the expression matches any part of `text`. */
+  test(text: string): boolean {
+    if (text !== this.#lastText) {
+      this.#lastResult = scan(this.#first, text, false, () => true);
+      this.#lastText = text;
+    }
+    return this.#lastResult;
+  }
+}
