@@ -471,6 +471,11 @@ export interface QueueStore extends RecordStore {
    * job that has used all its delivery attempts is never chosen.
    */
   offer(now: number): Promise<Offer | undefined>;
+  /**
+   * Chooses the same job as `offer`, but only if that job is already in memory. If the result is
+   * undefined, `offer` may still find a job.
+   */
+  offerBuffered(now: number): Offer | undefined;
   /** Returns the monotonic time at which the next retry delay ends, or Infinity if no job waits. */
   nextRetryAt(): number;
   /** Sets the function that is called whenever a job returns to the queue. */

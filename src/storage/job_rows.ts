@@ -45,6 +45,8 @@ export interface JobRows extends RecordStore {
    * job did not exist.
    */
   remove(offset: Offset): Promise<boolean>;
+  /** Deletes a finished job as `remove` does, but may share one write with other finished jobs. */
+  finish?(offset: Offset): Promise<void>;
   /**
    * Moves a job to the dead-letter channel `into`, atomically. Returns undefined if the job does
    * not exist.

@@ -14,13 +14,9 @@ import { ReturnedJobs } from "./returned_jobs.ts";
 import { Serial } from "../platform/serial.ts";
 import type { JobRows } from "./job_rows.ts";
 import { TurnoverMap } from "../platform/turnover_map.ts";
-import { FreshJobs } from "./fresh_jobs.ts";
+import { type JobBuffer, JobReads, READ_BYTES } from "./job_reads.ts";
 
 export type { JobRows };
-
-/** The limits of the job prefetch buffer, in jobs and in bytes. */
-const READ_JOBS = 64;
-const READ_BYTES = 64 * 1024;
 
 /**
  * The number of jobs per read when searching for jobs that are too old or have no attempts left. It
@@ -47,26 +43,6 @@ interface LeaseState {
   countedAt: Nanoseconds;
   /** Resolves when the job's current write has finished, whether it succeeded or failed. */
   writing: Promise<void> | undefined;
-}
-
-/**
- * A buffer of jobs that were read from storage in advance and have not been considered for delivery
- * yet.
- */
-interface Ahead {
-  readonly jobs: readonly Job[];
-  /** The index of the next prefetched job to consider for delivery. */
-  at: number;
-  /**
-   * The queue offset at which the unused part of this prefetch buffer begins. The buffer's next job
-   * is the first job at or after this offset.
-   */
-  from: Offset;
-  /**
-   * The offsets of jobs that were completed, removed or requeued after this buffer began to be read
-   * from storage. The buffer's copies of these jobs may be out of date.
-   */
-  readonly ended: Set<Offset>;
 }
 
 function moving(epoch: number): LeaseState {
@@ -120,22 +96,12 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
    * is unknown whether the queue depth still counts that job.
    */
   #leaving = 0;
-  /**
-   * For each read of jobs from storage, the offsets of the jobs that were completed, removed or
-   * requeued since that read began. The read's copies of those jobs may be out of date and must not
-   * be delivered.
-   */
-  #reads = new Set<Set<Offset>>();
-  /**
-   * The prefetched jobs. Jobs are chosen for delivery one at a time, so a database read for each
-   * job would limit throughput.
-   */
-  #ahead: Ahead | undefined;
-  readonly #fresh = new FreshJobs();
+  readonly #reads: JobReads;
   #available: (() => void) | undefined;
 
   constructor(readonly rows: Rows) {
     this.channel = rows.channel;
+    this.#reads = new JobReads(rows);
   }
 
   next(): Offset {
@@ -171,7 +137,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     this.#available = listener;
   }
   stored(offset: Offset, message: Message): void {
-    this.#fresh.add(offset, message);
+    this.#reads.fresh.add(offset, message);
   }
   held(clientId: string, packetId: number): Promise<Message | undefined> {
     return this.rows.held(clientId, packetId);
@@ -192,6 +158,12 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     });
   }
 
+  offerBuffered(now: number): Offer | undefined {
+    if (!this.#scans.idle || this.#returned.lowestReady(now) !== undefined) return undefined;
+    const buffer = this.#reads.buffered(this.#scanFrom);
+    return buffer && this.#chooseOf(buffer, now);
+  }
+
   async #offerOne(now: number): Promise<Offer | undefined> {
     for (;;) {
       const returned = this.#returned.lowestReady(now);
@@ -199,12 +171,14 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       const everyJobIsKnown = this.rows.depth() <= known || this.#scanFrom >= this.rows.next();
       if (returned === undefined && everyJobIsKnown) return undefined;
       const below = returned !== undefined && returned.offset < this.#scanFrom;
-      const read = below ? await this.#readAt(returned.offset, 1) : await this.#readOn();
+      const read = below
+        ? await this.#reads.one(returned.offset)
+        : await this.#reads.from(this.#scanFrom);
       const found = read.jobs.length > read.at;
       const reached = below ? found && read.jobs[0].offset === returned.offset : found;
       // There is no `await` between choosing the job and returning it.
       const offer = this.#chooseOf(read, now);
-      if (read !== this.#ahead) this.#reads.delete(read.ended);
+      if (below) this.#reads.close(read);
       if (offer !== undefined) return offer;
       if (reached) continue;
       if (returned === undefined) return undefined;
@@ -214,43 +188,14 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Returns the next jobs to consider for delivery. It uses the prefetched jobs if they are next in
-   * order. Otherwise, it reads from storage.
-   */
-  async #readOn(): Promise<Ahead> {
-    const ahead = this.#ahead;
-    if (ahead !== undefined) {
-      if (ahead.from === this.#scanFrom && ahead.at < ahead.jobs.length) return ahead;
-      this.#dropAhead();
-    }
-    return this.#ahead = await this.#readAt(this.#scanFrom, READ_JOBS);
-  }
-
-  async #readAt(from: Offset, max: number): Promise<Ahead> {
-    const ended = this.#watchEnds();
-    try {
-      const jobs = this.#fresh.take(from) ?? await this.rows.read(from, max, READ_BYTES);
-      return { jobs, at: 0, from, ended };
-    } catch (error) {
-      this.#reads.delete(ended);
-      throw error;
-    }
-  }
-
-  #dropAhead(): void {
-    if (this.#ahead !== undefined) this.#reads.delete(this.#ahead.ended);
-    this.#ahead = undefined;
-  }
-
-  /**
    * Chooses the next job to deliver from the buffer of prefetched jobs `read`. Returns undefined if
    * none of them is available, or if the buffer is out of date.
    */
-  #chooseOf(read: Ahead, now: number): Offer | undefined {
+  #chooseOf(read: JobBuffer, now: number): Offer | undefined {
     while (read.at < read.jobs.length) {
       const job = read.jobs[read.at];
       if (read.ended.has(job.offset)) {
-        if (read === this.#ahead) this.#dropAhead();
+        this.#reads.close(read);
         return undefined;
       }
       const offer = this.#choose(job, read.from, now);
@@ -259,12 +204,6 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       if (offer !== undefined) return offer;
     }
     return undefined;
-  }
-
-  #watchEnds(): Set<Offset> {
-    const ended = new Set<Offset>();
-    this.#reads.add(ended);
-    return ended;
   }
 
   /**
@@ -278,7 +217,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     // examined.
     if (readFrom <= this.#scanFrom && this.#scanFrom <= offset) this.#scanFrom = offset + 1;
     if (this.#out.has(offset)) return undefined;
-    this.#fresh.touch(offset);
+    this.#reads.fresh.touch(offset);
     const { attempts } = job;
     let redelivered = false;
     if (this.#returned.has(offset)) {
@@ -327,7 +266,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     if (out === undefined || out.state === "spent") return false;
     const { offset } = lease;
     this.#leaving++;
-    await this.#write(out, () => this.rows.remove(offset), () => {
+    const remove = (): Promise<unknown> => this.rows.finish?.(offset) ?? this.rows.remove(offset);
+    await this.#write(out, remove, () => {
       this.#leaving--;
       this.#end(offset);
     }, () => this.#leaving--);
@@ -398,16 +338,16 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     const found: Job[] = [];
     const pageSize = Math.min(max, OVERDUE_READ_JOBS);
     for (let from = 0; found.length < max;) {
-      const ended = this.#watchEnds();
+      const watch = this.#reads.open(from);
       let jobs: readonly Job[];
       try {
         jobs = await this.rows.overdue(before, this.#maxAttempts, from, pageSize);
       } finally {
-        this.#reads.delete(ended);
+        this.#reads.close(watch);
       }
       for (const job of jobs) {
         // Spent jobs are added below, together with their last attempt, which is not stored yet.
-        if (!this.#out.has(job.offset) && !ended.has(job.offset)) found.push(job);
+        if (!this.#out.has(job.offset) && !watch.ended.has(job.offset)) found.push(job);
       }
       if (jobs.length < pageSize) break;
       from = jobs[jobs.length - 1].offset + 1;
@@ -522,8 +462,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
 
   #end(offset: Offset): void {
     this.#out.delete(offset);
-    this.#fresh.touch(offset);
-    for (const ended of this.#reads) ended.add(offset);
+    this.#reads.changed(offset);
   }
 
   #forget(offset: Offset): void {

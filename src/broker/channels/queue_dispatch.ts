@@ -4,7 +4,7 @@ import type { Offer, QueueStore } from "../../storage/contract.ts";
 import { recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
-import type { Worker, Workers } from "./queue_worker.ts";
+import { QueueWorker, type Worker, type Workers } from "./queue_worker.ts";
 
 /** The parts of a queue channel that the dispatch of its jobs needs. */
 export interface DispatchOwner {
@@ -56,7 +56,7 @@ export class JobDispatch {
       while (!this.stopped && !this.#resting && workers.next() !== undefined) {
         this.#woken = false;
         const offer = await store.offer(this.context.clock.monotonic());
-        if (offer !== undefined) await this.#place(offer);
+        if (offer !== undefined) await this.#placeMany(offer);
         else if (!this.#woken) break;
       }
     } catch (error) {
@@ -85,13 +85,25 @@ export class JobDispatch {
     this.#restUntil = this.context.clock.monotonic() + RETRY_MS;
   }
 
-  async #place(offer: Offer): Promise<void> {
-    const { moves } = this.owner;
-    if (moves.isOverdue(offer.message)) {
-      if (await moves.moveOffered(offer)) return;
-      this.#rest();
-      await this.putBack(offer, this.#restUntil);
-    } else if (!this.#handOver(offer)) await this.putBack(offer, -Infinity);
+  /**
+   * Sends the job `first`, and then the following jobs that are already in memory. These jobs are
+   * sent in one turn, so that they share one write to the worker's socket.
+   */
+  async #placeMany(first: Offer): Promise<void> {
+    const { moves, store, workers } = this.owner;
+    const now = this.context.clock.monotonic();
+    for (let offer: Offer | undefined = first; offer; offer = store.offerBuffered(now)) {
+      if (moves.isOverdue(offer.message)) return await this.#moveOverdue(offer);
+      if (!this.#handOver(offer)) return await this.putBack(offer, -Infinity);
+      // An AMQP channel's prefetch is shared with other queues, which must get their turn.
+      if (!(workers.next() instanceof QueueWorker)) return;
+    }
+  }
+
+  async #moveOverdue(offer: Offer): Promise<void> {
+    if (await this.owner.moves.moveOffered(offer)) return;
+    this.#rest();
+    await this.putBack(offer, this.#restUntil);
   }
 
   /**

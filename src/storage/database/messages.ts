@@ -88,6 +88,7 @@ export type Write =
     readonly at: Nanoseconds;
   }
   | { readonly op: "removeJob"; readonly store: number; readonly offset: Offset }
+  | { readonly op: "finishJobs"; readonly store: number; readonly offsets: readonly Offset[] }
   | {
     readonly op: "deadLetter";
     readonly store: number;

@@ -13,6 +13,7 @@ export function mayUseReserve(write: Write): boolean {
     case "abandonHold":
     case "recordAttempt":
     case "removeJob":
+    case "finishJobs":
     case "deadLetter":
     case "loadSessions":
     case "endSession":

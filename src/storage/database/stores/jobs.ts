@@ -8,6 +8,9 @@ import type { JobsAnswer } from "../messages.ts";
 import { Packer } from "../packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 
+/** The maximum number of finished jobs that one write deletes. */
+const FINISHED_PER_WRITE = 32;
+
 /**
  * Stores the jobs (messages) of one work queue in a database. It does not track which jobs are
  * being delivered.
@@ -16,6 +19,9 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
   readonly ages = new JobAges((from, end) =>
     this.deps.reads.read({ op: "jobSummary", store: this.state.index, from, end })
   );
+
+  /** The finished jobs whose deletion has not been queued yet, and the promise of that deletion. */
+  #finished: { readonly offsets: Offset[]; readonly deleted: Promise<void> } | undefined;
 
   depth(): number {
     return this.state.depth;
@@ -54,6 +60,23 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     const removed = await this.deps.writes.write<boolean>("relief", write);
     this.ages.changed(offset);
     return removed;
+  }
+
+  /** Deletes a job in one write with the other jobs that are finished in the same turn. */
+  finish(offset: Offset): Promise<void> {
+    if (this.#finished === undefined || this.#finished.offsets.length === FINISHED_PER_WRITE) {
+      const offsets: Offset[] = [];
+      this.#finished = { offsets, deleted: this.#deleteSoon(offsets) };
+    }
+    this.#finished.offsets.push(offset);
+    return this.#finished.deleted;
+  }
+
+  async #deleteSoon(offsets: readonly Offset[]): Promise<void> {
+    await Promise.resolve();
+    if (this.#finished?.offsets === offsets) this.#finished = undefined;
+    await this.deps.writes.write("relief", { op: "finishJobs", store: this.state.index, offsets });
+    for (const offset of offsets) this.ages.changed(offset);
   }
 
   async deadLetter(

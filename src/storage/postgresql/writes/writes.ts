@@ -39,6 +39,8 @@ export function planWrite(
       return howMany(write.rows.map((row) => [DROP_HOLD, row.channel, row.clientId, row.packetId]));
     case "recordAttempt":
       return plan([ATTEMPT, states[write.store].channel, write.offset, write.attempts, write.at]);
+    case "finishJobs":
+      return removeOffsets(states[write.store], write.offsets);
     case "removeJob": {
       const removal = removeOffsets(states[write.store], [write.offset]);
       const { channel } = states[write.store];

@@ -27,8 +27,8 @@ export class Writes {
   #insertPosition: StatementSync;
   #deletePosition: StatementSync;
   #updateAttempts: StatementSync;
-  #selectJobSize: StatementSync;
-  #deleteJob: StatementSync;
+  #selectJobSizes: StatementSync;
+  #deleteJobs: StatementSync;
   #oldestRecords: StatementSync;
   #selectRecordSize: StatementSync;
   #deleteRecordsTo: StatementSync;
@@ -63,10 +63,9 @@ export class Writes {
     );
     const sized =
       "offset, topic, message_id AS messageId, headers, length(payload) AS payloadBytes";
-    this.#selectJobSize = database.prepare(
-      `SELECT ${sized} FROM queue_items WHERE channel = ? AND offset = ?`,
-    );
-    this.#deleteJob = database.prepare("DELETE FROM queue_items WHERE channel = ? AND offset = ?");
+    const jobs = "FROM queue_items WHERE channel = ? AND offset BETWEEN ? AND ?";
+    this.#selectJobSizes = database.prepare(`SELECT ${sized} ${jobs}`);
+    this.#deleteJobs = database.prepare(`DELETE ${jobs}`);
     this.#oldestRecords = database.prepare(
       `SELECT ${sized}, CAST(timestamp AS TEXT) AS timestamp FROM records ` +
         `WHERE channel = ? ORDER BY offset LIMIT ${TRIM_ROWS + 1}`,
@@ -136,6 +135,8 @@ export class Writes {
       }
       case "removeJob":
         return this.#removeJob(this.channels.at(write.store), write.offset);
+      case "finishJobs":
+        return this.#finishJobs(this.channels.at(write.store), write.offsets);
       case "deadLetter":
         return this.#deadLetter(write);
       case "trimRecords":
@@ -168,13 +169,26 @@ export class Writes {
   // ------------------------------------------------------------------------------------- jobs
 
   #removeJob(channel: StoredChannel, offset: Offset): boolean {
-    const job = this.#selectJobSize.get(channel.name, offset) as unknown as SizedRow | undefined;
-    if (job === undefined) return false;
-    this.#deleteJob.run(channel.name, offset);
+    return this.#removeJobs(channel, offset, offset) > 0;
+  }
+
+  /** Deletes finished jobs. Jobs with consecutive offsets share their statements. */
+  #finishJobs(channel: StoredChannel, offsets: readonly Offset[]): void {
+    for (let first = 0, last = 0; first < offsets.length; first = ++last) {
+      while (offsets[last + 1] === offsets[last] + 1) last++;
+      this.#removeJobs(channel, offsets[first], offsets[last]);
+    }
+  }
+
+  /** Deletes the jobs with the offsets from `first` to `last`, and returns their number. */
+  #removeJobs(channel: StoredChannel, first: Offset, last: Offset): number {
+    const jobs = this.#selectJobSizes.all(channel.name, first, last) as unknown as SizedRow[];
+    if (jobs.length === 0) return 0;
+    this.#deleteJobs.run(channel.name, first, last);
     this.channels.touch(channel);
-    channel.bytes -= storedSize(job);
-    channel.depth--;
-    return true;
+    for (const job of jobs) channel.bytes -= storedSize(job);
+    channel.depth -= jobs.length;
+    return jobs.length;
   }
 
   /**
