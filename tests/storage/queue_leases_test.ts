@@ -103,7 +103,7 @@ async function take(leases: QueueLeases, now = 0) {
 }
 
 Deno.test("S141 one read serves offers that follow each other, however many are out or wait for their gap", async () => {
-  const rows = new GatedRows(200);
+  const rows = new GatedRows(600);
   const leases = new QueueLeases(rows);
   leases.setBackoff({ kind: "linear", baseMs: 1_000 });
   for (let i = 0; i < 100; i++) {
@@ -112,17 +112,17 @@ Deno.test("S141 one read serves offers that follow each other, however many are 
     await leases.lease(offer, AT);
     await leases.release(offer, { spend: false, at: AT, gapFrom: i });
   }
-  assert.deepEqual(rows.reads, [0, 65]);
+  assert.deepEqual(rows.reads, [0, 257]);
   rows.reads.length = 0;
-  for (let offset = 101; offset <= 128; offset++) {
+  for (let offset = 101; offset <= 257; offset++) {
     assert.equal((await take(leases)).offset, offset);
   }
   assert.deepEqual(rows.reads, []);
-  assert.equal((await take(leases)).offset, 129);
-  assert.deepEqual(rows.reads, [129]);
+  assert.equal((await take(leases)).offset, 258);
+  assert.deepEqual(rows.reads, [513]);
   // What came back lies below and is read by itself; what was read stays good.
   assert.equal((await take(leases, 1_003)).offset, 2);
-  assert.deepEqual(rows.reads, [129, 2]);
+  assert.deepEqual(rows.reads, [513, 2]);
 });
 
 Deno.test("S20 a job moved away after it was read is not offered from what was read", async () => {
@@ -132,6 +132,31 @@ Deno.test("S20 a job moved away after it was read is not offered from what was r
   await leases.deadLetter(2, undefined, message("t", "late"), nowhere);
   assert.equal((await take(leases)).offset, 3);
   assert.equal((await take(leases)).offset, 4);
+});
+
+for (const mishap of ["removal", "failure"]) {
+  Deno.test(`S20 the next read runs ahead, and a ${mishap} meanwhile makes no wrong offer`, async () => {
+    const rows = new GatedRows(300);
+    const leases = new QueueLeases(rows);
+    const offsets = [(await take(leases)).offset];
+    rows.failing = mishap === "failure";
+    offsets.push(leases.offerBuffered(0)!.offset);
+    assert.deepEqual(rows.reads, [0, 257]);
+    await turn();
+    rows.failing = false;
+    for (const offset of [100, 257, 300]) await leases.discard(offset);
+    for (let offer; (offer = leases.offerBuffered(0) ?? await leases.offer(0));) {
+      offsets.push(offer.offset);
+    }
+    assert.deepEqual(offsets, rows.jobs.map(({ offset }) => offset));
+  });
+}
+
+Deno.test("S20 a buffered job does not overtake a job that came back", async () => {
+  const leases = new QueueLeases(new GatedRows(3));
+  await leases.release(await take(leases), { spend: false, at: AT, gapFrom: -Infinity });
+  assert.equal(leases.offerBuffered(0), undefined);
+  assert.equal((await take(leases)).offset, 1);
 });
 
 Deno.test("S140 S141 a queue whose every job is out is not read", async () => {
