@@ -103,8 +103,9 @@ export class AmqpListener {
         if (outcome.admitted) lapsed = outcome.lapsed;
         return outcome;
       };
+      const { ignoresProvedName } = this.access;
       const connection = new AmqpConnection(
-        amqp.connectionContext(this.configuration.name, { login }),
+        amqp.connectionContext(this.configuration.name, { login, ignoresProvedName }),
         carried.link,
         carried,
       );

@@ -19,6 +19,10 @@ export class ListenerLogins implements Access {
     private readonly mayConnect: (user: string) => boolean,
   ) {}
 
+  get ignoresProvedName(): boolean {
+    return this.listener.ignoresProvedName === true;
+  }
+
   async login(
     { user, password, proved }: SaslCredentials,
     gone: () => boolean,

@@ -6,7 +6,7 @@ import {
   capabilitiesOf,
   clientName,
   credentialsOf,
-  MECHANISMS,
+  mechanismsFor,
   NO_CAPABILITIES,
 } from "./login.ts";
 import { type AmqpRefusal, isRefusal, refuse, Reply } from "../reply.ts";
@@ -79,6 +79,11 @@ export class Handshake {
     private readonly events: HandshakeEvents,
   ) {}
 
+  /** Whether the client's certificate names its user. */
+  get #certified(): boolean {
+    return this.options.proved !== undefined && !this.options.access.ignoresProvedName;
+  }
+
   /** Sends connection.start. Call it after a valid protocol header. */
   greet(): void {
     this.#state = "starting";
@@ -86,7 +91,7 @@ export class Handshake {
       versionMajor: 0,
       versionMinor: 9,
       serverProperties: serverProperties(VERSION),
-      mechanisms: encodeText(MECHANISMS.join(" ")),
+      mechanisms: encodeText(mechanismsFor(this.#certified).join(" ")),
       locales: encodeText("en_US"),
     });
   }
@@ -115,7 +120,7 @@ export class Handshake {
     this.capabilities = capabilitiesOf(method.clientProperties);
     this.clientProperties = method.clientProperties;
     this.name = clientName(method.clientProperties);
-    const credentials = credentialsOf(method);
+    const credentials = credentialsOf(method, this.#certified);
     if (isRefusal(credentials)) return events.raise(credentials, method.method);
     const outcome = await options.access.login(
       { ...credentials, proved: options.proved },
@@ -129,7 +134,7 @@ export class Handshake {
       const { channelMax, frameMax, heartbeat } = options.offer;
       return events.write("connection.tune", { channelMax, frameMax, heartbeat });
     }
-    const { user } = credentials;
+    const user = method.mechanism === "EXTERNAL" ? options.proved! : credentials.user;
     const detail = outcome.why === "wrong"
       ? `login refused for user '${user}'`
       : outcome.why === "denied"

@@ -5,8 +5,13 @@ import { WireFault } from "../wire/fault.ts";
 import { type FieldTable, type FieldValue, readValue, textOf } from "../wire/table.ts";
 import { decodeText } from "../wire/text.ts";
 
-/** The SASL mechanisms that the broker offers. */
-export const MECHANISMS = ["PLAIN", "AMQPLAIN"];
+/**
+ * Returns the SASL mechanisms that the broker offers to a client.
+ * @param certified true if the client's certificate names its user
+ */
+export function mechanismsFor(certified: boolean): string[] {
+  return ["PLAIN", "AMQPLAIN", ...certified ? ["EXTERNAL"] : []];
+}
 
 export interface SaslCredentials {
   readonly user: string;
@@ -41,20 +46,29 @@ export interface Access {
    * so that the costly password check can be skipped.
    */
   login(credentials: SaslCredentials, gone: () => boolean): Promise<LoginOutcome>;
+  /** True if the listener does not take user names from client certificates. */
+  readonly ignoresProvedName?: boolean;
 }
 
 /**
  * Extracts the credentials from connection.start-ok. Returns a refusal if the mechanism is
  * unsupported or the response is malformed.
+ * @param certified true if the client's certificate names its user
  */
 export function credentialsOf(
   { mechanism, response }: MethodOf<"connection.start-ok">,
+  certified: boolean,
 ): SaslCredentials | AmqpRefusal {
   if (mechanism === "AMQPLAIN") return tableCredentials(response);
+  // The certificate alone names the user, so the response of EXTERNAL is ignored.
+  if (mechanism === "EXTERNAL" && certified) return { user: "", password: new Uint8Array() };
   if (mechanism !== "PLAIN") {
+    const why = mechanism === "EXTERNAL"
+      ? "needs a client certificate that names the user"
+      : "is not supported";
     return refuse(
       Reply.CommandInvalid,
-      `the mechanism '${mechanism}' is not supported; supported: ${MECHANISMS.join(", ")}`,
+      `the mechanism '${mechanism}' ${why}; supported: ${mechanismsFor(certified).join(", ")}`,
     );
   }
   const first = response.indexOf(0);

@@ -97,3 +97,49 @@ Deno.test("a password file that cannot be read refuses the start by name", async
     /broker\.amqp\.listen\.tcp\.password_file.*missing/s,
   );
 });
+
+Deno.test("A84 EXTERNAL logs in the user of a certificate, and nobody else", async () => {
+  const port = freePort();
+  const configuration = (more: string) => (place: Place) => {
+    const { directory } = place;
+    write(place, authority.issue({ commonName: "broker", dns: ["localhost"] }), "secret");
+    Deno.writeTextFileSync(`${directory}/ca.crt`, authority.cert);
+    const tls = `cert_file: ${directory}/server.crt, key_file: ${directory}/server.key, ` +
+      `client_ca_file: ${directory}/ca.crt, require_certificate: false`;
+    const tcp = `address: "127.0.0.1:${port}", password_file: ${directory}/amqp.passwd${more}`;
+    return configurationText(place, { broker: `amqp: {listen: {tcp: {${tcp}, tls: {${tls}}}}}` });
+  };
+  const { cert, key } = authority.issue({ commonName: "app" });
+  const external = { mechanism: "EXTERNAL", response: "anna" };
+  const connect = async (certificate: object) =>
+    AmqpClient.over(
+      await Deno.connectTls({
+        hostname: "localhost",
+        port,
+        caCerts: [authority.cert],
+        ...certificate,
+      }),
+    );
+  const isRefused = async (certificate: object) => {
+    using client = await connect(certificate);
+    await client.send(amqp.HEADER, amqp.startOk(external));
+    assert.equal((await client.expect("start")).mechanisms, "PLAIN AMQPLAIN");
+    assert.match((await client.expectClose(503)).text, /needs a client certificate/);
+  };
+  {
+    await using broker = await BrokerProcess.start(configuration(""));
+    await broker.line(/listening for AMQP/);
+    await isRefused({});
+    using client = await connect({ cert, key });
+    await client.send(amqp.HEADER, amqp.startOk(external));
+    assert.equal((await client.expect("start")).mechanisms, "PLAIN AMQPLAIN EXTERNAL");
+    await client.expect("tune");
+    await client.call(amqp.join(amqp.tuneOk(0, 0, 0), amqp.open("/")), "open-ok");
+    await client.openChannel(1);
+    await client.send(amqp.publish(1, "", "q", "m", { properties: { userId: "anna" } }));
+    assert.match((await client.expectChannelClose(406)).text, /authenticated user was 'app'/);
+  }
+  await using broker = await BrokerProcess.start(configuration(", user_from_certificate: false"));
+  await broker.line(/listening for AMQP/);
+  await isRefused({ cert, key });
+});

@@ -339,6 +339,7 @@ export interface Properties {
   readonly replyTo?: string;
   readonly expiration?: string;
   readonly messageId?: string;
+  readonly userId?: string;
 }
 
 /** Flags word and property list. */
@@ -361,6 +362,7 @@ export function properties(of: Properties = {}): Uint8Array<ArrayBuffer> {
   add(9, text(of.replyTo));
   add(8, text(of.expiration));
   add(7, text(of.messageId));
+  add(4, text(of.userId));
   return join(u16(flags), ...list);
 }
 
