@@ -502,7 +502,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
       if (this.#batch?.add(delivery, labels, packetId, dup)) return true;
       delivery = labelled(delivery, labels);
     }
+    // Replies to control topics come here too. Beyond the session's limit, they count as replies.
+    const withinLimit = this.output.buffered <= this.#broker.context.limits.sessionQueueBytes;
     if (!this.output.packets.publish(delivery, packetId, dup)) return false;
+    if (withinLimit) this.output.delivered();
     this.output.schedule();
     return true;
   }

@@ -67,6 +67,8 @@ export class OutputQueue implements WriteEvents {
   #checkedAt = 0;
   #answers = 0;
   #timer: Timer | undefined;
+  /** The offset in the connection's output stream at which the last delivery ends. */
+  #deliveredUpTo = 0;
 
   constructor(
     link: ByteLink,
@@ -79,6 +81,17 @@ export class OutputQueue implements WriteEvents {
   /** The number of bytes that the socket has not accepted yet. */
   get buffered(): number {
     return this.#socket.buffered;
+  }
+
+  /** The number of unsent bytes that follow the last delivery. */
+  get unsentReplies(): number {
+    const { written, buffered } = this.#socket;
+    return Math.min(buffered, written + buffered - this.#deliveredUpTo);
+  }
+
+  /** Records that the packet which was encoded last is a delivery and not a reply. */
+  delivered(): void {
+    this.#deliveredUpTo = this.#socket.written + this.#socket.buffered;
   }
 
   /** True after a write has failed or timed out, or `stop` was called. */

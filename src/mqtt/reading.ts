@@ -22,11 +22,11 @@ const TURN_MS = 10;
 
 /**
  * Protects the broker from a client that sends requests but never reads the replies. The broker
- * stops reading from a connection when its unsent output exceeds this many bytes plus the maximum
+ * stops reading from a connection when its unsent replies exceed this many bytes plus the maximum
  * message size.
  *
- * Messages delivered to a subscriber cannot cause this stop, because delivery already pauses at
- * half of this value.
+ * Deliveries do not count, because they have their own limit. A worker that is busy writing its
+ * result would otherwise wait for the broker, while the broker waits for the worker.
  */
 const MOST_ANSWER_BYTES = 512 * 1024;
 
@@ -178,7 +178,7 @@ export class PacketInput {
       this.#input.used(count, decoder.holdsInput);
       if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) this.#countUnfinished(count);
       const mostUnread = limits.maxMessageSize + MOST_ANSWER_BYTES;
-      if (output.buffered > mostUnread) {
+      if (output.unsentReplies > mostUnread) {
         pacing.busy = untilTaken(taker, mostUnread);
         await pacing.untilReady();
       }
@@ -190,9 +190,9 @@ export class PacketInput {
 }
 
 /**
- * Waits for the client to read, until at most `mostUnread` bytes of output remain unsent. Also
+ * Waits for the client to read, until at most `mostUnread` bytes of replies remain unsent. Also
  * resolves when the connection ends.
  */
 async function untilTaken(taker: PacketTaker, mostUnread: number): Promise<void> {
-  while (taker.reading && taker.output.buffered > mostUnread) await taker.output.taken();
+  while (taker.reading && taker.output.unsentReplies > mostUnread) await taker.output.taken();
 }
