@@ -151,6 +151,7 @@ export class Amqp {
       handshakeTimeoutMs: configuration.handshakeTimeoutMs,
       maxMessageBytes: configuration.maxMessageSize,
       maxUnacked: configuration.maxUnacked,
+      consumerTimeoutMs: configuration.consumerTimeoutMs,
       publishBatch: configuration.publishBatch,
       outboundHighWater: configuration.outboundHighWater,
     };

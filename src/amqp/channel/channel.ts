@@ -23,6 +23,7 @@ import type { ChannelLink, OpenChannel } from "./link.ts";
 import { ChannelMethods } from "./methods.ts";
 import { Publishes } from "./publishes.ts";
 import { ChannelSteps } from "./steps.ts";
+import type { QueueTurns } from "./turns.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { AMQP_UNFINISHED, NO_AMQP_MEMORY } from "../memory_use.ts";
 
@@ -208,6 +209,14 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     return this.link.consumers;
   }
 
+  get turns(): QueueTurns {
+    return this.link.turns;
+  }
+
+  get waitsForStorage(): boolean {
+    return !this.#steps.idle && !this.link.outbound.full;
+  }
+
   get canDeliver(): boolean {
     return this.#state === "open" && this.link.open;
   }
@@ -219,7 +228,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   deliver(tag: string, deliveryTag: number, redelivered: boolean, message: AmqpMessage): void {
     this.link.outbound.frames.deliver(this.number, tag, deliveryTag, redelivered, message);
     this.link.host.counters.delivered++;
-    this.link.outbound.schedule();
+    this.link.outbound.delivered();
   }
 
   settleWhenWritten(item: QueueItem): void {
@@ -241,6 +250,17 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.#accepting = false;
     this.#content.drop();
     this.#steps.add({ kind: "method", run: () => this.fail(refusal, "basic.publish") });
+  }
+
+  /**
+   * Requeues the channel's deliveries at once, and then closes the channel. The client gets the
+   * AMQP error after its earlier requests have finished, so that no reply follows the channel.close.
+   */
+  timedOut(refusal: AmqpRefusal): void {
+    this.willFail();
+    this.#content.drop();
+    this.deliveries.end();
+    this.#steps.add({ kind: "method", run: () => this.fail(refusal, "basic.ack") });
   }
 
   fail(refusal: AmqpRefusal, method: MethodName): void {

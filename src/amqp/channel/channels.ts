@@ -84,7 +84,7 @@ export class AmqpChannels {
 
   /** Resumes delivery on all channels, because their consumers may have capacity again. */
   wake(): void {
-    for (const channel of this.#open.values()) channel.deliveries.wakeAll();
+    this.link.turns.wake(this.#open.values().flatMap(({ deliveries }) => deliveries.consumers));
   }
 
   /**

@@ -1,6 +1,5 @@
 import type { ResponseTopics } from "../crossing/response_topics.ts";
 import type { AmqpMessage } from "../message.ts";
-import { keepsBlindKeys } from "../publishing/death.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "../queues/source.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import { withHeader } from "../wire/headers.ts";
@@ -8,6 +7,8 @@ import { notesOf } from "../wire/properties.ts";
 import { integerField } from "../wire/table.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
+import { ConsumerTimeout, type TimedChannel, type TimedDelivery } from "./consumer_timeout.ts";
+import type { QueueTurns, TurnTaker } from "./turns.ts";
 
 /**
  * The maximum number of consumers on all channels of one connection. It is far above the size of
@@ -16,12 +17,13 @@ import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
 export const MOST_CONSUMERS = 10_000;
 
 /** The parts of an AMQP channel that are needed to deliver messages to its consumers. */
-export interface DeliveryLink {
+export interface DeliveryLink extends TimedChannel {
   /**
    * The number of consumers on the whole connection. All channels of the connection share and
    * update this counter.
    */
   readonly consumers: { count: number };
+  readonly turns: QueueTurns;
   /** The authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
   /** The name of the connection, as operators see it. */
@@ -56,7 +58,7 @@ export interface DeliveryLink {
  */
 export type Settlement = "ack" | "retry" | "discard" | "return";
 
-interface Unacked {
+interface Unacked extends TimedDelivery {
   /** True if an uncommitted transaction has acknowledged or rejected the delivery. */
   promised: boolean;
   readonly item: QueueItem;
@@ -65,7 +67,8 @@ interface Unacked {
 }
 
 /** One consumer of an AMQP channel. */
-export class Consumer implements QueueConsumer {
+export class Consumer implements QueueConsumer, TurnTaker {
+  servedAt = 0;
   unacked = 0;
   active = true;
 
@@ -86,7 +89,9 @@ export class Consumer implements QueueConsumer {
 
   get hasCapacity(): boolean {
     const { deliveries, limit } = this;
-    if (deliveries.congested) return false;
+    if (!this.active || deliveries.congested || deliveries.turns.holdsBack(this.source)) {
+      return false;
+    }
     return this.noAck || (limit === 0 || this.unacked < limit) && deliveries.consumersHaveRoom;
   }
 
@@ -117,12 +122,23 @@ export class Deliveries {
   #consumerLimit = 0;
   #sharedLimit = 0;
   #ended = false;
+  readonly #timeout: ConsumerTimeout;
 
   constructor(
     private readonly link: DeliveryLink,
     private readonly maxUnacked: number,
     private readonly responseTopics: ResponseTopics,
-  ) {}
+  ) {
+    this.#timeout = new ConsumerTimeout(link, this.#unacked);
+  }
+
+  get turns(): QueueTurns {
+    return this.link.turns;
+  }
+
+  get consumers(): Iterable<Consumer> {
+    return this.#consumers.values();
+  }
 
   get consumerList(): Consumer[] {
     return [...this.#consumers.values()];
@@ -230,21 +246,28 @@ export class Deliveries {
 
   /** Resumes delivery to all consumers, because they may have capacity again. */
   wakeAll(): void {
-    for (const { source } of this.#consumers.values()) source.wake();
+    if (this.#consumers.size > 1) return this.link.turns.wake(this.consumers);
+    for (const { source } of this.consumers) source.wake();
   }
 
   // ----------------------------------------------------------------------------------------- delivery
 
   deliver(consumer: Consumer, item: QueueItem): void {
     const tag = ++this.#tag;
+    this.link.turns.served(consumer);
     if (!consumer.noAck) {
-      this.#unacked.set(tag, { item, consumer, promised: false });
+      this.#track(tag, item, consumer);
       consumer.unacked++;
       this.#consumed++;
     }
     this.responseTopics.delivered(this.link.user, item.message!, item.restored);
     this.link.deliver(consumer.tag, tag, item.redelivered, asDelivered(item));
     if (consumer.noAck) this.#settleUnasked(item);
+  }
+
+  #track(tag: number, item: QueueItem, consumer: Consumer | undefined): void {
+    const sentAt = this.#timeout.start(item.source);
+    this.#unacked.set(tag, { item, consumer, promised: false, sentAt });
   }
 
   #settleUnasked(item: QueueItem): void {
@@ -271,7 +294,7 @@ export class Deliveries {
    */
   got(item: QueueItem, noAck: boolean, written: (deliveryTag: number) => void): void {
     const tag = ++this.#tag;
-    if (!noAck) this.#unacked.set(tag, { item, consumer: undefined, promised: false });
+    if (!noAck) this.#track(tag, item, undefined);
     this.responseTopics.delivered(this.link.user, item.message!, item.restored);
     written(tag);
     if (noAck) this.#settleUnasked(item);
@@ -356,6 +379,7 @@ export class Deliveries {
     const consumers = [...this.#consumers.values()];
     for (const consumer of consumers) this.#gone(consumer);
     this.#ended = true;
+    this.#timeout.stop();
     this.recover();
     for (const consumer of consumers) consumer.source.leave(consumer);
   }
@@ -365,8 +389,9 @@ export class Deliveries {
  * Returns the message as a consumer receives it. The `BCC` header is removed, and
  * `x-delivery-count` is added if the queue counts deliveries.
  */
-export function asDelivered({ source, message, deliveryCount }: QueueItem): AmqpMessage {
-  if (keepsBlindKeys(source.policy) && notesOf(message!).furtherKeys) {
+export function asDelivered({ source, message, restored, deliveryCount }: QueueItem): AmqpMessage {
+  // The queue's settings cannot decide this, because a policy may have changed them in the meantime.
+  if ((restored || source.tookBlindKeys) && notesOf(message!).furtherKeys) {
     message = withHeader(message!, "BCC", undefined);
   }
   if (deliveryCount === undefined) return message!;

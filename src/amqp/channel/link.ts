@@ -4,11 +4,13 @@ import type { AmqpRefusal } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import type { Arguments, MethodName } from "../wire/methods.ts";
 import type { PartialBytes } from "./content.ts";
+import type { TimeoutLink } from "./consumer_timeout.ts";
+import type { QueueTurns } from "./turns.ts";
 import type { Deliveries } from "./deliveries.ts";
 import type { MemoryPace } from "../connection/memory_pace.ts";
 
 /** The parts of an AMQP connection that its channels use. */
-export interface ChannelLink {
+export interface ChannelLink extends TimeoutLink {
   readonly host: VirtualHost;
   readonly publishing: Publishing;
   readonly outbound: Outbound;
@@ -17,6 +19,7 @@ export interface ChannelLink {
   /** The name of the connection, as operators see it. */
   readonly name: string;
   readonly consumers: { count: number };
+  readonly turns: QueueTurns;
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
   readonly address: string;

@@ -288,7 +288,7 @@ export class ChannelMethods {
         asDelivered(item),
       );
       channel.link.host.counters.delivered++;
-      outbound.schedule();
+      outbound.delivered();
     });
   }
 

@@ -41,7 +41,7 @@ export class Publishes implements AmqpPublisher {
     return this.replyQueue?.deleted ? undefined : this.replyQueue?.name;
   }
 
-  /** Turns on publisher confirms. Calling it again has no effect. */
+  /** QueueTurns on publisher confirms. Calling it again has no effect. */
   selectConfirms(): AmqpRefusal | undefined {
     const { channel } = this;
     if (this.transaction) {

@@ -7,6 +7,7 @@ import type { AmqpChannel } from "../channel/channel.ts";
 import type { ChannelLink } from "../channel/link.ts";
 import { type Closable, Closing } from "./closing.ts";
 import { AmqpChannels } from "../channel/channels.ts";
+import { QueueTurns } from "../channel/turns.ts";
 import type { PartialBytes } from "../channel/content.ts";
 import type { AmqpConnectionContext } from "./context.ts";
 import { Heartbeats } from "./heartbeats.ts";
@@ -59,7 +60,7 @@ interface Held {
  * - storage is full, failing or overloaded
  * - the client has reached a rate limit
  * - the broker is near its memory limit
- * - the client does not read what the broker sends
+ * - the client does not read the broker's replies
  */
 export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEvents, Closable {
   /** The connection's virtual host. It is the default host until connection.open is accepted. */
@@ -70,6 +71,8 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   readonly consumers = { count: 0 };
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
+  readonly consumerTimeoutMs: number | undefined;
+  readonly turns: QueueTurns;
   readonly address: string;
   readonly #closing: Closing;
   readonly #handshake: Handshake;
@@ -115,6 +118,8 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.publishing = context.publishingOf(host);
     this.maxMessageBytes = context.maxMessageBytes;
     this.maxUnacked = context.maxUnacked;
+    this.consumerTimeoutMs = context.consumerTimeoutMs;
+    this.turns = new QueueTurns(host);
     this.address = arrival.address;
     this.agreed = offer;
     this.#intake = new Intake(context.publishBatch);
@@ -128,8 +133,8 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
         room: () => this.channels.wake(),
         taken: (bytes) => {
           host.counters.bytesSent += bytes;
-          // Heartbeats cannot be read during this pause, so a completed write counts as one.
-          if (this.#waitsForRoom) this.#heartbeats?.heard();
+          // A client that is busy reading a full output is alive, even if no heartbeat arrives.
+          if (this.#waitsForRoom || this.outbound.full) this.#heartbeats?.heard();
         },
         failed: () => this.cut(),
       },
@@ -220,7 +225,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   }
 
   beforeNextRead(): Promise<void> | undefined {
-    const room = this.outbound.untilRoom();
+    const room = this.outbound.untilRoomForReplies();
     this.#waitsForRoom = room !== undefined;
     if (room === undefined && this.memoryPace.waits) return this.#intake.paused();
     return room ?? this.#intake.untilRoom(this.publishing, this.host.provider);

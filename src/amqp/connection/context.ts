@@ -20,6 +20,7 @@ export interface AmqpConnectionContext {
   readonly handshakeTimeoutMs: number;
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
+  readonly consumerTimeoutMs: number | undefined;
   readonly publishBatch: number;
   readonly outboundHighWater: number;
 }

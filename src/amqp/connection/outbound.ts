@@ -23,10 +23,12 @@ export interface OutboundEvents {
 }
 
 /**
- * The broker stops reading from a client that has too much unsent output. The limit is this number
- * times the setting `broker.amqp.outbound_high_water`.
+ * The output counts as full at this number times the setting `broker.amqp.outbound_high_water`.
  */
 const FULL_AT = 2;
+
+/** The broker always reads from a client that has fewer bytes of unsent replies than this. */
+const LEAST_REPLY_BYTES = 64 * 1024;
 
 /** The maximum size of one socket write. TLS copies each write, so a large frame goes in parts. */
 const WRITE_BYTES = 128 * 1024;
@@ -43,6 +45,8 @@ export class Outbound implements WriteEvents {
   readonly #socket: SocketWriter;
   readonly #confirming: Confirming[] = [];
   readonly #unwritten = new Unwritten();
+  /** The offset in the connection's output stream at which the last delivered message ends. */
+  #deliveredUpTo = 0;
   #starved = false;
   #stopped = false;
   #waiting: (() => void)[] = [];
@@ -69,13 +73,37 @@ export class Outbound implements WriteEvents {
     return true;
   }
 
+  /** True if the output buffer is full. */
+  get full(): boolean {
+    return this.#socket.buffered >= this.highWater * FULL_AT;
+  }
+
+  /** Schedules a socket write after a basic.deliver or basic.get-ok was added to the output. */
+  delivered(): void {
+    this.#deliveredUpTo = this.#socket.written + this.#socket.buffered;
+    this.#socket.schedule();
+  }
+
+  /**
+   * Returns a promise if the broker must stop reading from the client, because the replies after
+   * the last delivery fill the output. Deliveries do not count, since they have their own limit.
+   * A worker can therefore publish and acknowledge while a large message waits for it.
+   */
+  untilRoomForReplies(): Promise<void> | undefined {
+    if (!this.full) return undefined;
+    const { written, buffered } = this.#socket;
+    const replies = Math.min(buffered, written + buffered - this.#deliveredUpTo);
+    const most = Math.max(this.highWater * FULL_AT, LEAST_REPLY_BYTES);
+    return replies < most ? undefined : this.untilRoom();
+  }
+
   /**
    * Returns a promise if the output buffer is full, and undefined if it has space. The promise
-   * resolves when the client has read enough. The broker waits for it before it handles more
-   * requests, because each reply needs space.
+   * resolves when the client has read enough. The broker waits for it before it answers a
+   * basic.get.
    */
   untilRoom(): Promise<void> | undefined {
-    if (this.#socket.buffered < this.highWater * FULL_AT || this.#stopped) return undefined;
+    if (!this.full || this.#stopped) return undefined;
     this.#starved = true;
     return new Promise((resolve) => this.#waiting.push(resolve));
   }

@@ -2,7 +2,7 @@
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import { route } from "../exchanges/router.ts";
 import { GENERATED_PREFIX, REPLY_PREFIX } from "../permissions.ts";
-import { invalidArgument, policyOf, QUEUE_ARGUMENTS } from "../queues/arguments.ts";
+import { CHECKED_ARGUMENTS, invalidArgument, policyOf } from "../queues/arguments.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import type { ConsumerSource } from "../queues/source.ts";
 import { type AmqpRefusal, notFound, placeOf, refuse, Reply } from "../reply.ts";
@@ -204,7 +204,7 @@ function difference(host: VirtualHost, name: string, request: Declare, asker: As
     ["exclusive", request.exclusive, current.exclusive],
     ["durable", request.durable, current.durable],
     ["auto_delete", request.autoDelete, current.autoDelete],
-    ...QUEUE_ARGUMENTS.map((argument) => comparedArgument(argument, args, current.args)),
+    ...CHECKED_ARGUMENTS.map((argument) => comparedArgument(argument, args, current.args)),
   ]);
 }
 

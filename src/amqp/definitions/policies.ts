@@ -14,7 +14,14 @@ const APPLY_TO = ["all", "queues", "exchanges", "classic_queues", "quorum_queues
 export const ALTERNATE_EXCHANGE = "alternate-exchange";
 
 /** The keys that set a limit. If a queue argument sets the same limit, the lower value applies. */
-const LIMIT_KEYS = ["message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit"];
+const LIMIT_KEYS = [
+  "message-ttl",
+  "expires",
+  "max-length",
+  "max-length-bytes",
+  "delivery-limit",
+  "consumer-timeout",
+];
 
 /** The keys that set a queue argument. The argument's name is the key with `x-` before it. */
 const QUEUE_KEYS = [
@@ -128,7 +135,11 @@ export function effectiveArguments(args: FieldTable, applied: AppliedPolicies): 
   const effective = new Map(args);
   for (const [key, field] of effectiveDefinition(applied)) {
     if (!QUEUE_KEYS.includes(key) || QUORUM_KEYS.includes(key) && !quorum) continue;
-    if (replaces(key, field, args.get(`x-${key}`))) effective.set(`x-${key}`, field);
+    const name = `x-${key}`;
+    const own = args.get(name);
+    // A queue can have an invalid `x-consumer-timeout`, which has no effect.
+    const valid = own && invalidValue(name, own) === undefined ? own : undefined;
+    if (replaces(key, field, valid)) effective.set(name, field);
   }
   return effective;
 }

@@ -8,6 +8,7 @@ import type { Alarm } from "../alarm.ts";
 import type { DeathReason } from "../counters.ts";
 import { routeDeadLetter, RouteTrace, type Topology } from "../exchanges/router.ts";
 import type { AmqpPermissions } from "../permissions.ts";
+import type { QueuePolicy } from "../queues/arguments.ts";
 import { fitsBatch } from "../queues/contents.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import { type AmqpQueue, fateOf } from "../queues/queue.ts";
@@ -38,6 +39,8 @@ export interface DeadLetterHost extends PublicationHost, Topology {
 interface PendingDeadLetter {
   readonly entry: QueueEntry;
   readonly reason: DeathReason;
+  /** The settings that the queue had when the message became a dead letter. */
+  readonly policyAtDeath: QueuePolicy;
 }
 
 /**
@@ -62,7 +65,7 @@ export class DeadLetters {
         line = new DeadLetterBacklog(queue, this.host, () => this.#lines.delete(queue)),
       );
     }
-    line.add({ entry, reason });
+    line.add({ entry, reason, policyAtDeath: queue.policy });
   }
 
   /**
@@ -115,6 +118,8 @@ class DeadLetterBacklog {
    */
   #most = Infinity;
   #sinceTurn = 0;
+  /** The last result of `#diedIn`. Messages that took the same path share one list. */
+  #path: { before: QueueEntry["diedIn"]; after: readonly string[] } | undefined;
   #stopped = false;
 
   constructor(
@@ -225,15 +230,19 @@ class DeadLetterBacklog {
    * Routes a dead letter and reserves space in the destination queues. Returns false if the dead
    * letter cannot be delivered now and must be retried later.
    */
-  #post({ entry, reason }: PendingDeadLetter, publications: Publication[]): boolean {
+  #post({ entry, reason, policyAtDeath }: PendingDeadLetter, publications: Publication[]): boolean {
     const { queue, host } = this;
-    // The policy that set the dead-letter exchange may have been deleted in the meantime.
-    if (queue.policy.deadLetterExchange === undefined) {
-      host.counters.deadLettersDropped++;
-      return true;
-    }
+    // A new policy can give a waiting dead letter another destination, but it must not drop one.
+    const policy = queue.policy.deadLetterExchange === undefined ? policyAtDeath : queue.policy;
+    const keepsDeadLetters = policy.keepsDeadLetters || policyAtDeath.keepsDeadLetters;
     const now = host.clock.wall() / 1_000_000_000n;
-    const { message, keys, circle } = deadLetterOf(entry.message!, queue, reason, now);
+    const { message, keys } = deadLetterOf(
+      entry.message!,
+      { name: queue.name, policy },
+      reason,
+      now,
+    );
+    const diedIn = this.#diedIn(entry, reason);
     const notes = notesOf(message);
     notes.persistent ||= entry.durable;
     const guard = host.permissions.guard(queue.declaredBy, message)
@@ -245,13 +254,15 @@ class DeadLetterBacklog {
     const missing = !trace.skipped || unauthorized !== undefined
       ? []
       : behindSuspendedBindings(host, { message, keys, guard }, routed);
-    const targets = routed.filter(({ name }) => !circle.includes(name));
+    const targets = routed.filter(({ name }) => !diedIn?.includes(name));
     const bounds = targets.map((target) =>
       target.boundReached(entry.bytes, notes.persistent, SLACK)
     );
-    const { keepsDeadLetters, deadLetterKey } = queue.policy;
-    const permitted =
-      host.permissions.passesOn(queue.deadLettersSetBy, message.exchange, deadLetterKey) &&
+    const permitted = host.permissions.passesOn(
+      queue.deadLettersSetBy(policy),
+      message.exchange,
+      policy.deadLetterKey,
+    ) &&
       (routed.length > 0 || unauthorized === undefined);
     const fields = {
       queue: queue.name,
@@ -274,10 +285,20 @@ class DeadLetterBacklog {
       host.log.warn("dropped a dead letter of an AMQP queue that no queue takes", fields);
     }
     const publication = new Publication(message, notes, host, queue.storedBodyOf(entry));
+    publication.diedIn = diedIn;
     for (const target of targets) publication.offer(target, SLACK);
     for (const target of missing) publication.miss(target, "binding_suspended");
     publications.push(publication);
     return true;
+  }
+
+  /** Returns the queues that the dead letter of `entry` must not enter, to prevent a loop. */
+  #diedIn({ diedIn: before }: QueueEntry, reason: DeathReason): QueueEntry["diedIn"] {
+    if (reason === "rejected" || reason === "delivery_limit") return undefined;
+    if (this.#path === undefined || this.#path.before !== before) {
+      this.#path = { before, after: [...before ?? [], this.queue.name] };
+    }
+    return this.#path.after;
   }
 
   async #store(

@@ -1,4 +1,4 @@
-/** Builds dead letters with RabbitMQ's `x-death`, `x-first-death-*` and `x-last-death-*` headers. */
+/** Builds dead letters with RabbitMQ's headers, such as `x-death` and `x-first-death-queue`. */
 import type { DeathReason } from "../counters.ts";
 import type { AmqpMessage } from "../message.ts";
 import type { QueuePolicy } from "../queues/arguments.ts";
@@ -18,11 +18,6 @@ import { furtherKeys } from "./further_keys.ts";
 export interface DeadLetter {
   readonly message: AmqpMessage;
   readonly keys: readonly string[];
-  /**
-   * The queues that this dead letter must not enter again, to prevent an endless loop. These are
-   * the queues that have dead-lettered it since a client last rejected it.
-   */
-  readonly circle: readonly (string | undefined)[];
 }
 
 /**
@@ -64,23 +59,14 @@ export function deadLetterOf(
     if (isFirst) changes.set(`x-first-death-${part}`, death.get(part));
     changes.set(`x-last-death-${part}`, death.get(part));
   }
-  if (policy.deadLetterKey !== undefined) changes.set("CC", undefined);
+  if (policy.deadLetterKey !== undefined) changes.set("CC", undefined).set("BCC", undefined);
   properties.headers = changeHeaders(properties.headers, changes);
   properties.expiration = undefined;
   const keys = policy.deadLetterKey === undefined
     ? [...ownKeys, ...furtherKeys(headers.get("BCC"))]
     : [policy.deadLetterKey];
   const address = { exchange: policy.deadLetterExchange!, routingKey: keys[0] };
-  const byClient = deaths.findIndex((each) =>
-    ["rejected", "delivery_limit"].includes(textOf(each.get("reason"))!)
-  );
-  return {
-    message: withProperties(original, address, properties),
-    keys,
-    circle: (byClient < 0 ? deaths : deaths.slice(0, byClient)).map((each) =>
-      textOf(each.get("queue"))
-    ),
-  };
+  return { message: withProperties(original, address, properties), keys };
 }
 
 /**

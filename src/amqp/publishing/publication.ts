@@ -84,6 +84,11 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   denied: AmqpRefusal | undefined;
   /** The name of a destination queue that is among the largest users of memory, if any. */
   largeQueue: string | undefined;
+  /** The queues that a dead letter must not enter again. Set it before the message is offered. */
+  diedIn: QueueEntry["diedIn"];
+  /** The number of MQTT publishes of this message that have no result yet. */
+  unanswered = 1;
+  #refusal: MqttRefusal | undefined;
   #full: Full[] | undefined;
   #missed: { readonly queue: AmqpQueue; readonly cause: MissCause }[] | undefined;
   readonly #entries: QueueEntry<AmqpQueue>[] = [];
@@ -167,7 +172,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     (this.#full ??= []).push({ queue, bound });
     reportFull(this.host, queue, bound);
     if (bound === "x-max-length" && queue.policy.deadLettersRefused) {
-      queue.turnAway(this.#messageIn(queue));
+      queue.turnAway(this.#messageIn(queue), this.diedIn);
     }
   }
 
@@ -176,6 +181,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     const { notes, host } = this;
     const message = this.#messageIn(queue);
     const entry = queue.admit(message, host.nextSeq(), notes.persistent, notes.priority);
+    entry.diedIn = this.diedIn;
+    if (notes.furtherKeys && message === this.published) queue.tookBlindKeys = true;
     this.#entries.push(entry);
     if (!entry.durable) return;
     const ttlMs = this.#ttlIn(queue);
@@ -245,14 +252,18 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
 
   // --------------------------------------------------- where it crosses over into MQTT
 
-  accepted(): void {}
+  accepted(): void {
+    // The publish to a further topic can still fail. The stored copies must then be deleted.
+    this.#written = true;
+  }
 
   refused(written: boolean): void {
     this.#written = written;
   }
 
   answered(_token: number, refusal: MqttRefusal | undefined): void {
-    this.#decide(refusal ?? "stored");
+    this.#refusal ??= refusal;
+    if (--this.unanswered === 0) this.#decide(this.#refusal ?? "stored");
   }
 
   // ------------------------------------------------------------------------------ the outcome

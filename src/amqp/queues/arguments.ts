@@ -52,6 +52,7 @@ const FORMS: Readonly<Record<string, Form>> = {
   "x-max-priority": { ...integer(0, 255), only: "classic" },
   "x-single-active-consumer": { wanted: "a boolean", fits: ({ type }) => type === "t" },
   "x-delivery-limit": { ...integer(-1), only: "quorum" },
+  "x-consumer-timeout": integer(1, LONGEST_TTL_MS),
   // These tune RabbitMQ's storage and replication, and change nothing here.
   "x-queue-mode": { ...oneOf("default", "lazy"), only: "classic" },
   "x-queue-version": integer(1, 2),
@@ -59,10 +60,16 @@ const FORMS: Readonly<Record<string, Form>> = {
 };
 
 /**
- * The names of the queue arguments that the broker supports. Their values must be unchanged when a
- * queue is declared again. Other arguments are stored but ignored.
+ * The names of the queue arguments that the broker supports. Other arguments are stored but
+ * ignored.
  */
 export const QUEUE_ARGUMENTS = Object.keys(FORMS);
+
+/**
+ * The supported arguments that queue.declare checks. As with RabbitMQ, a declaration never fails
+ * because of `x-consumer-timeout`, and an invalid value of that argument has no effect.
+ */
+export const CHECKED_ARGUMENTS = QUEUE_ARGUMENTS.filter((name) => name !== "x-consumer-timeout");
 
 /** Returns why `field` is invalid as the value of a supported argument, or undefined if it is valid. */
 export function invalidValue(name: string, field: FieldValue): string | undefined {
@@ -75,7 +82,7 @@ export function invalidArgument(args: FieldTable): [name: string, why: string] |
   const type = textOf(args.get("x-queue-type")) ?? "classic";
   for (const [name, { only = type }] of Object.entries(FORMS)) {
     const field = args.get(name);
-    if (field === undefined) continue;
+    if (field === undefined || !CHECKED_ARGUMENTS.includes(name)) continue;
     const why = invalidValue(name, field);
     if (why !== undefined) return [name, why];
     if (only !== type) return [name, `only a ${only} queue has it`];
@@ -97,6 +104,7 @@ export function policyOf(args: FieldTable) {
     const value = integerOf(args.get(name));
     return value === undefined || value < 0 ? Infinity : value;
   };
+  const timeout = args.get("x-consumer-timeout");
   const overflow = textOf(args.get("x-overflow")) ?? "drop-head";
   return {
     quorum: textOf(args.get("x-queue-type")) === "quorum",
@@ -112,6 +120,9 @@ export function policyOf(args: FieldTable) {
     deadLettersRefused: overflow === "reject-publish-dlx",
     maxPriority: integerOf(args.get("x-max-priority")) ?? 0,
     singleActiveConsumer: fieldText(args.get("x-single-active-consumer")) === "true",
+    consumerTimeoutMs: timeout && FORMS["x-consumer-timeout"].fits(timeout)
+      ? integerOf(timeout)
+      : undefined,
     deliveryLimit: bound("x-delivery-limit"),
   };
 }

@@ -31,6 +31,12 @@ export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implement
    * known only when the message has been read from storage.
    */
   bodyId: number | undefined = undefined;
+  /**
+   * The queues that have dead-lettered the message since a client last published or rejected it.
+   * The message must not enter these queues again, or it would loop forever. The `x-death` header
+   * cannot replace this list, because any client can write that header. The list is not stored.
+   */
+  diedIn: readonly string[] | undefined = undefined;
   heapIndex = -1;
 
   constructor(

@@ -154,6 +154,11 @@ export class JobQueue implements ConsumerSource {
     for (const worker of this.#workers.values()) this.channel.roomMade(worker);
   }
 
+  offerJobs(): Promise<void> | undefined {
+    this.pump();
+    return this.channel.dispatching;
+  }
+
   async take(): Promise<QueueItem | undefined> {
     const { channel } = this;
     const job = await channel.lend(new AmqpWorker(this, new HeldJobs(channel.terms), undefined));

@@ -11,7 +11,7 @@ import { policyOf, type QueuePolicy } from "./arguments.ts";
 import { Contents } from "./contents.ts";
 import { QueueEntry } from "./entry.ts";
 import { Expiry } from "./expiry.ts";
-import { ReadyEntries } from "./ready_entries.ts";
+import { quorumRank, ReadyEntries } from "./ready_entries.ts";
 import type { Removals } from "./removals.ts";
 import type { Residence } from "./residence.ts";
 import { Ring } from "./ring.ts";
@@ -95,6 +95,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   policy: QueuePolicy;
   readonly contents: Contents;
   deleted = false;
+  tookBlindKeys = false;
   /** The number of messages that the queue's length limit has dropped. */
   dropped = 0;
   /**
@@ -106,7 +107,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   /** The count and size of the messages that are waiting to be dead-lettered. */
   readonly dying = { count: 0, bytes: 0 };
   readonly #pending = { count: 0, bytes: 0 };
-  readonly #ready = new ReadyEntries();
+  readonly #ready: ReadyEntries;
   readonly #expiry: Expiry;
   readonly #ring: Ring;
   #loading: Promise<void> | undefined;
@@ -122,7 +123,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     this.declaredBy = options.declaredBy;
     this.policy = policyOf(options.args);
     this.contents = new Contents(options.id, host);
-    this.#ring = new Ring(this.policy.singleActiveConsumer);
+    this.#ready = new ReadyEntries(this.policy.quorum);
+    this.#ring = new Ring(this.policy.singleActiveConsumer, this.policy.quorum);
     this.#expiry = new Expiry(host, (entry) => {
       this.#die(entry, "expired");
       this.#ready.strike(entry);
@@ -137,12 +139,11 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * The user who needs permission to write to the dead-letter exchange. It is null if an operator
-   * chose the destination with a policy. The default exchange without a fixed routing key is no
-   * such choice, because the publisher's keys then name the destination queues.
+   * Returns the user who needs permission to write to the dead-letter exchange. Returns null if an
+   * operator chose the destination with a policy. An operator who names the default exchange without
+   * a routing key chooses no destination, because the publisher's keys then name the queues.
    */
-  get deadLettersSetBy(): string | null {
-    const { deadLetterExchange, deadLetterKey } = this.policy;
+  deadLettersSetBy({ deadLetterExchange, deadLetterKey }: QueuePolicy): string | null {
     const open = deadLetterExchange === "" && deadLetterKey === undefined;
     return open || this.args.has("x-dead-letter-exchange") ? this.declaredBy : null;
   }
@@ -287,7 +288,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     priority: number,
   ): QueueEntry<AmqpQueue> {
     const { maxPriority, quorum } = this.policy;
-    const rank = Math.min(priority, maxPriority);
+    const rank = quorum ? quorumRank(priority) : Math.min(priority, maxPriority);
     const entry = new QueueEntry(this, seq, bodyBytes(message), this.stores(persistent), rank);
     if (quorum) entry.deliveryCount = 0;
     this.contents.keep(entry, message);
@@ -330,10 +331,11 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
    * Dead-letters a new message that the full queue refused. It is used for queues with `x-overflow:
    * reject-publish-dlx`.
    */
-  turnAway(message: AmqpMessage): void {
+  turnAway(message: AmqpMessage, diedIn: QueueEntry["diedIn"]): void {
     // The publish was refused, so the dead letter may be dropped if too many are waiting.
     if (this.contents.unstoredBytes >= UNSTORED_BYTES) return;
     const entry = new QueueEntry(this, 0, bodyBytes(message), false, 0);
+    entry.diedIn = diedIn;
     this.contents.keep(entry, message);
     this.#die(entry, "maxlen");
   }
@@ -383,15 +385,20 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   /** Delivers ready messages while consumers have capacity. It runs synchronously. */
   pump(): void {
-    while (this.#ring.size > 0) {
-      const entry = this.#head();
-      if (entry === undefined) return;
-      const taker = this.#ring.next();
-      if (taker === undefined) return;
-      if (entry.message === undefined) return void this.#load();
-      taker.deliver(this.#goOut());
-      if (this.contents.isSpare(entry)) this.contents.release(entry);
+    while (this.deliverOne());
+  }
+
+  deliverOne(): boolean {
+    const entry = this.#ring.size > 0 ? this.#head() : undefined;
+    const taker = entry && this.#ring.next();
+    if (entry === undefined || taker === undefined) return false;
+    if (entry.message === undefined) {
+      void this.#load();
+      return false;
     }
+    taker.deliver(this.#goOut());
+    if (this.contents.isSpare(entry)) this.contents.release(entry);
+    return true;
   }
 
   take(): QueueEntry | undefined | Promise<QueueEntry | undefined> {
@@ -415,6 +422,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     out.state = "out";
     out.expiresAt = entry.expiresAt;
     out.bodyId = entry.bodyId;
+    out.diedIn = entry.diedIn;
+    out.restored = entry.restored;
     // A requeue will add one to the count, but this is not a real delivery.
     if (entry.deliveryCount !== undefined) out.deliveryCount = entry.deliveryCount - 1;
     if (entry.message !== undefined) this.contents.keep(out, entry.message);

@@ -14,6 +14,17 @@ const COMPACT_AT = 1024;
  */
 const FEW = 8;
 
+/** A quorum queue treats every message with at least this `priority` as urgent. */
+const URGENT_FROM = 5;
+
+/** In a quorum queue, one in this many deliveries takes the oldest message, urgent or not. */
+const OLDEST_EVERY = 3;
+
+/** Converts a message's `priority` to one of the two levels of a quorum queue. */
+export function quorumRank(priority: number): number {
+  return priority >= URGENT_FROM ? 1 : 0;
+}
+
 /**
  * The ready messages of a queue, ordered by priority (highest first) and then by sequence number. A
  * new message goes to the end, and a requeued message returns to its original position.
@@ -24,6 +35,11 @@ export class ReadyEntries {
   #struck = 0;
   count = 0;
   bytes = 0;
+  /** The number of messages that have left the front of the queue, modulo `OLDEST_EVERY`. */
+  #turn = 0;
+
+  /** @param quorum true if normal messages get a share of the deliveries beside urgent messages */
+  constructor(private readonly quorum: boolean) {}
 
   push(entry: QueueEntry): void {
     this.#counted(entry, 1);
@@ -49,22 +65,32 @@ export class ReadyEntries {
   first(): QueueEntry | undefined {
     const lanes = this.#lanes;
     while (this.count > 0) {
-      const lane = lanes[lanes.length - 1];
-      const entry = lane?.first();
+      const entry = this.#firstOf(lanes[lanes.length - 1]);
       if (entry === undefined) lanes.pop();
-      else if (entry.state === "ready") return entry;
-      else {
-        lane!.shift();
-        this.#struck--;
-      }
+      else return this.#takesOldest(this.#turn) ? earlier(entry, this.#firstOf(lanes[0])) : entry;
     }
     return undefined;
+  }
+
+  #takesOldest(turn: number): boolean {
+    return this.quorum && turn % OLDEST_EVERY === OLDEST_EVERY - 1;
+  }
+
+  /** Returns the first ready message of one priority, and discards the unused entries before it. */
+  #firstOf(lane: PriorityLevel | undefined): QueueEntry | undefined {
+    for (;;) {
+      const entry = lane?.first();
+      if (entry === undefined || entry.state === "ready") return entry;
+      lane!.shift();
+      this.#struck--;
+    }
   }
 
   shift(): QueueEntry | undefined {
     const entry = this.first();
     if (entry === undefined) return undefined;
     this.#lanes[entry.priority]!.shift();
+    this.#turn = (this.#turn + 1) % OLDEST_EVERY;
     this.#counted(entry, -1);
     return entry;
   }
@@ -82,8 +108,24 @@ export class ReadyEntries {
 
   /** Yields the entries in delivery order. */
   *[Symbol.iterator](): Iterator<QueueEntry> {
+    if (this.quorum && this.#lanes.length > 1) return yield* this.#interleaved();
     for (const lane of this.#lanes.toReversed()) {
       for (const entry of lane ?? []) if (entry.state === "ready") yield entry;
+    }
+  }
+
+  /** Yields the urgent and the normal messages of a quorum queue in delivery order. */
+  *#interleaved(): Generator<QueueEntry> {
+    const lanes = [0, 1].map((rank) =>
+      Iterator.from<QueueEntry>(this.#lanes[rank] ?? []).filter(({ state }) => state === "ready")
+    );
+    const heads = lanes.map((lane) => lane.next().value);
+    for (let turn = this.#turn;; turn++) {
+      const [normal, urgent] = heads;
+      const entry = this.#takesOldest(turn) ? earlier(urgent, normal) : urgent ?? normal;
+      if (entry === undefined) return;
+      yield entry;
+      heads[entry.priority] = lanes[entry.priority].next().value;
     }
   }
 

@@ -14,7 +14,22 @@ export class Ring {
   #active: QueueConsumer | undefined;
   size = 0;
 
-  constructor(private readonly single: boolean) {}
+  /**
+   * @param single true if the queue has `x-single-active-consumer`
+   * @param quorum true if a consumer of higher priority replaces the active consumer
+   */
+  constructor(private readonly single: boolean, private readonly quorum: boolean) {}
+
+  /**
+   * Returns the single active consumer, or undefined while that consumer is being replaced. The old
+   * consumer must first settle its deliveries, so that two consumers never work at the same time.
+   */
+  #served(): QueueConsumer | undefined {
+    const active = this.#active!;
+    const best = this.#ranks[0].takers[0];
+    if (!this.quorum || best.priority <= active.priority) return active;
+    return active.unacked > 0 ? undefined : this.#active = best;
+  }
 
   get heldExclusively(): boolean {
     return this.size === 1 && this.#ranks[0].takers[0].exclusive;
@@ -53,7 +68,7 @@ export class Ring {
    * Consumers of equal priority take turns.
    */
   next(): QueueConsumer | undefined {
-    if (this.#active !== undefined) return this.#active.hasCapacity ? this.#active : undefined;
+    if (this.#active !== undefined) return this.#served()?.hasCapacity ? this.#active : undefined;
     for (const rank of this.#ranks) {
       const { takers } = rank;
       for (let i = 0; i < takers.length; i++) {
@@ -67,13 +82,14 @@ export class Ring {
   }
 
   someCapacity(): boolean {
-    return this.#active?.hasCapacity ??
-      this.#ranks.some(({ takers }) => takers.some((taker) => taker.hasCapacity));
+    if (this.#active !== undefined) return this.#served()?.hasCapacity ?? false;
+    return this.#ranks.some(({ takers }) => takers.some((taker) => taker.hasCapacity));
   }
 
   /** Returns how many more deliveries the active consumers can take now. */
   room(): number {
-    return this.#active?.room ?? this.all().reduce((sum, { room }) => sum + room, 0);
+    if (this.#active !== undefined) return this.#served()?.room ?? 0;
+    return this.all().reduce((sum, { room }) => sum + room, 0);
   }
 
   all(): QueueConsumer[] {

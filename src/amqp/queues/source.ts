@@ -16,6 +16,8 @@ export interface ConsumerSource {
    * job queue from the broker's configuration, which has no arguments.
    */
   readonly policy?: QueuePolicy;
+  /** True if a message with a `BCC` header has entered the queue since the broker started. */
+  readonly tookBlindKeys?: boolean;
   /** The number of messages that are ready for delivery. */
   readonly messageCount: number;
   readonly consumerCount: number;
@@ -42,6 +44,16 @@ export interface ConsumerSource {
   leave(taker: QueueConsumer): void;
   /** Resumes delivery, because a consumer may have regained capacity. */
   wake(): void;
+  /**
+   * Delivers one message now. Returns false if no message or no consumer is ready. A job queue lacks
+   * this method, because a job queue must first read each job from storage.
+   */
+  deliverOne?(): boolean;
+  /**
+   * Starts a job queue's search for jobs. Returns a promise that resolves when the search has ended,
+   * or undefined if no search is needed. An ordinary AMQP queue lacks this method.
+   */
+  offerJobs?(): Promise<void> | undefined;
   /**
    * Takes the next message for a basic.get and marks it as delivered. Returns undefined if no
    * message is ready.
@@ -90,6 +102,8 @@ export interface QueueConsumer {
    * capacity.
    */
   readonly priority: number;
+  /** The number of deliveries that the consumer has not acknowledged or rejected yet. */
+  readonly unacked: number;
   /** The number of further deliveries that the consumer can take now. */
   readonly room: number;
   /** Whether one more delivery may be made now. */

@@ -100,6 +100,11 @@ export class QueueChannel implements WorkerEvents {
     store.onAvailable(() => this.#dispatch.wake());
   }
 
+  /** Resolves when the current search for jobs has ended. It is undefined if none is running. */
+  get dispatching(): Promise<void> | undefined {
+    return this.#dispatch.running;
+  }
+
   /** The number of jobs that have been sent to workers and are not finished yet. */
   get inFlight(): number {
     return this.#held.size;

@@ -25,6 +25,7 @@ export interface DispatchOwner {
 export class JobDispatch {
   stopped = false;
   #serving = false;
+  #search: Promise<void> | undefined;
   /** True if a job or a worker became available during the current search for a job. */
   #woken = false;
   #timer: Timer | undefined;
@@ -37,7 +38,14 @@ export class JobDispatch {
   /** Sends waiting jobs to idle workers, if there are both. */
   wake(): void {
     this.#woken = true;
-    if (!this.#serving && !this.stopped && this.owner.workers.someIdle) void this.#serve();
+    if (!this.#serving && !this.stopped && this.owner.workers.someIdle) {
+      this.#search = this.#serve();
+    }
+  }
+
+  /** Resolves when the current search for jobs has ended. It is undefined if none is running. */
+  get running(): Promise<void> | undefined {
+    return this.#serving ? this.#search : undefined;
   }
 
   stop(): void {

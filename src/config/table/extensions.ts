@@ -101,6 +101,14 @@ export const EXTENSION_KEYS = [
       "applies to a consumer with prefetch 0 (unlimited).",
   },
   {
+    path: "broker.amqp.consumer_timeout",
+    kind: seconds("1s", undefined, "no timeout"),
+    default: "none",
+    doc: "The time that an AMQP client has to acknowledge a delivery. After this time the broker " +
+      "closes the AMQP channel and requeues its messages. A queue's `x-consumer-timeout` " +
+      "argument or `consumer-timeout` policy overrides this key.",
+  },
+  {
     path: "broker.amqp.max_objects",
     kind: count(1),
     default: "50000",

@@ -11,6 +11,7 @@ import {
   persistent,
   propertiesIn,
   reject,
+  setPolicy,
   storedMessages,
   withQueues,
 } from "../support/shortcuts.ts";
@@ -121,5 +122,60 @@ Deno.test("A63 a dead letter goes by its BCC keys too, after a crash, and no con
   using client = await withQueues(house);
   for (const queue of ["q", "next", "last"]) {
     assert.doesNotMatch(JSON.stringify(propertiesIn(await reject(client, queue))), /blind/);
+  }
+});
+
+Deno.test("A81 a client's own x-death drops no message, and a loop without a client still ends", async () => {
+  await using house = await AmqpHouse.open();
+  const passesTo = (queue: string) => ({ ...deadTo(queue), "x-message-ttl": 0 });
+  using client = await withQueues(house, {
+    first: passesTo("second"),
+    second: passesTo("work"),
+    work: {},
+    ping: passesTo("pong"),
+    pong: passesTo("ping"),
+  });
+  const deaths = ["first", "second", "work"].map((queue) => ({ queue, reason: "expired" }));
+  for (const count of [1, -1, "many", 2n ** 63n - 1n]) {
+    const headers = { "x-death": deaths.map((death) => ({ ...death, count })) };
+    await client.call(persistent("first", "m", { headers }), "ack");
+    await holds(house, "work", 1);
+    assert.deepEqual(await client.drain("work"), ["m"]);
+  }
+  const { counters } = house.amqp.host;
+  assert.equal(counters.deadLettersDropped, 0);
+  await client.call(persistent("ping", "m"), "ack");
+  await until("the loop to end", () => counters.deadLettersDropped === 1);
+});
+
+Deno.test("A86 a waiting dead letter outlives a change or the deletion of its policy", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await withQueues(house, { q: { "x-queue-type": "quorum" }, dead: {} });
+  const exchange = { "dead-letter-exchange": "amq.direct" };
+  await setPolicy(house, { ...exchange, "dead-letter-strategy": "at-least-once" });
+  await client.call(persistent("q", "m"), "ack");
+  await reject(client, "q");
+  for (const definition of [exchange, undefined]) {
+    await setPolicy(house, definition);
+    await house.time.pass(2_000);
+    await house.amqp.host.deadLetters.of(house.amqp.host.queues.get("q")!);
+    assert.deepEqual(storedMessages(house), ["q:m"]);
+  }
+  await client.call(amqp.queueBind(1, "dead", "amq.direct", "q"), "bind-ok");
+  await house.time.pass(2_000);
+  await holds(house, "dead", 1);
+  assert.deepEqual(storedMessages(house), ["dead:m"]);
+});
+
+Deno.test("A86 no consumer sees BCC after the dead-letter policy is deleted, nor after a crash", async () => {
+  await using before = await AmqpHouse.open();
+  using sender = await withQueues(before, { q: {} });
+  await setPolicy(before, { "dead-letter-exchange": "amq.direct" });
+  await sender.call(persistent("q", "m", { headers: { BCC: ["blind"], seen: "yes" } }), "ack");
+  await setPolicy(before, undefined);
+  await using after = await before.killed();
+  for (const house of [before, after]) {
+    using client = await house.client();
+    assert.deepEqual(propertiesIn(await client.get("q")).headers, { seen: "yes" });
   }
 });

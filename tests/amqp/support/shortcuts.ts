@@ -70,3 +70,11 @@ export function propertiesIn({ properties }: Received): Record<string, unknown> 
     propertyBytes: properties!.length,
   });
 }
+
+/** Sets the one policy that matches all queues. An undefined `definition` deletes the policy. */
+export async function setPolicy(house: AmqpHouse, definition: Args | undefined): Promise<void> {
+  const { hosts, host } = house.amqp;
+  const { policies } = host.definitions;
+  if (definition === undefined) await hosts.undefine(host, policies, "all");
+  else await hosts.define(host, policies, "all", { pattern: "", definition });
+}

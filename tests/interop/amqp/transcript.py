@@ -361,6 +361,55 @@ def consumers(s):
 
 
 @scene
+def quorum_priority(s):
+    s.queue("urgent first", queue_type="quorum")
+    for i, rank in enumerate([0, None, 4, 5, 9, 200, 5, 5, 1, 7, 7]):
+        s.put("urgent first", f"{rank} #{i}", priority=rank)
+    s.say("order", s.drain("urgent first", 11))
+    for kind in "quorum", "classic":
+        name = "preferred " + kind
+        s.queue(name, queue_type=kind, single_active_consumer=True)
+        channel, low = s.consume(name)
+        s.put(name, "a")
+        s.until(lambda: low)
+        _, high = s.consume(name, arguments=x(priority=10))
+        s.put(name, "b")
+        s.connection.sleep(0.1)
+        s.say(f"{kind} before the ack", high)
+        channel.basic_ack(1)
+        s.until(lambda: len(low + high) == 2)
+        s.say(f"{kind} after the ack", [low, high])
+
+
+@scene
+def turns(s):
+    channel, got = s.connection.channel(), []
+    channel.basic_qos(prefetch_count=1, global_qos=True)
+    for name in "bulk", "mail":
+        s.queue(name)
+        for _ in range(40):
+            s.put(name, name)
+    for name in "bulk", "mail":
+        channel.basic_consume(name, lambda k, method, _, body: [got.append(body), k.basic_ack(method.delivery_tag)])
+    s.until(lambda: len(got) == 80)
+    s.say("both in the first half", sorted(set(got[:40])))
+
+
+@scene
+def own_deaths(s):
+    s.queue("task")
+    s.queue("delay 1", message_ttl=1, dead_letter_exchange="", dead_letter_routing_key="task")
+    s.queue("delay 2", message_ttl=1, dead_letter_exchange="", dead_letter_routing_key="delay 1")
+    headers = None
+    for round in range(2):
+        s.put("delay 2", headers=headers)
+        headers = s.get("task")["headers"]
+        s.say(f"round {round}", headers["x-last-death-queue"])
+    for value in 60000, 0, "1":
+        s.attempt(f"timeout {value!r}", lambda k: k.queue_declare("timed", durable=True, arguments=x(consumer_timeout=value)))
+
+
+@scene
 def transactions(s):
     s.attempt("commit alone", lambda k: k.tx_commit())
     s.attempt("rollback alone", lambda k: k.tx_rollback())

@@ -1,0 +1,127 @@
+import type { Clock } from "../../platform/clock.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
+import type { ConsumerSource } from "../queues/source.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
+
+/** The time between two checks that follow each other. Each check reads all open deliveries. */
+const CHECK_PAUSE_MS = 250;
+
+/** A delivery that the client has not acknowledged or rejected yet. */
+export interface TimedDelivery {
+  readonly item: { readonly source: ConsumerSource };
+  /**
+   * The time of the delivery in milliseconds on the monotonic clock. It is undefined if the queue
+   * had no consumer timeout at that time.
+   */
+  readonly sentAt: number | undefined;
+}
+
+/** The parts of an AMQP connection that the consumer timeout uses. */
+export interface TimeoutLink {
+  readonly host: { readonly clock: Clock; readonly timers: Timers };
+  /** The setting `broker.amqp.consumer_timeout`, or undefined if the timeout is off. */
+  readonly consumerTimeoutMs: number | undefined;
+  /** True while the broker blocks the connection and therefore reads no acknowledgements. */
+  readonly blocked: boolean;
+}
+
+/** The parts of an AMQP channel that the consumer timeout uses. */
+export interface TimedChannel {
+  readonly link: TimeoutLink;
+  /** True if requests of the client wait for storage. An acknowledgement may be among them. */
+  readonly waitsForStorage: boolean;
+  /** Resolves when all requests that the channel has received so far have finished. */
+  finished(): Promise<void>;
+  /** Closes the channel, because the client has not settled a delivery in time. */
+  timedOut(refusal: AmqpRefusal): void;
+}
+
+/**
+ * Closes an AMQP channel whose client does not acknowledge a delivery in time. One timer serves all
+ * deliveries of the channel. A delay that the broker itself causes does not close the channel.
+ */
+export class ConsumerTimeout {
+  #timer: Timer | undefined;
+  #checkAt = Infinity;
+  #awaitsRequests = false;
+  #stopped = false;
+
+  constructor(
+    private readonly channel: TimedChannel,
+    private readonly unacked: Iterable<[tag: number, TimedDelivery]>,
+  ) {}
+
+  /** Starts the timeout of a delivery from `source`, and returns the value for its `sentAt`. */
+  start(source: ConsumerSource): number | undefined {
+    const timeoutMs = this.#timeoutOf(source);
+    if (timeoutMs === Infinity) return undefined;
+    const now = this.channel.link.host.clock.monotonic();
+    if (now + timeoutMs < this.#checkAt) this.#checkIn(timeoutMs);
+    return now;
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+  }
+
+  #timeoutOf({ policy }: ConsumerSource): number {
+    return policy?.consumerTimeoutMs ?? this.channel.link.consumerTimeoutMs ?? Infinity;
+  }
+
+  #checkIn(delayMs: number, check = () => this.#check()): void {
+    const { clock, timers } = this.channel.link.host;
+    this.#timer?.cancel();
+    this.#checkAt = clock.monotonic() + delayMs;
+    this.#timer = timers.after(Math.ceil(delayMs), check);
+  }
+
+  /** Postpones the check until the broker has had time to read from the client again. */
+  #checkWhenUnblocked(): void {
+    if (!this.channel.link.blocked) return this.#checkIn(CHECK_PAUSE_MS);
+    this.#checkIn(CHECK_PAUSE_MS, () => this.#checkWhenUnblocked());
+  }
+
+  /** Postpones the check until the requests that the channel has received so far have finished. */
+  #checkAfterRequests(): void {
+    // A basic.get of a client that does not read never finishes, so the timer keeps running too.
+    this.#checkIn(CHECK_PAUSE_MS);
+    if (this.#awaitsRequests) return;
+    this.#awaitsRequests = true;
+    const { clock } = this.channel.link.host;
+    const askedAt = clock.monotonic();
+    void this.channel.finished().then(() => {
+      this.#awaitsRequests = false;
+      if (!this.#stopped) this.#closeIfLate(askedAt);
+    });
+  }
+
+  #check(): void {
+    if (this.channel.link.blocked) return this.#checkWhenUnblocked();
+    if (this.channel.waitsForStorage) return this.#checkAfterRequests();
+    this.#closeIfLate(this.channel.link.host.clock.monotonic());
+  }
+
+  /** Closes the channel if a delivery was overdue at the time `at`. Otherwise sets the timer. */
+  #closeIfLate(at: number): void {
+    this.#timer?.cancel();
+    this.#checkAt = Infinity;
+    let next = Infinity;
+    for (const [tag, { item: { source }, sentAt = Infinity }] of this.unacked) {
+      const timeoutMs = this.#timeoutOf(source);
+      const dueAt = sentAt + timeoutMs;
+      if (dueAt <= at) return this.channel.timedOut(timeoutRefusal(tag, source, timeoutMs));
+      next = Math.min(next, dueAt);
+    }
+    const now = this.channel.link.host.clock.monotonic();
+    if (next !== Infinity) this.#checkIn(Math.max(next - now, CHECK_PAUSE_MS));
+  }
+}
+
+function timeoutRefusal(tag: number, { name }: ConsumerSource, timeoutMs: number): AmqpRefusal {
+  return refuse(
+    Reply.PreconditionFailed,
+    `delivery acknowledgement timed out: the consumer timeout of ${timeoutMs} ms has passed for ` +
+      `delivery tag ${tag} of queue '${name}'`,
+  );
+}
