@@ -1,4 +1,11 @@
-import { NO_GRANT, NOBODY_WAITS, type Publisher } from "../../broker/publishing/publish.ts";
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import type { Copies } from "../../broker/publishing/copies.ts";
+import {
+  NO_GRANT,
+  NOBODY_WAITS,
+  type Publisher,
+  type PublishRequest,
+} from "../../broker/publishing/publish.ts";
 import type { Limits } from "../../config/configuration.ts";
 import { utf8Length } from "../../storage/record.ts";
 import { levels } from "../../topics/filter.ts";
@@ -14,6 +21,9 @@ import { isTopic, topicOf } from "./names.ts";
 import { mqttProperties } from "./properties.ts";
 import { Replies } from "./replies.ts";
 import { encodeJobProperties } from "./job_properties.ts";
+
+/** The maximum total size of the copies that `CC` and `BCC` of one message make for MQTT. */
+const MOST_COPIED_BYTES = 64 * 1024 * 1024;
 
 /**
  * Forwards these AMQP publishes to the MQTT side of the broker:
@@ -52,6 +62,8 @@ export class ToMqtt implements Elsewhere {
       return this.#jobRefusal(keys[0]) ?? this.#topicRefusal(topic, publish);
     }
     if (!settings.crossing) return permissions.to(user, "write", "exchange", CROSSING_EXCHANGE);
+    const tooMany = this.#copiesRefusal(publish);
+    if (tooMany !== undefined) return tooMany;
     if (permissions.rulesOf(user) === undefined && !this.#tooLarge(message)) return undefined;
     for (const key of keys) {
       const refusal = this.#topicRefusal(topicOf(key), publish);
@@ -96,37 +108,96 @@ export class ToMqtt implements Elsewhere {
     );
   }
 
-  claim(publication: Publication, user: string | null): void {
+  claim(publication: Publication, publish: AcceptedPublish): void {
     const { host, publisher } = this;
     const { message, notes } = publication;
-    const topic = this.#topic({ message, user });
-    if (topic === undefined) {
+    const { user } = publish;
+    const named = this.#topics(publish);
+    if (named.length === 0) {
       if (message.exchange === DEFAULT_EXCHANGE) this.#replies.stayedInAmqp({ message, user });
       return;
     }
-    const cause = this.#tooLarge(message) ? "too_large" : this.#skipCause(topic);
-    if (cause !== undefined) return host.counters.skippedToMqtt.add(cause);
+    const topics = named.filter((topic) => {
+      const cause = this.#tooLarge(message) ? "too_large" : this.#skipCause(topic);
+      if (cause !== undefined) host.counters.skippedToMqtt.add(cause);
+      return cause === undefined;
+    });
+    if (topics.length === 0) return;
     const properties = mqttProperties(message, this.limits, this.#leftOut);
-    const route = host.jobQueues.size > 0 ? publisher.destinations.routes.route(topic) : undefined;
-    const request = {
-      topic,
-      payload: bodyOf(message),
-      qos: notes.persistent || message.exchange === DEFAULT_EXCHANGE ? 1 : 0,
-      retain: false,
-      properties,
-      amqpProperties: route?.kind === "channel" && route.channel.kind === "queue"
-        ? encodeJobProperties(message, properties.userProperties?.length ?? 0)
-        : undefined,
-    } as const;
+    const requests = topics.map((topic): PublishRequest => {
+      const route = host.jobQueues.size > 0
+        ? publisher.destinations.routes.route(topic)
+        : undefined;
+      return {
+        topic,
+        payload: bodyOf(message),
+        qos: notes.persistent || message.exchange === DEFAULT_EXCHANGE ? 1 : 0,
+        retain: false,
+        properties,
+        amqpProperties: route?.kind === "channel" && route.channel.kind === "queue"
+          ? encodeJobProperties(message, properties.userProperties?.length ?? 0)
+          : undefined,
+      };
+    });
     const rules = host.permissions.rulesOf(user);
-    publication.takenElsewhere = this.#isTaken(topic);
+    publication.takenElsewhere = topics.some((topic) => this.#isTaken(topic));
     publication.user = user ?? "";
-    publication.handOver = () => publisher.publish(request, "", publication, 0, rules, publication);
+    publication.handOver = requests.length === 1
+      ? () => publisher.publish(requests[0], "", publication, 0, rules, publication)
+      : () => this.#publishAll(requests, publication, rules);
   }
 
-  hasDestination({ message, handOver }: Publication, user: string | null): boolean {
+  /**
+   * Publishes a message to several topics. All topics are checked before anything is stored. The
+   * copies for AMQP queues are stored with the first topic.
+   */
+  #publishAll(
+    requests: readonly PublishRequest[],
+    publication: Publication,
+    rules: ClientRules | undefined,
+  ): void {
+    const { publisher } = this;
+    for (const request of requests) {
+      const route = publisher.destinations.routes.route(request.topic);
+      const refusal = publisher.refusal(request, route, rules);
+      if (refusal !== undefined) return publisher.refuse(request, "", publication, 0, refusal);
+    }
+    // Empty copies tell the publisher that the message came from AMQP and must not return there.
+    const { provider } = publication;
+    const none: Copies = { provider, rows: [], bytes: 0, accepted() {}, refused() {} };
+    publication.unanswered = requests.length;
+    requests.forEach((request, i) =>
+      publisher.publish(request, "", publication, 0, rules, i === 0 ? publication : none)
+    );
+  }
+
+  hasDestination({ handOver }: Publication, publish: AcceptedPublish): boolean {
     return handOver !== undefined &&
-      takenOutsideAmqp(this.publisher, this.#topic({ message, user })!, "amqp");
+      this.#topics(publish).some((topic) => takenOutsideAmqp(this.publisher, topic, "amqp"));
+  }
+
+  /** Returns the MQTT topics of a publish. On `amq.topic`, each key in `CC` and `BCC` adds one. */
+  #topics(publish: AcceptedPublish): string[] {
+    const topic = this.#topic(publish);
+    if (topic === undefined) return [];
+    const { keys, message } = publish;
+    if (keys.length === 1 || message.exchange !== CROSSING_EXCHANGE) return [topic];
+    return [...new Set(keys.map(topicOf))];
+  }
+
+  /** Returns a refusal if the MQTT copies of a message with `CC` or `BCC` are too large together. */
+  #copiesRefusal(publish: AcceptedPublish): AmqpRefusal | undefined {
+    const bytes = publish.message.propertyBytes + bodyBytes(publish.message);
+    if (publish.keys.length === 1 || publish.keys.length * bytes <= MOST_COPIED_BYTES) return;
+    const further = this.#topics(publish).slice(1).filter((topic) =>
+      this.#skipCause(topic) === undefined && takenOutsideAmqp(this.publisher, topic, "amqp")
+    );
+    if (further.length * bytes <= MOST_COPIED_BYTES) return undefined;
+    return refuse(
+      Reply.PreconditionFailed,
+      `CC and BCC name ${further.length} MQTT topics, whose copies are larger than ` +
+        `${MOST_COPIED_BYTES} bytes together; publish to fewer topics at a time`,
+    );
   }
 
   /** Returns the MQTT topic of a publish, or undefined if the message stays within AMQP. */

@@ -60,12 +60,12 @@ export interface Elsewhere {
    * Decides whether a message must also be forwarded to MQTT. If so, it sets `publication.handOver`
    * to the function that will forward it.
    */
-  claim(publication: Publication, user: string | null): void;
+  claim(publication: Publication, publish: AcceptedPublish): void;
   /**
    * Whether a message that is forwarded to MQTT has any receiver there, such as a subscriber. Call
    * it only after the forwarding has been set up.
    */
-  hasDestination(publication: Publication, user: string | null): boolean;
+  hasDestination(publication: Publication, publish: AcceptedPublish): boolean;
 }
 
 /**
@@ -150,8 +150,10 @@ export class Publishing {
     const trace = new RouteTrace();
     const queues = route(host, message, keys, guard, undefined, trace);
     for (const queue of queues) publication.offer(queue);
-    elsewhere.claim(publication, user);
-    if (publication.full && (publication.entered || elsewhere.hasDestination(publication, user))) {
+    elsewhere.claim(publication, publish);
+    if (
+      publication.full && (publication.entered || elsewhere.hasDestination(publication, publish))
+    ) {
       publication.skipFull((queue) => isReadersBoundedQueue(host, { message, keys, guard }, queue));
     }
     if (trace.skipped) {
