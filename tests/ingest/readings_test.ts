@@ -108,7 +108,11 @@ Deno.test("N27 SenML records are resolved, in JSON and in CBOR", () => {
     { n: "ab", v: 7, t },
     { n: "ac", vd: "-_8", t },
   ]);
-  for (const pack of ['{"v":1}', "[1]", '[{"bt":"x"}]', '[{"bver":11}]', '[{"v":1,"x_":1}]']) {
+  assert.deepEqual(read('[{"bt":"1.7e9","bu":null,"bv":NaN,"v":1},{"bv":0,"v":2}]'), [
+    { v: "NaN + 1", t: 1.7e9 },
+    { v: 2, t: 1.7e9 },
+  ]);
+  for (const pack of ['{"v":1}', "[1]", '[{"bt":[]}]', '[{"bver":11}]', '[{"v":1,"x_":1}]']) {
     assert.throws(() => read(pack), /SenML/);
   }
 });
@@ -123,6 +127,7 @@ Deno.test("N27 line protocol keeps escapes, types and digits, and survives any t
     `{"measurement":"m","tags":{},"fields":{"v":1},"timestamp":${NOW}000000}`,
   ]);
   assert.deepEqual(read("m v=1,5\nm v=on").others, ['{"payload":"m v=1,5\\nm v=on"}']);
+  assert.equal(read("m v=1\rbad\rm v=2\r").docs.length, 2);
   const parts = fc.constantFrom(
     "m",
     " ",

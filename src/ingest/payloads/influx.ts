@@ -8,13 +8,14 @@ import { withLatin1 } from "../../storage/tables/repair.ts";
 import { type Decoded, type PayloadFault, withinLimits } from "./decoded.ts";
 
 /** White space and comments between the lines. Some devices end their payload with NUL. */
-const GAP = /(?:[\s\0]+|#[^\n]*)*/y;
-const MEASUREMENT = /(?:\\[^\n]|[^\\, \n])+/y;
-const TAG = /,((?:\\[^\n]|[^\\,= \n])+)=((?:\\[^\n]|[^\\, \n])*)/y;
+const GAP = /(?:[\s\0]+|#[^\r\n]*)*/y;
+const MEASUREMENT = /(?:\\[^\r\n]|[^\\, \r\n])+/y;
+const TAG = /,((?:\\[^\r\n]|[^\\,= \r\n])+)=((?:\\[^\r\n]|[^\\, \r\n])*)/y;
 const SPACES = / +/y;
 const COMMA = /,/y;
-const FIELD = /((?:\\[^\n]|[^\\,= \n])+)=(?:"((?:\\[^]|[^\\"])*)"|([^,\s\0]+))/y;
-const END = /(?: +(-?\d{1,19}))?[ \t\r\0]*(?:\n|$)/y;
+const FIELD = /((?:\\[^\r\n]|[^\\,= \r\n])+)=(?:"((?:\\[^]|[^\\"])*)"|([^,\s\0]+))/y;
+const END = /(?: +(-?\d{1,19}))?[ \t\0]*(?:[\r\n]|$)/y;
+const REST_OF_LINE = /[^\r\n]*/y;
 
 const NUMBER = /^(?:\+|(-))?(?=\.?\d)(\d*)(?:\.(\d*))?(e[+-]?\d+)?$/i;
 
@@ -54,9 +55,8 @@ class LineReader {
       const doc = this.#line();
       if (doc !== undefined) yield doc;
       else {
-        const end = text.indexOf("\n", start);
-        this.#at = end < 0 ? text.length : end;
-        this.invalid.push(text.slice(start, this.#at));
+        this.#at = start;
+        this.invalid.push(this.#take(REST_OF_LINE)![0]);
       }
     }
   }

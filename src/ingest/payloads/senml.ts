@@ -11,15 +11,7 @@ import { jsonDocument } from "./json.ts";
 const LABELS = "bs bv bu bt bn bver n u v vs vb s t ut vd".split(" ");
 const CBOR_LABELS = new Map(LABELS.map((label, i) => [String(i - 6), label]));
 
-/** The JavaScript type of each base field. */
-const BASE_TYPES = new Map([
-  ["bn", "string"],
-  ["bu", "string"],
-  ["bt", "number"],
-  ["bv", "number"],
-  ["bs", "number"],
-  ["bver", "number"],
-]);
+const BASE_LABELS = new Set(["bn", "bu", "bt", "bv", "bs", "bver"]);
 
 /** A time below this number of seconds is relative to the present (section 4.5.3). */
 const FIRST_ABSOLUTE_TIME = 2 ** 28;
@@ -29,14 +21,8 @@ const VERSION = 10;
 /** The version of packs with secondary units (RFC 9100). The broker stores any unit as it is. */
 const VERSION_WITH_SECONDARY_UNITS = 26;
 
-interface BaseFields {
-  bn?: string;
-  bu?: string;
-  bt?: number;
-  bv?: number;
-  bs?: number;
-  bver?: number;
-}
+/** The value of each base field that is in effect, by label. */
+type BaseFields = Record<string, unknown>;
 
 /** The JSON text of each field of a record, by label. */
 type RecordFields = Map<string, string>;
@@ -66,16 +52,16 @@ function* resolvedRecords(doc: string, isCbor: boolean, now: number): Generator<
     const fields: RecordFields = new Map();
     for (const [key, value] of Object.entries(record)) {
       const label = isCbor && CBOR_LABELS.get(key) || key;
-      const type = BASE_TYPES.get(label);
       if (label.endsWith("_")) {
         throw new Error(`SenML record ${i + 1} has an unknown required field`);
       }
-      if (type === undefined) fields.set(label, spellings.at(["payload", i, key])!);
-      else if (isOfType(value, type)) Object.assign(base, { [label]: value });
-      else throw new Error(`${label} of SenML record ${i + 1} is no ${type}`);
+      if (!BASE_LABELS.has(label)) fields.set(label, spellings.at(["payload", i, key])!);
+      else if (typeof value !== "object") base[label] = value;
+      else if (value === null) delete base[label];
+      else throw new Error(`${label} of SenML record ${i + 1} is neither a text nor a number`);
     }
     const { bver = VERSION } = base;
-    if (bver > VERSION && bver !== VERSION_WITH_SECONDARY_UNITS) {
+    if (Number(bver) > VERSION && Number(bver) !== VERSION_WITH_SECONDARY_UNITS) {
       throw new Error(`it has the unknown SenML version ${bver}`);
     }
     // A record that has only base fields is no reading.
@@ -92,10 +78,10 @@ function resolve(fields: RecordFields, { bn, bu, bt = 0, bv, bs }: BaseFields, n
   const set = (label: string, value: unknown) => fields.set(label, JSON.stringify(value));
   if (bn !== undefined) set("n", `${bn}${valueOf("n") ?? ""}`);
   if (bu !== undefined && !fields.has("u")) set("u", bu);
-  // A field that is no number stays as it is, so that its column reports a misfit.
-  const add = (label: string, base: number) => {
-    const own = fields.has(label) ? numberIn(valueOf(label)) : 0;
-    if (own !== undefined) set(label, sum(base, own));
+  const add = (label: string, base: unknown) => {
+    const [start, own] = [numberIn(base), fields.has(label) ? numberIn(valueOf(label)) : 0];
+    // If a part is no number, the field is no number either, so that its column reports a misfit.
+    if (own !== undefined) set(label, start === undefined ? `${base} + ${own}` : sum(start, own));
   };
   const hasOtherValue = ["vs", "vb", "vd"].some((label) => fields.has(label));
   if (bv !== undefined && (fields.has("v") || !hasOtherValue)) add("v", bv);
@@ -103,10 +89,6 @@ function resolve(fields: RecordFields, { bn, bu, bt = 0, bv, bs }: BaseFields, n
   add("t", bt);
   const time = valueOf("t");
   if (typeof time === "number" && time < FIRST_ABSOLUTE_TIME) set("t", sum(now, time));
-}
-
-function isOfType(value: unknown, type: string): boolean {
-  return type === "string" ? typeof value === "string" : typeof value === "number";
 }
 
 /** Returns the number that a value holds, also if the value is a number in a string. */
