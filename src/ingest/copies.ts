@@ -2,6 +2,7 @@
 import type { Copies } from "../broker/publishing/copies.ts";
 import { atFirstReceipt } from "../broker/publishing/origin_times.ts";
 import { toMilliseconds } from "../platform/clock.ts";
+import { memory } from "../platform/memory/account.ts";
 import type { Provider, PublishRow } from "../storage/contract.ts";
 import type { IngestStore } from "../storage/ingest.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../storage/record.ts";
@@ -24,6 +25,12 @@ export interface TableRoute {
   /** True if a row's time is the time at which the first broker received the message. */
   readonly originTime: boolean;
 }
+
+/**
+ * The estimated memory of a row that waits to be written, without its text. A small message can give
+ * thousands of rows, so this memory must count towards the provider's backpressure.
+ */
+const BYTES_OF_A_ROW = 1024;
 
 const encoder = new TextEncoder();
 
@@ -61,6 +68,10 @@ export class IngestedCopies implements Copies {
       this.#add(table, { ...bare, payload: encoder.encode(doc) }, i > 0, i < docs.length);
     }
     if (all.length === 0) this.#add(table, bare, false, false);
+    if (all.length > 1) {
+      this.bytes += all.length * BYTES_OF_A_ROW;
+      memory.grew(this.bytes);
+    }
     const birth = decoder.births?.writesFor(message.topic);
     if (birth === undefined) return;
     this.#birth = birth;

@@ -103,5 +103,10 @@ export async function assertReadings(url?: string): Promise<void> {
     "30 n null null",
     "0 old -1 null",
   ]);
+  const last = await plant.ask("last?by=node,device&values=temperature,freezer", "sparkplug");
+  assert.deepEqual(last.rows.map((row) => Object.values(row).slice(1)), [
+    ["n", "d", 99, -19],
+    ["old", null, -1, null],
+  ]);
   assert.deepEqual(await misfits("sparkplug"), ["unknown_alias"]);
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as fc from "fast-check";
 import { eachPathsOf } from "../../src/config/each_path.ts";
+import { IngestedCopies } from "../../src/ingest/copies.ts";
 import { TooManyRows } from "../../src/ingest/payloads/decoded.ts";
 import { splitEach } from "../../src/ingest/payloads/each.ts";
 import { decodeInflux } from "../../src/ingest/payloads/influx.ts";
@@ -12,9 +13,10 @@ import { decodeSparkplug } from "../../src/ingest/payloads/sparkplug.ts";
 import { Births } from "../../src/ingest/payloads/sparkplug_births.ts";
 import { systemClock } from "../../src/platform/clock.ts";
 import { LogfmtLog } from "../../src/platform/log.ts";
+import { WaitingEntries } from "../../src/storage/database/waiting_entries.ts";
 import { storeRows } from "../../src/storage/notes.ts";
 import { findings, LEAST, load } from "../config/support.ts";
-import { STORES } from "../storage/conformance/subject.ts";
+import { message, STORES } from "../storage/conformance/subject.ts";
 import { testProvider } from "../storage/sqlite/support/provider.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { Plant } from "./plant.ts";
@@ -50,6 +52,15 @@ Deno.test("N9, N27 a message that the database refuses leaves none of its rows",
   await assert.rejects(plant.publish([["a", [...Array(100).fill(1), 3]]]));
   await plant.publish([["a", [4, 5]]]);
   assert.deepEqual(plant.sql("SELECT payload FROM t").flatMap(Object.values), [4, 5]);
+});
+
+Deno.test("N27 small messages with many rows make the provider stop its publishers", () => {
+  const decoder = { decode: () => ({ docs: Array(10_000).fill("{}") }) };
+  const copies = new IngestedCopies(undefined, undefined, message("a", "[]"), []);
+  copies.enter({ table: 0, decoder, originTime: false });
+  const waiting = new WaitingEntries();
+  while (waiting.accepting) waiting.add(copies.bytes);
+  assert.ok(waiting.entries * copies.rows.length <= 50_000);
 });
 
 Deno.test("N27 each gives the documents that the manual shows", () => {

@@ -109,7 +109,8 @@ class MetricReader {
       timestamp,
       historical: false,
     });
-    this.samples[first].details = { ...details, value };
+    details.value = value;
+    this.samples[first].details = details;
   }
 
   /**
@@ -120,7 +121,7 @@ class MetricReader {
     metric: SparkplugMetric,
     declarations: readonly (Declarations | undefined)[],
     parent: Omit<MetricSample, "value">,
-  ): { name: string; value: unknown; details: object } {
+  ): { name: string; value: unknown; details: Record<string, unknown> } {
     const { alias, properties, template } = metric;
     const declared = declarations.map((each) => each?.find(metric));
     const known = metric.name || declared.find(Boolean)?.name;
@@ -131,6 +132,8 @@ class MetricReader {
       // Some nodes write 0 for a metric that has no time of its own.
       timestamp: metric.timestamp === "0" ? parent.timestamp : metric.timestamp ?? parent.timestamp,
       historical: metric.historical || parent.historical,
+      value: undefined as unknown,
+      details: undefined,
     };
     if (known === undefined) this.#fault(UNKNOWN_ALIAS, name);
     else if (!datatype && mayBeNegative(metric)) this.#fault(UNKNOWN_SIGN, sample.path.join("."));
@@ -143,8 +146,8 @@ class MetricReader {
       properties: properties && propertiesOf(properties),
     };
     if (template === undefined || metric.isNull) {
-      const value = valueOf(metric, datatype);
-      this.samples.push({ ...sample, value });
+      const value = sample.value = valueOf(metric, datatype);
+      this.samples.push(sample);
       return { name, value, details };
     }
     const ref = template.ref || declared.find((each) => each?.ref)?.ref;
