@@ -1,7 +1,8 @@
 /** What a bridge must not repeat after a restart or a restore of either side. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { backUp, healed, restore, retained, storedAt } from "./disks.ts";
+import { WireClient } from "../support/wire.ts";
+import { backUp, EMPTY_DISK, healed, restore, retained, storedAt } from "./disks.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
 import { numbered, publish, rule, Site, to } from "./sites.ts";
 
@@ -33,6 +34,27 @@ Deno.test("D18.20 the backlog of a restored gateway revives no deleted value at 
     "state/north/other=valid",
     "state/other=valid",
   ]);
+});
+
+Deno.test("D18.20 a wiped centre gets its own values back, although its first CONNACK was lost", async () => {
+  await using centre = await Site.start();
+  await publish(centre, "state/older=than the rule");
+  using link = new BadLink(centre);
+  await using gateway = await Site.start({ bridges: { up: to(link, [rule("both", "state/#")]) } });
+  await healed(gateway);
+  link.open = false;
+  await restore(centre, EMPTY_DISK);
+  // This client creates the session, so the bridge cannot see that the centre has lost it.
+  using client = await WireClient.connected(centre.port, {
+    clientId: "gateway",
+    cleanStart: false,
+    properties: { sessionExpiry: 3_600 },
+  });
+  await client.disconnect();
+  await gateway.bridge(({ connected }) => !connected);
+  link.open = true;
+  await healed(gateway);
+  assert.deepEqual(await storedAt(centre, "state"), ["state/older=than the rule"]);
 });
 
 Deno.test("D18.10 a restarted centre stores a resent record once", async () => {

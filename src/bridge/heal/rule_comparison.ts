@@ -166,7 +166,9 @@ export class RuleComparison {
     }
     const source = localVersion(deps.settings.name, mine, peer.aheadMs);
     const held = theirs.version && peerVersion(theirs.version, peer.aheadMs);
-    if (!held?.bridged && memory.precedesRule(mine.topic, source.ms)) return false;
+    // A topic whose value has crossed the bridge is shared, even if the value is older than the rule.
+    const shared = source.bridged || held?.bridged;
+    if (!shared && memory.precedesRule(mine.topic, source.ms)) return false;
     return replaces(source, held, this.settings.direction === "both");
   }
 
