@@ -1,4 +1,6 @@
 /** Wipes, backs up and restores the database of a site, and reads what the site has stored. */
+import { cpSync, rmSync } from "node:fs";
+import { type BrokerOptions, temporaryPlace } from "../support/broker_process.ts";
 import { Ear, lineOf, publish, type Site } from "./sites.ts";
 
 export type Backup = ReadonlyMap<string, Uint8Array>;
@@ -27,12 +29,65 @@ export async function restore(site: Site, backup: Backup): Promise<void> {
   await site.broker.startAgain();
 }
 
+/** The storage of one site, with room for one backup. Each method restarts the site. */
+export interface Disk {
+  readonly options: BrokerOptions;
+  readonly survivesKills: boolean;
+  backUp(site: Site): Promise<void>;
+  /** Restores the backup, or wipes the storage if there is no backup. */
+  restore(site: Site): Promise<void>;
+  wipe(site: Site): Promise<void>;
+}
+
+export function sqliteDisk(): Disk {
+  let backup = EMPTY_DISK;
+  return {
+    options: {},
+    survivesKills: true,
+    backUp: async (site) => void (backup = await backUp(site)),
+    restore: (site) => restore(site, backup),
+    wipe: (site) => restore(site, EMPTY_DISK),
+  };
+}
+
+/** Returns a memory provider, whose backup is a copy of the snapshots of a clean stop. */
+export function memoryDisk(): Disk & Disposable {
+  const { directory } = temporaryPlace();
+  const [snapshotDir, copy] = [`${directory}/snapshots`, `${directory}/backup`];
+  const replace = (target: string, source?: string) => {
+    rmSync(target, { recursive: true, force: true });
+    if (source === undefined) Deno.mkdirSync(target);
+    else cpSync(source, target, { recursive: true });
+  };
+  const startWith = async ({ broker }: Site, source?: string) => {
+    await broker.kill();
+    replace(snapshotDir, source);
+    await broker.startAgain();
+  };
+  for (const folder of [snapshotDir, copy]) replace(folder);
+  return {
+    options: { provider: "memory", snapshotDir },
+    survivesKills: false,
+    async backUp({ broker }) {
+      await broker.stop();
+      replace(copy, snapshotDir);
+      await broker.startAgain();
+    },
+    restore: (site) => startWith(site, copy),
+    wipe: (site) => startWith(site),
+    [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }),
+  };
+}
+
 /** Returns the values or records that a new subscriber of `<root>/#` gets, as `topic=payload`. */
 export async function storedAt(site: Site, root: string): Promise<string[]> {
   using ear = await Ear.at(site, `${root}/#`, 1);
-  const end = `${root}/end=${crypto.randomUUID()}`;
-  await publish(site, end);
-  await ear.upTo([end]);
+  // A slow scan of a `latest` channel can find the first marker before it finds the other values.
+  for (let markers = 0; markers < 2; markers++) {
+    const end = `${root}/end=${crypto.randomUUID()}`;
+    await publish(site, end);
+    await ear.upTo([end]);
+  }
   return ear.heard.filter(({ topic }) => topic !== `${root}/end`).map(lineOf);
 }
 

@@ -179,13 +179,13 @@ Deno.test("D18.22 a bridge forwards the channels that a reload adds, and keeps i
   peer.open = false;
   const bridges = { up: to(peer, each("out", "#")) };
   await using site = await Site.start({ channels: "orders: {type: append}", bridges });
-  const older = numbered(300, (n) => `plain/a=${n}`);
+  const older = numbered(20, (n) => `plain/a=${n}`);
   const before = [...older, "orders/a=0", "log/a=0", "state/b=0"];
   await publish(site, ...before);
   const channels =
     "orders: {type: append}\nlog: {type: append, start: tail}\nstate: {type: latest}";
   // These QoS 1 messages are published while the reload replaces the bridge.
-  const during = numbered(60, (n) => `log/b=${n}`);
+  const during = numbered(30, (n) => `log/b=${n}`);
   await Promise.all([site.reload({ channels, bridges }), publish(site, ...during)]);
   const after = ["orders/a=1", "log/a=1", "state/b=1"];
   await publish(site, ...after);

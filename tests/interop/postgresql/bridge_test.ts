@@ -1,8 +1,41 @@
-/** A bridge whose broker stores in PostgreSQL. */
+/** Bridges from and to a broker that stores in PostgreSQL. */
+import { converge, PROVIDER_STEPS } from "../../bridge/convergence_scenario.ts";
+import type { Disk } from "../../bridge/disks.ts";
 import { parkSkipAndRetry } from "../../bridge/parking_scenario.ts";
-import { Server } from "./support/server.ts";
+import type { Site } from "../../bridge/sites.ts";
+import { seeded } from "../../support/random.ts";
+import { serverOfFile } from "./support/server.ts";
 
-Deno.test("D18.11 topics are parked, skipped and retried on PostgreSQL", async () => {
-  await using server = await Server.start();
-  await parkSkipAndRetry({ url: server.url });
-});
+const server = await serverOfFile();
+
+/** Returns a schema of the server, whose backup is a file of `pg_dump`. */
+function schemaDisk(): Disk {
+  const schema = server.schema();
+  const run = (program: string, ...args: string[]) =>
+    server.run(program, "-h127.0.0.1", `-p${server.port}`, "-Upostgres", ...args, "postgres");
+  let hasBackup = false;
+  const startWith = async ({ broker }: Site, backup: boolean) => {
+    await broker.kill();
+    await server.sql("public", `DROP SCHEMA ${schema} CASCADE`);
+    if (backup) await run("psql", "-vON_ERROR_STOP=1", "-fbackup.sql");
+    await broker.startAgain();
+  };
+  return {
+    options: { url: server.url, providerKeys: `schema: ${schema}` },
+    survivesKills: true,
+    async backUp({ broker }) {
+      await broker.kill();
+      await run("pg_dump", `-n${schema}`, "-fbackup.sql");
+      hasBackup = true;
+      await broker.startAgain();
+    },
+    restore: (site) => startWith(site, hasBackup),
+    wipe: (site) => startWith(site, false),
+  };
+}
+
+Deno.test("D18.11 topics are parked, skipped and retried on PostgreSQL", () =>
+  parkSkipAndRetry({ url: server.url }));
+
+Deno.test("D18.20 both sides converge if the centre stores in PostgreSQL", () =>
+  converge(seeded("convergence on PostgreSQL"), PROVIDER_STEPS, schemaDisk()));
