@@ -1,6 +1,6 @@
 /**
- * A PostgreSQL provider beside the bare library, SQLite and RabbitMQ; a log of ten million records; and the
- * prototype of several brokers. The server has its default settings. Contenders take turns.
+ * A PostgreSQL provider beside the bare library, SQLite and RabbitMQ; a log of ten million records; the
+ * prototype of several brokers; and 200 gateways through a takeover. The server has its default settings. Contenders take turns.
  *
  *     make bench BENCHES=bench/postgresql.ts ARGS="--parts publish,several"
  */
@@ -11,6 +11,7 @@ import { openProvider } from "../tests/interop/postgresql/support/subject.ts";
 import { freePort } from "../tests/support/ports.ts";
 import { rabbitmq } from "../tests/support/rabbitmq.ts";
 import { bare, repeated } from "./postgresql/bare.ts";
+import { gateways } from "./postgresql/gateways.ts";
 import { growth } from "./postgresql/growth.ts";
 import { several } from "./postgresql/several.ts";
 import { AmqpLoad, publishes } from "./support/amqp_load.ts";
@@ -20,7 +21,7 @@ import { median, table, whole } from "./support/measure.ts";
 
 const { values: { smoke, parts } } = parseArgs({
   options: {
-    parts: { type: "string", default: "publish,several,growth" },
+    parts: { type: "string", default: "publish,several,growth,gateways" },
     smoke: { type: "boolean" },
   },
 });
@@ -115,4 +116,10 @@ if (parts.includes("growth")) {
       )
     }`,
   );
+}
+if (parts.includes("gateways")) {
+  const fleet = smoke
+    ? { processes: 1, bridgesEach: 20, records: 600 }
+    : { processes: 4, bridgesEach: 50, records: 2_000 };
+  console.log(`\n${table(["gateways through a takeover", ""], await gateways(server, fleet))}`);
 }

@@ -2,10 +2,10 @@
 import { BadLink } from "../../tests/bridge/peers.ts";
 import { Ear, lineOf, numbered, rule, Site } from "../../tests/bridge/sites.ts";
 import { freePort } from "../../tests/support/ports.ts";
-import { seeded } from "../../tests/support/random.ts";
+import { Random } from "../../tests/support/random.ts";
 import { sleep } from "../../tests/support/wait.ts";
 import { WireClient } from "../../tests/support/wire.ts";
-import { mosquittoWith } from "./brokers.ts";
+import { mosquittoWith, NEWER_MOSQUITTO } from "./brokers.ts";
 import { table } from "./measure.ts";
 
 type Broker = { readonly port: number } & AsyncDisposable;
@@ -20,10 +20,14 @@ interface Gateway {
 
 /** How long a count must stand still before it is taken as final. */
 const QUIET_MS = 8_000;
+/** The default Receive Maximum of mosquitto. */
+const WINDOW = 20;
 
+/** Starts the newer mosquitto, because the bridge of 2.0.11 exceeds its in-flight window. */
 function mosquitto(lines = ""): Promise<Broker> {
   const port = freePort();
-  return mosquittoWith(`listener ${port} 127.0.0.1\nallow_anonymous true\n${lines}`, port, 20);
+  const listener = `listener ${port} 127.0.0.1\nallow_anonymous true\n`;
+  return mosquittoWith(listener + lines, port, WINDOW, NEWER_MOSQUITTO);
 }
 
 function saguinWith(name: string, keys: object): Gateway {
@@ -40,26 +44,31 @@ function saguinWith(name: string, keys: object): Gateway {
   };
 }
 
-const GATEWAYS: readonly Gateway[] = [
-  saguinWith("saguin", {}),
-  saguinWith("saguin, inflight_per_topic: 20", { inflight_per_topic: 20 }),
-  saguinWith("saguin, MQTT 3.1.1", { protocol_version: "3.1.1" }),
-  {
-    name: "mosquitto",
+function mosquittoOver(name: string, version: string): Gateway {
+  return {
+    name,
     centre: () => mosquitto(),
     start: ({ port }, id) =>
       mosquitto(
         `connection up\naddress 127.0.0.1:${port}\nremote_clientid ${id}\nrestart_timeout 1\n` +
-          "bridge_protocol_version mqttv50\nnotifications false\n" +
+          `bridge_protocol_version ${version}\nnotifications false\n` +
           "topic log/# out 1\ntopic plain/# out 1\ntopic set/# in 1\n",
       ),
-  },
-];
+  };
+}
 
-const random = seeded("readings");
+const GATEWAYS: readonly Gateway[] = [
+  saguinWith("saguin", {}),
+  saguinWith("saguin, inflight_per_topic: 20", { inflight_per_topic: 20 }),
+  saguinWith("saguin, MQTT 3.1.1", { protocol_version: "3.1.1" }),
+  mosquittoOver("mosquitto, MQTT 3.1.1", "mqttv311"),
+  mosquittoOver("mosquitto, MQTT 5", "mqttv50"),
+];
 
 /** Returns JSON readings of about 50 bytes with random values, as `topic=payload`. */
 function readings(count: number, topic: (n: number) => string): string[] {
+  // Each call has its own sequence, so every gateway gets the same readings in any order of calls.
+  const random = new Random(count);
   return numbered(count, (n) => {
     const [temp, hum] = [random.between(1_000, 3_500) / 100, random.between(200, 900) / 10];
     const [mv, rssi] = [random.between(2_800, 3_300), -random.between(40, 99)];
@@ -67,13 +76,16 @@ function readings(count: number, topic: (n: number) => string): string[] {
   });
 }
 
-/** Publishes each `topic=payload` at QoS 1, and waits for its PUBACK. */
+/** Publishes each `topic=payload` at QoS 1, and waits for all PUBACKs. */
 async function publish({ port }: Broker, lines: readonly string[], retain = false): Promise<void> {
   using client = await WireClient.connected(port, { clientId: crypto.randomUUID() });
-  for (const line of lines) {
-    const [topic, payload] = line.split("=");
-    await client.publish({ topic, payload, retain, qos: 1, packetId: 1 });
-    await client.expect("puback");
+  for (let at = 0; at < lines.length; at += WINDOW) {
+    const some = lines.slice(at, at + WINDOW);
+    for (const [n, line] of some.entries()) {
+      const [topic, payload] = line.split("=");
+      await client.publish({ topic, payload, retain, qos: 1, packetId: n + 1 });
+    }
+    for (const _ of some) await client.expect("puback");
   }
   await client.disconnect();
 }
@@ -173,11 +185,11 @@ async function towardsMosquitto(gateway: Gateway): Promise<string[]> {
 
 /** Measures all gateways, and returns the table. The smoke form measures only saguin's bytes. */
 export async function badLinkTable(smoke: boolean): Promise<string> {
-  const rows: string[][] = [];
-  for (const gateway of smoke ? GATEWAYS.slice(0, 1) : GATEWAYS) {
+  // The gateways run at the same time, because each one mostly waits for its link.
+  const rows = await Promise.all((smoke ? GATEWAYS.slice(0, 1) : GATEWAYS).map(async (gateway) => {
     const others = smoke ? ["", "", "", ""] : await towardsMosquitto(gateway);
-    rows.push([gateway.name, ...await bytes(gateway, smoke ? 100 : 1_000), ...others]);
-  }
+    return [gateway.name, ...await bytes(gateway, smoke ? 100 : 1_000), ...others];
+  }));
   return table([
     "gateway",
     "bytes a reading, to its own make",

@@ -12,6 +12,8 @@ import { until } from "../../tests/support/wait.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 export const MOSQUITTO = Deno.env.get("MOSQUITTO") ?? "/usr/sbin/mosquitto";
+export const NEWER_MOSQUITTO = Deno.env.get("NEWER_MOSQUITTO") ??
+  new URL("../../.bench/mosquitto/sbin/mosquitto", import.meta.url).pathname;
 const START_MS = 60_000;
 
 /** A broker that runs and can be loaded. */

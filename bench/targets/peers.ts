@@ -5,6 +5,7 @@ import {
   APPEND,
   MOSQUITTO,
   mosquittoWith,
+  NEWER_MOSQUITTO,
   type Restartable,
   type Running,
   saguin,
@@ -12,8 +13,6 @@ import {
 } from "../support/brokers.ts";
 import type { Plan } from "./report.ts";
 
-const NEWER_MOSQUITTO = Deno.env.get("NEWER_MOSQUITTO") ??
-  new URL("../../.bench/mosquitto/sbin/mosquitto", import.meta.url).pathname;
 const NATS = "/usr/sbin/nats-server";
 
 /** The brokers that run through the whole bench, so that each is warm when it is measured. */
