@@ -38,6 +38,11 @@ const CHANGES_OF_THE_BROKER: readonly Exception[] = [{
   detail: "The numbers 100 and 101 are misfits of a TIMESTAMP column, and no longer times in 1970.",
   replace: [["[100_000, 21.3,", "[null, 21.3,"], ["[101_000, ", "[null, "]],
 }, {
+  file: "interop/postgresql/support/twins.ts",
+  reason: "a corrected wrong result",
+  detail: 'A TEXT column keeps the word true, which the release changed to "1".',
+  replace: [['"12", "true")', '"12", "1")']],
+}, {
   file: "bridge/pairs_test.ts",
   reason: "a corrected wrong result",
   detail: "An acknowledged message on an ordinary topic is lost in an outage only with keep: none.",
