@@ -72,6 +72,7 @@ export class JobDispatch {
       this.owner.failed(error);
     }
     this.#serving = false;
+    workers.endTurns();
     if (this.stopped || !workers.someIdle) return this.#wakeAt(Infinity);
     this.#wakeAt(this.#resting ? this.#restUntil : store.nextRetryAt());
   }

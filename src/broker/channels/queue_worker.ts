@@ -74,6 +74,13 @@ export interface WorkerEvents {
 }
 
 /**
+ * For each session, the workers that have waited for space in its in-flight window, oldest first. A
+ * session has one worker for each of its queues. Only the first waiting worker may use the space.
+ * Otherwise a queue whose jobs are in memory would always beat a queue that must read a job.
+ */
+const waitingWorkers = new WeakMap<Session, Set<QueueWorker>>();
+
+/**
  * An MQTT session that consumes jobs from one work queue. The worker is in one of these states:
  * - `away`: offline, unsubscribed or not allowed to consume. Any state changes to `away` when the
  *   connection ends.
@@ -99,9 +106,12 @@ export class QueueWorker implements DeliverySource, Worker {
    * more jobs are sent on that connection.
    */
   dismissed: ClientLink | undefined;
+  readonly #waiting: Set<QueueWorker>;
 
   constructor(readonly session: Session, private readonly events: WorkerEvents) {
     this.jobs = new HeldJobs(events.terms);
+    this.#waiting = waitingWorkers.get(session) ?? new Set();
+    waitingWorkers.set(session, this.#waiting);
   }
 
   /** Finds the session's current subscription to the queue. */
@@ -138,7 +148,17 @@ export class QueueWorker implements DeliverySource, Worker {
   }
 
   get hasRoom(): boolean {
-    return this.session.outbox.canSend() && this.session.outbox.fits(this.needed);
+    return this.session.outbox.canSend() && this.fits(this.needed);
+  }
+
+  /** True if no other queue of the session has waited longer for space. */
+  get #hasTurn(): boolean {
+    return this.#waiting.size === 0 || this.#waiting.values().next().value === this;
+  }
+
+  /** Lets the next queue of the session use the space in the in-flight window. */
+  endTurn(): void {
+    if (this.#waiting.delete(this) && this.#waiting.size > 0) this.session.outbox.roomMade();
   }
 
   get holder(): string {
@@ -146,7 +166,7 @@ export class QueueWorker implements DeliverySource, Worker {
   }
 
   fits(bytes: number): boolean {
-    return this.session.outbox.fits(bytes);
+    return this.#hasTurn && this.session.outbox.fits(bytes);
   }
 
   send(job: LeasedJob, bytes: number): boolean {
@@ -156,6 +176,7 @@ export class QueueWorker implements DeliverySource, Worker {
     const entry = session.outbox.send(this, offer.offset, offer.epoch, delivery, bytes);
     if (entry !== undefined) {
       this.#unconfirmed.set(entry.packetId, job);
+      this.endTurn();
       return true;
     }
     // The job exceeds the client's Maximum Packet Size, so disconnect the client with that reason.
@@ -170,7 +191,9 @@ export class QueueWorker implements DeliverySource, Worker {
   }
 
   waitForRoom(): void {
-    this.session.outbox.wait(this);
+    this.#waiting.add(this);
+    if (this.#hasTurn) this.session.outbox.wait(this);
+    else this.session.outbox.park(this);
   }
 
   pump(): void {
@@ -212,6 +235,8 @@ export class Workers {
    * longest is served first.
    */
   readonly #idle = new Set<Worker>();
+  /** The MQTT workers that were blocked and are now idle. Their sessions keep space for this queue. */
+  readonly #unblocked = new Set<QueueWorker>();
 
   get(session: Session): QueueWorker | undefined {
     return this.#bySession.get(session);
@@ -241,9 +266,21 @@ export class Workers {
   /** Sets the state of `worker`, and puts it behind the workers that are already in that state. */
   put(worker: Worker, state: WorkerState): void {
     this.#idle.delete(worker);
+    if (worker instanceof QueueWorker) {
+      if (state === "idle" && worker.state === "blocked") this.#unblocked.add(worker);
+      else if (state !== "idle") this.#unblocked.delete(worker);
+      if (state === "away" || state === "busy") worker.endTurn();
+    }
     worker.state = state;
     worker.needed = 0;
     if (state === "idle") this.#idle.add(worker);
+  }
+
+  /** Gives the turns of the idle workers to other queues, because this queue has no job to send. */
+  endTurns(): void {
+    if (this.#unblocked.size === 0) return;
+    for (const worker of this.#unblocked) worker.endTurn();
+    this.#unblocked.clear();
   }
 
   /**

@@ -112,6 +112,31 @@ Deno.test("D14.32 with done_on: puback, the PUBACK finishes a job", async () => 
   assert.equal(house.broker.routes.channel("simple").store.depth(), 0);
 });
 
+const TWO_QUEUES = { channels: "a: {type: queue}\nb: {type: queue}\nempty: {type: queue}" };
+
+overBoth("D14.6 the queues of one worker take turns in its window", TWO_QUEUES, async (house) => {
+  for (const [receiveMaximum, prefetch] of [[1, "1"], [2, "8"]] as const) {
+    await written(house, "a/x", ..."12345678");
+    await written(house, "b/x", ..."1234");
+    using worker = await house.client({ keepAlive: 0, properties: { receiveMaximum } });
+    await worker.subscribe({
+      subscriptions: ["a", "empty", "b"].map((name) => ({ filter: `$saguin/queue/${name}`, qos: 1 })),
+      properties: { userProperties: [["saguin-prefetch", prefetch]] },
+    });
+    await worker.expectSuback(1, [1, 1, 1]);
+    let order = "";
+    while (order.length < 12) {
+      const { topic, packetId, properties } = await worker.expectPublish();
+      const { responseTopic, correlationData } = properties;
+      order += topic[0];
+      await worker.puback(packetId);
+      await worker.publish({ topic: responseTopic!, payload: "ack", properties: { correlationData } });
+    }
+    await nothingMore(worker);
+    assert.match(order, /^(a|b){0,4}(abab|baba)/, order);
+  }
+});
+
 const GROUPS = {
   snapshots: true,
   channels: "log: {type: append}\nraised: {type: append, upgrade_qos: true}\ndead: {type: append}",
