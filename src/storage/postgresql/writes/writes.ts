@@ -40,7 +40,8 @@ export function planWrite(
     case "recordAttempt":
       return plan([ATTEMPT, states[write.store].channel, write.offset, write.attempts, write.at]);
     case "finishJobs":
-      return removeOffsets(states[write.store], write.offsets);
+      // A write without a result takes one round trip instead of two.
+      return { ...removeOffsets(states[write.store], write.offsets), value: undefined };
     case "removeJob": {
       const removal = removeOffsets(states[write.store], [write.offset]);
       const { channel } = states[write.store];
