@@ -120,17 +120,26 @@ overBoth("D14.6 the queues of one worker take turns in its window", TWO_QUEUES, 
     await written(house, "b/x", ..."1234");
     using worker = await house.client({ keepAlive: 0, properties: { receiveMaximum } });
     await worker.subscribe({
-      subscriptions: ["a", "empty", "b"].map((name) => ({ filter: `$saguin/queue/${name}`, qos: 1 })),
+      subscriptions: ["a", "empty", "b"].map((name) => ({
+        filter: `$saguin/queue/${name}`,
+        qos: 1,
+      })),
       properties: { userProperties: [["saguin-prefetch", prefetch]] },
     });
     await worker.expectSuback(1, [1, 1, 1]);
+    // A queue begins to wait for its turn only when it has read its first job.
+    for (const name of ["a", "b"]) await house.broker.routes.channel(name).dispatching;
     let order = "";
     while (order.length < 12) {
       const { topic, packetId, properties } = await worker.expectPublish();
       const { responseTopic, correlationData } = properties;
       order += topic[0];
       await worker.puback(packetId);
-      await worker.publish({ topic: responseTopic!, payload: "ack", properties: { correlationData } });
+      await worker.publish({
+        topic: responseTopic!,
+        payload: "ack",
+        properties: { correlationData },
+      });
     }
     await nothingMore(worker);
     assert.match(order, /^(a|b){0,4}(abab|baba)/, order);
