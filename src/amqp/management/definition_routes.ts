@@ -38,7 +38,7 @@ export function definitionRoutes(
     ...policyRoutes(hosts, "policies", "policies"),
     ...policyRoutes(hosts, "operator-policies", "operatorPolicies"),
     ...permissionRoutes(hosts),
-    ...userRoutes(hosts),
+    ...userRoutes(hosts, loginsByFile),
   };
 }
 
@@ -128,8 +128,8 @@ function permissionRoutes(hosts: VirtualHosts): Handlers {
   };
 }
 
-/** Lists and deletes the imported users. The answers contain no password hashes. */
-function userRoutes(hosts: VirtualHosts): Handlers {
+/** Lists, stores and deletes RabbitMQ's users. The answers contain no password hashes. */
+function userRoutes(hosts: VirtualHosts, loginsByFile: () => boolean): Handlers {
   const rows = () => hosts.users.all().map(({ name }) => ({ name, tags: [] }));
   return {
     "GET users": () => ({ rows: rows() }),
@@ -139,6 +139,20 @@ function userRoutes(hosts: VirtualHosts): Handlers {
     "GET users/{name}/permissions": ({ names }) => ({
       rows: hosts.all().flatMap(permissionRows).filter(({ user }) => user === names.name),
     }),
+    "PUT users/{name}": async ({ names: { name }, body }) => {
+      if (loginsByFile()) {
+        throw new ApiError(
+          400,
+          "a password file or an ACL file is in use; add the user with saguin --passwd",
+        );
+      }
+      if (typeof (body.password_hash ?? body.password) !== "string") {
+        throw new ApiError(400, "the user needs a password or a password_hash");
+      }
+      const before = hosts.users.get(name);
+      await hosts.define(hosts.default, hosts.users, name, body);
+      return before ? DONE : CREATED;
+    },
     "DELETE users/{name}": async ({ names: { name } }) => {
       found(hosts.users.get(name));
       for (const host of [...hosts.all()]) {

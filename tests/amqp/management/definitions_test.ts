@@ -241,6 +241,17 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     assert.equal((await api("PUT queues/small/two", {})).status, 400);
   });
 
+  await t.step("a declared user opens a restricted host with the newest password", async () => {
+    const user = "PUT users/zoe";
+    assert.equal((await api(user, { password: "old", tags: "" })).status, 201);
+    assert.equal((await api(user, { password: "zoe's", tags: "administrator" })).status, 204);
+    assert.equal((await api(user, { tags: "" })).status, 400);
+    await api("PUT vhosts/hers", {});
+    await api("PUT permissions/hers/zoe", { configure: ".*", write: ".*", read: ".*" });
+    await isRefused("hers", "zoe", "old");
+    using _zoe = await connect("hers", "zoe");
+  });
+
   await t.step("the Location of a new binding leads to the binding", async () => {
     const url = `http://127.0.0.1:${broker.http}/api/bindings/%2F/e/amq.topic/q/rest`;
     const headers = basic("guest", "guest");

@@ -17,7 +17,7 @@ Deno.test("rabbitmqadmin declares, publishes, lists, gets, purges and deletes", 
   await admin("declare queue name=q queue_type=quorum");
   await admin("declare binding source=x destination=q routing_key=a.#");
   for (const payload of ["one", "two"]) {
-    await admin(`publish exchange=x routing_key=a.b payload=${payload}`);
+    await admin(`publish exchange=x routing_key=a.b payload=${payload} properties={"unknown":1}`);
   }
   assert.match(await admin("get queue=q ackmode=ack_requeue_false"), /^a\.b\tx\t1\tone\t/);
   assert.equal(await admin("list queues name type messages"), "q\tquorum\t1");
@@ -26,6 +26,8 @@ Deno.test("rabbitmqadmin declares, publishes, lists, gets, purges and deletes", 
   assert.equal(await admin("list bindings"), "\tq\tq");
   await admin("purge queue name=q");
   assert.match(await admin("show overview"), /^3\.13\.0\tsaguin@\S+\t0\t1$/);
+  await admin("declare user name=ann password=secret tags=");
+  assert.equal(await admin("list users name"), "ann");
   await admin("delete exchange name=x");
   await admin("delete queue name=q");
   assert.match(await admin("list exchanges name"), /amq\.topic$/);
