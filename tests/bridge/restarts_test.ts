@@ -1,5 +1,7 @@
 /** What a bridge must not repeat after a restart or a restore of either side. */
 import assert from "node:assert/strict";
+import { Relays } from "../../src/broker/publishing/relays.ts";
+import { StorageFailure } from "../../src/storage/contract.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { backUp, EMPTY_DISK, healed, restore, retained, storedAt } from "./disks.ts";
@@ -70,6 +72,20 @@ Deno.test("D18.10 a restarted centre stores a resent record once", async () => {
   await gateway.bridge(({ sent, lag_records }) => sent >= 1_200 && lag_records === 0);
   assert.deepEqual((await storedAt(centre, "log")).sort(), records[0].sort());
   assert.deepEqual((await storedAt(centre, "orders")).sort(), records[1].sort());
+});
+
+Deno.test("D18.10 a log that cannot be read for duplicate detection does not prevent a start", async () => {
+  const damaged = {
+    floor: () => 1,
+    next: () => 2,
+    bytes: () => 100,
+    readFrom: () => Promise.reject(new StorageFailure("failed", "a damaged page")),
+  };
+  const warnings: string[] = [];
+  const log = { warn: (msg: string, { error }) => warnings.push(`${msg}: ${error}`) };
+  const relays = new Relays({ brokerId: "centre", mqtt: { listeners: [] }, bridges: [] } as never);
+  await relays.restore([damaged as never], log as never);
+  assert.match(warnings.join(), /^a bridge cannot check for repeated messages: .*a damaged page$/);
 });
 
 Deno.test("D18.11 a restart and a reload do not refill the budget for parked topics", async () => {
