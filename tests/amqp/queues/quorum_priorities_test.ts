@@ -21,9 +21,9 @@ Deno.test("A82 two urgent messages come before the oldest one, also after a cras
   for (const each of [client, second]) assert.equal((await each.drain("q")).join(""), "34056172");
 });
 
-Deno.test("A82 a quorum queue lists its messages in the order in which it delivers them", () => {
+Deno.test("A82 a quorum queue lists its messages in the order in which it delivers them", async () => {
   const steps = fc.array(fc.constantFrom("normal", "urgent", "take", "requeue"), { size: "large" });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (steps) => {
       const ready = new ReadyEntries(true);
       const taken: QueueEntry[] = [];
