@@ -353,6 +353,15 @@ export interface Scan {
   next(max: number, maxBytes?: number): Promise<readonly StoredRecord[]>;
 }
 
+/** A topic filter whose stored values are read. */
+export interface ScanFilter {
+  readonly filter: string;
+  /** The lowest offset to deliver. Values with lower offsets are skipped. */
+  readonly from: Offset;
+  /** True if the scan also returns tombstones, which mark that a topic's value was deleted. */
+  readonly deletions: boolean;
+}
+
 /** Pages through the topic names of a store that keeps the latest message of each topic. */
 export interface TopicScan {
   /** Returns the next page of topics. An empty page marks the end. */
@@ -376,6 +385,12 @@ export interface LatestStore extends RecordStore {
    * (tombstones of deleted values) are included only if `deletions` is true.
    */
   scan(filter: string, from: Offset, deletions: boolean): Scan;
+  /**
+   * Reads all values of each filter from one state of the store. The result ends before the first
+   * filter whose values do not fit into `maxBytes` or into one read. Only a store whose reads cost
+   * a network round trip has this method.
+   */
+  readTogether?(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]>;
   /**
    * Scans the topics that have a value and match none of the topic filters in `outside`. Topics
    * whose value was deleted are skipped.

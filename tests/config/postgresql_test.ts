@@ -11,7 +11,15 @@ function printed(config: BrokerOptions): string {
   const loading = load(
     configurationText({ directory: "/d", port: 1883, database: "/d/f" }, config),
   );
-  return "findings" in loading ? loading.findings : writeOut(loading.settings);
+  return "findings" in loading ? loading.findings : loading.harmless ?? writeOut(loading.settings);
+}
+
+/** Returns a configuration with one ingest table of `count` columns. */
+function table(count: number, type: string, unique = false): BrokerOptions {
+  const names = Array.from({ length: count }, (_, i) => `c${i}`);
+  const columns = Object.fromEntries(names.map((name) => [name, type]));
+  const route = { filter: "a", table: "t", columns, ...unique && { unique: names } };
+  return { url: URL, ingest: `routes: [${JSON.stringify(route)}]` };
 }
 
 Deno.test("Q11 a URL names several hosts, addresses and socket folders", () => {
@@ -79,6 +87,9 @@ Deno.test("Q11 what PostgreSQL cannot honour is refused by name", () => {
       { url: URL, ingest: "routes: [{filter: a, table: t, columns: {xmin: REAL}}]" },
       /"xmin" is a name of PostgreSQL's own/,
     ],
+    [table(1_596, "REAL"), /"t" needs more than the 1600 columns/],
+    [table(400, "TEXT"), /"t" has rows of up to 9778 bytes/],
+    [table(33, "REAL", true), /"t" needs an index of more than the 32 columns/],
     [{ acknowledge: "replicated" }, /needs a provider of type postgresql/],
   ];
   for (const [config, says] of refusals) assert.match(printed(config), says);

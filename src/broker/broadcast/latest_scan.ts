@@ -1,4 +1,4 @@
-import type { LatestStore, Scan } from "../../storage/contract.ts";
+import type { LatestStore, Scan, ScanFilter } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { heldAhead } from "../held_ahead.ts";
@@ -14,20 +14,14 @@ const PAGE_BYTES = 256 * 1024;
  * of the values.
  */
 const FIRST_PAGE_VALUES = 8;
+/** The most filters whose values are requested in one read. */
+const FILTERS_PER_READ = 256;
 
 /**
  * The result of a search for the lowest undelivered offset when nothing is left to deliver. It is
  * higher than every real offset.
  */
 export const NOTHING: Offset = Infinity;
-
-export interface ScanFilter {
-  readonly filter: string;
-  /** The lowest offset to deliver. Values with lower offsets are skipped. */
-  readonly from: Offset;
-  /** True if the scan also returns tombstones, which mark that a topic's value was deleted. */
-  readonly deletions: boolean;
-}
 
 /**
  * The range of offsets in which a session has missed updates of topic values. If a value was
@@ -71,6 +65,17 @@ export class LatestScan {
    */
   #walkedFilters: SubscriptionTree<ScanFilter, ScanFilter> | undefined;
   #begun = false;
+  /**
+   * All values of the next filters, which one read has returned together. They are older than any
+   * later read, so they are used up before the store is read again.
+   */
+  readonly #ahead = new Map<ScanFilter, readonly StoredRecord[]>();
+  /** True if the page holds all values of the current filter. */
+  #pageIsLast = false;
+  /** The number of filters to read one by one before several filters are read together again. */
+  #singleReads = 0;
+  /** The next value of `#singleReads`. It doubles each time that a read of several is in vain. */
+  #backoff = 1;
   /** States the size of the page to the limit for all scans. It is created with the first read. */
   #holds: ((bytes: number) => void) | undefined;
   /** True while a page is being read from the store. */
@@ -134,7 +139,8 @@ export class LatestScan {
     this.#storeScan = undefined;
     this.#page = [];
     this.#pageAt = 0;
-    this.#holds?.(0);
+    this.#pageIsLast = false;
+    if (this.#ahead.size === 0) this.#holds?.(0);
   }
 
   /**
@@ -176,17 +182,17 @@ export class LatestScan {
    */
   async read(): Promise<void> {
     const current = this.#current!;
-    const scan = this.#storeScan ??= this.store.scan(
-      current.filter,
-      current.from,
-      current.deletions,
-    );
+    if (this.#pageIsLast) return this.#walked(current);
+    if (this.#openAhead(current)) return;
     this.#begun = true;
     this.reading = true;
     const most = heldAhead.allowance(PAGE_BYTES);
     // The read counts in advance, because many scans may begin before the first one has its page.
     (this.#holds ??= heldAhead.meter(this))(most);
     try {
+      if (this.#readsTogether()) return await this.#readTogether(most);
+      const { filter, from, deletions } = current;
+      const scan = this.#storeScan ??= this.store.scan(filter, from, deletions);
       const page = await scan.next(this.#pageValues, most);
       if (this.#storeScan !== scan) return;
       if (page.length === 0) this.#walked(current);
@@ -194,6 +200,36 @@ export class LatestScan {
     } finally {
       this.reading = false;
     }
+  }
+
+  /** Returns true if the next read should ask for the values of several filters. */
+  #readsTogether(): boolean {
+    if (this.store.readTogether === undefined || this.#storeScan !== undefined) return false;
+    return this.#left.size > 1 && this.#singleReads-- <= 0;
+  }
+
+  async #readTogether(maxBytes: number): Promise<void> {
+    const filters = [...this.#left.values().take(FILTERS_PER_READ)];
+    const sets = await this.store.readTogether!(filters, maxBytes);
+    sets.forEach((values, i) => this.#ahead.set(filters[i], values));
+    this.#holds!(sets.flat().reduce((sum, { message }) => sum + recordSize(message), 0));
+    this.#singleReads = sets.length === 0 ? this.#backoff : 0;
+    this.#backoff = sets.length === 0 ? 2 * this.#backoff : 1;
+  }
+
+  /** Makes the values that were read ahead for `current` the page. Returns false if none were. */
+  #openAhead(current: ScanFilter): boolean {
+    const values = this.#ahead.get(current);
+    if (values === undefined) {
+      // Any values that are left belong to filters that were dropped.
+      this.#ahead.clear();
+      return false;
+    }
+    this.#ahead.delete(current);
+    this.#page = values;
+    this.#pageAt = 0;
+    this.#pageIsLast = true;
+    return true;
   }
 
   #open(page: readonly StoredRecord[]): void {

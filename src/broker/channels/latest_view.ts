@@ -20,7 +20,6 @@ import {
   LatestScan,
   NOTHING,
   type OwedDeletions,
-  type ScanFilter,
   type ScanKind,
 } from "../broadcast/latest_scan.ts";
 import { TopicsOnWire } from "./topics_on_wire.ts";
@@ -30,7 +29,7 @@ import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { ValueSender } from "./value_sender.ts";
-import type { LatestStore } from "../../storage/contract.ts";
+import type { LatestStore, ScanFilter } from "../../storage/contract.ts";
 
 /**
  * The fraction of `limits.session_queue_bytes` that one session's unsent updates from one channel

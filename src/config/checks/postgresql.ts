@@ -1,7 +1,8 @@
 /** Checks the extra limits that apply when the broker stores its data in PostgreSQL. */
 import type { Configuration } from "../configuration.ts";
 import { type Findings, quoted } from "../finding.ts";
-import { columnsOf } from "../ingest_table.ts";
+import { FIXED_COLUMNS } from "../ingest_names.ts";
+import { columnsOf, indexesOf, type IngestTable } from "../ingest_table.ts";
 import { readUrl, serverText } from "../postgresql_url.ts";
 import type { Block, Settings } from "../settings.ts";
 
@@ -21,6 +22,12 @@ const LONGEST_KEYS = {
  */
 const LONGEST_NAME = 54;
 const MOST_COLUMNS = 1600;
+const MOST_INDEX_COLUMNS = 32;
+const MOST_ROW_BYTES = 8_160;
+/** The most bytes that the header and the fixed columns of an ingest table take in a row. */
+const FIXED_ROW_BYTES = 128;
+/** The most bytes that one value of each column type takes in a row. */
+const CELL_BYTES = { TEXT: 24, INTEGER: 16, REAL: 8, TIMESTAMP: 8 };
 const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;
 
 export function checkPostgresql(
@@ -97,4 +104,38 @@ export function checkPostgresqlNames(
     `needs more than the ${MOST_COLUMNS} columns that PostgreSQL allows, nine for each value; ` +
       "divide its values between two rollups",
   );
+  refuse(
+    ingest.tables.filter((table) => FIXED_COLUMNS.length + columnsOf(table).length > MOST_COLUMNS)
+      .map(({ name }) => name),
+    `needs more than the ${MOST_COLUMNS} columns that PostgreSQL allows; ` +
+      "remove columns, because `doc` keeps every value",
+  );
+  refuse(
+    [
+      ...ingest.tables.filter((table) =>
+        indexesOf(table).some(({ columns }) => columns.length > MOST_INDEX_COLUMNS)
+      ),
+      // The index of a rollup also has the time.
+      ...rollups.filter(({ by }) => by.length + 1 > MOST_INDEX_COLUMNS),
+    ].map(({ name }) => name),
+    `needs an index of more than the ${MOST_INDEX_COLUMNS} columns that PostgreSQL allows; ` +
+      "name fewer columns in index, unique or by",
+  );
+  for (const table of ingest.tables.filter((table) => widestRow(table) > MOST_ROW_BYTES)) {
+    // Messages that leave enough columns empty are stored, so the broker still starts.
+    findings.addHarmless(
+      settings.blocks.get("ingest")!.place,
+      "ingest.routes",
+      `has rows of up to ${widestRow(table)} bytes, and PostgreSQL refuses a row of more than ` +
+        `${MOST_ROW_BYTES}; remove columns, because \`doc\` keeps every value`,
+      table.name,
+    );
+  }
+}
+
+/** Returns the most bytes that a row takes in its page. PostgreSQL stores longer texts elsewhere. */
+function widestRow(table: IngestTable): number {
+  const columns = columnsOf(table);
+  const nullFlags = Math.ceil(columns.length / 8);
+  return columns.reduce((sum, { type }) => sum + CELL_BYTES[type], FIXED_ROW_BYTES + nullFlags);
 }

@@ -5,6 +5,7 @@ import type {
   Hold,
   InFlight,
   Position,
+  ScanFilter,
   SessionPage,
   SessionRecord,
   SubscriptionChange,
@@ -198,6 +199,13 @@ export type Read =
   }
   | { readonly op: "oldest"; readonly store: number }
   | { readonly op: "value"; readonly store: number; readonly topic: string }
+  | {
+    /** Reads the values of several topic filters at once. Only PostgreSQL gets this request. */
+    readonly op: "valueSets";
+    readonly store: number;
+    readonly filters: readonly ScanFilter[];
+    readonly maxBytes: number;
+  }
   | ValueScanStep & {
     readonly op: "values";
     readonly filter: string;
@@ -323,6 +331,12 @@ export interface ValuesAnswer {
   readonly left: readonly TopicRange[];
 }
 
+/** The values of several topic filters. `counts` has the number of records for each filter. */
+export interface ValueSetsAnswer {
+  readonly records: RecordPack;
+  readonly counts: readonly number[];
+}
+
 export interface DueAnswer extends Pick<ValuesAnswer, "left"> {
   readonly values: { readonly topic: string; readonly offset: Offset }[];
 }
@@ -371,6 +385,8 @@ export interface Failure {
    */
   readonly decided?: true;
   readonly unstorable?: true;
+  /** True if another database user has locked an ingest table, so the write may succeed later. */
+  readonly locked?: true;
   /**
    * True if the write failed because the disk has no space. It is absent if the write only reached
    * the configured limit `max_bytes`.
@@ -424,6 +440,8 @@ export interface PublishAnswer extends Eviction {
    * had to be split into several transactions.
    */
   readonly failures?: ReadonlyMap<number, Failure>;
+  /** The index of a locked ingest table, because of which nothing of the batch was stored. */
+  readonly lockedTable?: number;
   readonly sizes?: Sizes;
 }
 

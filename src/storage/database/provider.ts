@@ -173,7 +173,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
       errors: this.errors,
       file: { publishCommits: { ...publishCommits }, publishRecords, publishMost, ...measured },
       waitingEntries: waiting.entries,
-      waitingBytes: waiting.bytes,
+      waitingBytes: waiting.bytes + this.opened().writes.lockWaits.bytes,
       commits,
       entries,
     };

@@ -54,6 +54,11 @@ export class PublishGroup implements PendingOutcome {
     return this.#entries.length;
   }
 
+  /** The publishes in the batch, including rejected ones. */
+  get entries(): readonly PublishEntry[] {
+    return this.#entries;
+  }
+
   /** The number of publishes that were rejected because of a channel's size limit. */
   get refused(): number {
     return this.#refused?.size ?? 0;

@@ -4,6 +4,7 @@ import { type ClosedBy, type Priority, type PublishEntry, StorageFailure } from 
 import { applyCounters, type ChannelState, reportEviction } from "./channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
 import { Fifo } from "../../platform/fifo.ts";
+import { LockWaits } from "./lock_waits.ts";
 import type {
   Failure,
   Link,
@@ -70,6 +71,8 @@ export interface WriteQueueOptions {
    * batch. The database then never waits for the event loop.
    */
   readonly runsAhead?: boolean;
+  /** The time for which a write waits for an ingest table that another database user has locked. */
+  readonly lockPatienceMs?: number;
   readonly timers: Timers;
   /** Called when a transaction has committed, before any caller gets its result. */
   committed(): void;
@@ -128,6 +131,7 @@ export class WriteQueue {
   readonly #interval: CommitInterval | undefined;
 
   readonly waiting = new WaitingEntries();
+  readonly lockWaits: LockWaits;
   commits = 0;
   entries = 0;
   /**
@@ -151,6 +155,16 @@ export class WriteQueue {
 
   constructor(private readonly options: WriteQueueOptions) {
     const { publishCommit, timers } = options;
+    this.lockWaits = new LockWaits({
+      timers,
+      patienceMs: options.lockPatienceMs ?? 0,
+      resume: (entries) => {
+        for (const { bytes } of entries) this.waiting.add(bytes);
+        this.#putBack(entries);
+      },
+      refuse: (entry, failure) => queueMicrotask(() => this.#hear(() => entry.settled(failure))),
+      failed: options.failed,
+    });
     if (publishCommit.kind !== "interval") return;
     this.#interval = new CommitInterval(publishCommit.intervalMs, timers, () => {
       this.#signal();
@@ -196,6 +210,7 @@ export class WriteQueue {
     return new Promise((resolve, reject) => {
       const refusal = this.#closed ?? this.#refusing;
       if (refusal !== undefined) return reject(refusal);
+      const retry = () => resolve(this.write(place, write, clientId, heard));
       const answered = (outcome: OperationOutcome | undefined) => {
         if (outcome === undefined) reject(this.#closed);
         else if ("value" in outcome) {
@@ -205,7 +220,9 @@ export class WriteQueue {
           } catch (error) {
             reject(error);
           }
-        } else reject(errorOf(outcome.failure));
+        } else if (!outcome.failure.locked || !this.lockWaits.repeats(write, retry)) {
+          reject(errorOf(outcome.failure));
+        }
       };
       const queued = { write, clientId, answered, alone: place === "maintenance" };
       if (place === "relief" || place === "maintenance") this.#ungrouped.push(queued);
@@ -234,6 +251,7 @@ export class WriteQueue {
   /** Rejects new writes, and resolves when all queued writes have completed. */
   drain(closed: StorageFailure): Promise<void> {
     this.#closed = closed;
+    this.lockWaits.stop();
     return new Promise((resolve) => {
       this.#onceIdle = resolve;
       this.#pumpSoon();
@@ -258,10 +276,23 @@ export class WriteQueue {
   fail(failure: StorageFailure): void {
     this.#closed = failure;
     this.#interval?.stop();
+    this.lockWaits.stop();
     this.#outcomes.finish();
     this.#dismiss(failure);
     for (const answered of this.#resets.splice(0)) answered(undefined);
     this.#onceIdle?.();
+  }
+
+  /** Puts publishes that were not stored back at the front of the queue. */
+  #putBack(entries: readonly PublishEntry[]): void {
+    if (entries.length === 0) return;
+    const later = this.#publishes;
+    this.#publishes = new Fifo();
+    for (const entry of entries) this.#publishes.push(entry);
+    while (later.length > 0) this.#publishes.push(later.shift()!);
+    this.#releases += entries.filter(isRelease).length;
+    if (this.#refusing !== undefined) this.#dismiss(this.#refusing);
+    this.#pumpSoon();
   }
 
   /** Rejects every queued write that has not been sent to the database yet. */
@@ -373,8 +404,12 @@ export class WriteQueue {
       full = group.length > 0 && bytes + entry.bytes > BYTES_PER_GROUP;
       if (group.length >= most || full) break;
       this.#publishes.shift();
-      bytes += entry.bytes;
       if (isRelease(entry)) this.#releases--;
+      if (this.lockWaits.takes(entry)) {
+        this.waiting.settled(entry.bytes);
+        continue;
+      }
+      bytes += entry.bytes;
       group.add(entry);
     }
     const closedBy = kind === "each"
@@ -401,6 +436,10 @@ export class WriteQueue {
       const { failure, counters, sizes } = answer;
       applyCounters(this.options.states, counters);
       reportEviction(this.options.states, answer);
+      if (answer.lockedTable !== undefined) {
+        this.lockWaits.locked(answer.lockedTable, failure!);
+        return this.#putBack(group.entries);
+      }
       if (failure === undefined) {
         this.#committed(sizes, group.length);
         intervalCommitted?.();

@@ -26,10 +26,10 @@ import { PostgresqlSegments } from "./reads/segments.ts";
 import { ValueAges } from "./reads/value_ages.ts";
 import type { IngestStore, IngestTable } from "../ingest.ts";
 import { PostgresqlIngest } from "./tables/store.ts";
-import { TableMaintenance } from "./tables/maintenance.ts";
+import { impatient } from "./tables/locks.ts";
+import { openTables } from "./tables/opening.ts";
 import { TableWrites } from "./tables/writes.ts";
 import { HAS_STANDBY, PostgresqlTransactions } from "./transactions.ts";
-import { countUsage, USED } from "./usage.ts";
 import { PostgresqlWriter } from "./writes/writer.ts";
 
 /**
@@ -161,7 +161,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
         this.opened().writes.fail(failure);
       };
       if (ownership.ended !== undefined) throw ownership.ended;
-      if (this.options.maxBytes === undefined) this.#measureAfter(0);
+      if (this.options.maxBytes === undefined) this.#measureAfter(MEASURE_EVERY_MS);
     } catch (error) {
       await this.#ownership?.release();
       throw storageFailure(error, this.#place);
@@ -182,19 +182,16 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     sayUnclaimed(found.unclaimed, provider, log);
     const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
     applyCounters(states, found.counters);
-    const maintenances: TableMaintenance[] = [];
-    for (const table of options.ingest ?? []) {
-      maintenances.push(await TableMaintenance.open(transactions, table));
-    }
-    const counting = await countUsage(
+    const { maintenances, used, bytesOnDisk } = await openTables(
       transactions,
+      options.ingest ?? [],
+      [],
       maxBytes !== undefined,
-      maintenances.map(({ table }) => table.name),
     );
-    const [[[used]]] = await transactions.atLength(counting, [[USED]]);
+    this.#bytesOnDisk = bytesOnDisk;
     const [segments, ages] = [new PostgresqlSegments(states, found.unsealed), this.#ages];
     await segments.catchUp(transactions);
-    const tables = new TableWrites(maintenances, transactions);
+    const tables = new TableWrites(maintenances, impatient(transactions));
     const writer = new PostgresqlWriter({
       place,
       transactions,
@@ -211,6 +208,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       states,
       publishCommit: { kind: "collecting" },
       groupSizes: GROUP_SIZES,
+      lockPatienceMs: options.statementTimeoutMs,
       timers,
       answerable: (tell) => this.#afterSending(() => tell(undefined)),
       committed: () => this.failing = false,
@@ -235,7 +233,10 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       owner: ownership.owner,
       acknowledge: options.acknowledge,
     });
-    return { ...makeStores({ place, writes, reads }, states, found, ingest, options), writer };
+    return {
+      ...makeStores({ place, writes, reads, remote: true }, states, found, ingest, options),
+      writer,
+    };
   }
 
   protected loadStores(specs: readonly StoreSpec[]): Promise<AddedStores> {
@@ -251,13 +252,13 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     const { writer, writes, ingest } = this.opened();
     const { transactions, tables, maxBytes } = writer.deps;
     return this.#betweenBatches(async () => {
-      const maintenances: TableMaintenance[] = [];
-      for (const table of added) {
-        maintenances.push(await TableMaintenance.open(transactions, table));
-      }
-      const names = [...ingest?.tables ?? [], ...added].map(({ name }) => name);
-      const counting = await countUsage(transactions, maxBytes !== undefined, names);
-      [[[writer.used]]] = await transactions.atLength(counting, [[USED]]);
+      const { maintenances, used } = await openTables(
+        transactions,
+        added,
+        ingest?.tables ?? [],
+        maxBytes !== undefined,
+      );
+      writer.used = used;
       tables.add(maintenances);
       const { statementTimeoutMs } = this.options;
       const store = ingest instanceof PostgresqlIngest
@@ -377,6 +378,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
 
   stopWaiting(): void {
     this.#stopping = true;
+    this.deps?.writes.lockWaits.stop();
     if (this.#stalled) {
       this.#givenUp = this.#ownership!.lose(
         "the database has not answered, and the broker is stopping",

@@ -47,12 +47,7 @@ export async function* piecesOf(
 }
 
 /** The SQLSTATEs of the errors that the broker's own statements raise. */
-export const Raised = {
-  Fenced: "SG001",
-  Full: "SG002",
-  Refused: "SG003",
-  Unusual: "SG004",
-} as const;
+export const Raised = { Fenced: "SG001", Full: "SG002", Refused: "SG003" } as const;
 
 /**
  * Returns a statement that aborts the transaction with the error message `sentence` unless

@@ -25,7 +25,14 @@ function grown(table: string): string {
 
 export const USED = `SELECT coalesce(sum(bytes), 0)::bigint + ${grown("")} FROM saguin_usage`;
 
-export const ON_DISK = `SELECT sum(pg_total_relation_size(oid))::bigint FROM pg_class
+/**
+ * SQL for the size of the schema's tables on disk. Measuring a table would wait for an exclusive
+ * lock on that table, so the server's estimate is used for a locked table.
+ */
+export const ON_DISK = `SELECT sum(CASE WHEN oid IN (SELECT coalesce(indrelid, relation)
+      FROM pg_locks LEFT JOIN pg_index ON indexrelid = relation WHERE mode = 'AccessExclusiveLock')
+    THEN relpages::bigint * current_setting('block_size')::int
+    ELSE pg_total_relation_size(oid) END)::bigint FROM pg_class
   WHERE relnamespace = ${THIS_SCHEMA} AND relkind = 'r'`;
 
 export function within(bytes: number): Statement {
@@ -72,7 +79,15 @@ export async function countUsage(
   const wanted = bounded ? [...own, ...ingest] : [];
   const kept: string[] = [];
   const changes: string[] = [];
-  for (const [table, columns, installed, isCurrent] of await rowsOf(runner, COUNTERS)) {
+  const found = await rowsOf(runner, COUNTERS);
+  // The caller creates a missing ingest table before it runs the statements.
+  const missing = wanted.filter((name) => !found.some(([table]) => table === name));
+  for (
+    const [table, columns, installed, isCurrent] of [
+      ...found,
+      ...missing.map((name) => [name, [], null]),
+    ]
+  ) {
     const texts = own.includes(table) ? columns : ["_topic", "_message_id", "doc::text"];
     if (!wanted.includes(table)) {
       if (installed !== null) changes.push(`DROP FUNCTION ${installed} CASCADE`);
@@ -82,6 +97,7 @@ export async function countUsage(
       if (!isCurrent) changes.push(...defineCounter(table, installed, texts));
     }
   }
+  if (!bounded && changes.length === 0) return [];
   return [
     [MERGE, kept],
     ["INSERT INTO saguin_growth SELECT unnest($1::text[])", ["", ...wanted]],

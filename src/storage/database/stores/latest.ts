@@ -1,9 +1,9 @@
 import type { Nanoseconds } from "../../../platform/clock.ts";
-import type { LatestStore, Removed, Scan, TopicScan } from "../../contract.ts";
+import type { LatestStore, Removed, Scan, ScanFilter, TopicScan } from "../../contract.ts";
 import { EVERY_TOPIC, rangesOf } from "../../index/topic_ranges.ts";
 import type { RemovalCutoffs } from "../../index/value_summary.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
-import type { DueAnswer, TopicsAnswer, ValuesAnswer } from "../messages.ts";
+import type { DueAnswer, TopicsAnswer, ValuesAnswer, ValueSetsAnswer } from "../messages.ts";
 import type { RecordPack } from "../packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { ValueWalk } from "./value_walk.ts";
@@ -22,6 +22,7 @@ const VALUES_PER_REMOVAL = 500;
  */
 export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   readonly kind = "latest";
+  readonly readTogether = this.deps.remote ? this.#readTogether.bind(this) : undefined;
 
   size(): number {
     return this.state.depth;
@@ -61,6 +62,13 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
       }
     };
     return { next: page };
+  }
+
+  async #readTogether(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]> {
+    const read = { op: "valueSets", store: this.state.index, filters, maxBytes } as const;
+    const { records, counts } = await this.deps.reads.read<ValueSetsAnswer>(read);
+    const values = this.unpack(records);
+    return counts.map((count) => values.splice(0, count));
   }
 
   /**

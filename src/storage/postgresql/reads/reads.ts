@@ -26,6 +26,7 @@ import { ofChannel } from "../generations.ts";
 import { ON_DISK } from "../usage.ts";
 import { type PostgresqlSegments, WORK_A_READ } from "./segments.ts";
 import type { ValueAges } from "./value_ages.ts";
+import { valueSets } from "./value_sets.ts";
 import { dueValues, matchingValues } from "./values.ts";
 
 const ROWS_PER_PAGE = 1024;
@@ -152,6 +153,8 @@ export class PostgresqlReads {
         return packed(await select(SQL.value, read.topic));
       case "values":
         return matchingValues(runner, channel, read);
+      case "valueSets":
+        return valueSets(runner, channel, read);
       case "dueValues": {
         const begins = read.ranges[0][0] === "";
         if (begins && !await this.ages.mayBeDue(runner, store, read)) {

@@ -16,20 +16,29 @@ import { EXPIRY } from "./value_ages.ts";
  */
 const MOST_WILDCARDS = 8;
 
+/** Returns a LIKE pattern that matches at least the topics that `filter` matches. */
+export function patternOf(filter: string): string {
+  return filter.split("+").length > MOST_WILDCARDS
+    ? "%"
+    : filter.replace(/[%_\\]/g, "\\$&").replace(/\+|\/?#/g, "%");
+}
+
 /**
- * Returns an SQL condition for a topic range. Parameter `$first` is the start of the range. The
- * next parameter is its end, or NULL for no end.
+ * Returns an SQL condition for a topic range. `start` and `end` are SQL expressions. An `end` of
+ * NULL means that the range has no end.
  */
-function inRange(first: number): string {
+export function inRange(start: string, end: string): string {
   const past =
     "(SELECT topic || chr(1) FROM latest_values WHERE channel = $1 ORDER BY topic DESC LIMIT 1)";
-  return `topic >= $${first} AND topic < coalesce($${first + 1}, ${past})`;
+  return `topic >= ${start} AND topic < coalesce(${end}, ${past})`;
 }
 
 const MATCHING = page(
   "latest_values",
   PAGE_VALUE,
-  `channel = $1 AND ${inRange(4)} AND topic LIKE $6 AND "offset" >= $7 AND length(payload) >= $8`,
+  `channel = $1 AND ${
+    inRange("$4", "$5")
+  } AND topic LIKE $6 AND "offset" >= $7 AND length(payload) >= $8`,
   "topic",
 );
 
@@ -39,16 +48,13 @@ export async function matchingValues(
   read: Extract<Read, { op: "values" }>,
 ): Promise<ValuesAnswer> {
   const { filter, from, deletions, max, ranges } = read;
-  const pattern = filter.split("+").length > MOST_WILDCARDS
-    ? "%"
-    : filter.replace(/[%_\\]/g, "\\$&").replace(/\+|\/?#/g, "%");
   const [rows] = await runner.run([[
     MATCHING,
     channel,
     max,
     read.maxBytes,
     ...ranges[0],
-    pattern,
+    patternOf(filter),
     from,
     deletions ? 0 : 1,
   ]]);
@@ -66,7 +72,7 @@ export async function dueValues(
   const times: Value[] = [read.valuesBefore, read.deletionsBefore, read.expiredAt];
   const [rows] = await runner.run([[
     `SELECT topic, "offset" FROM latest_values WHERE channel = $1 AND ${
-      inRange(3)
+      inRange("$3", "$4")
     } AND timestamp > 0
       AND (timestamp < CASE WHEN length(payload) > 0 THEN $5::bigint ELSE $6 END OR ${EXPIRY} <= $7)
     ORDER BY topic LIMIT $2`,

@@ -73,10 +73,18 @@ export function cellMaker(
   columns: readonly Column[] = columnsOf(table),
 ): (topic: string, doc: string) => Cell[] {
   const indexed = new Set(indexesOf(table).flatMap((index) => index.columns));
+  // These indexes have so many text columns that one entry may become too long.
+  const texts = new Set(columns.filter(({ type }) => type === "TEXT").map(({ name }) => name));
+  const crowded = indexesOf(table).map((index) => index.columns.filter((name) => texts.has(name)))
+    .filter(({ length }) => length * LONGEST_INDEXED > LONGEST_GROUP)
+    .map((names) => ({
+      names,
+      at: names.map((name) => columns.findIndex((each) => each.name === name)),
+    }));
   return (topic, doc) => {
     if (columns.length === 0) return [];
     const row = new RowValues(topic, doc);
-    return columns.map((column) => {
+    const cells = columns.map((column) => {
       const cell = row.cell(column);
       if (column.type === "INTEGER" && Number.isInteger(cell) && !Number.isSafeInteger(cell)) {
         const written = row.text(column.source)!;
@@ -84,5 +92,9 @@ export function cellMaker(
       }
       return storable(cell, indexed.has(column.name));
     });
+    for (const { names, at } of crowded) {
+      storableGroup(names, at.map((i) => cells[i])).forEach((cell, i) => cells[at[i]] = cell);
+    }
+    return cells;
   };
 }

@@ -7,11 +7,13 @@ import {
   type TableIndex,
 } from "../../../config/ingest_table.ts";
 import type { IndexProgress } from "../../ingest.ts";
+import { catchUpIds } from "../sequences.ts";
 import { rowsOf, type Runner, type Statement, transposed, unnest } from "../statement.ts";
 import type { PostgresqlTransactions } from "../transactions.ts";
 import type { Plan } from "../writes/plan.ts";
 import { cellMaker, LONGEST_INDEXED, SQL_TYPES } from "./cells.ts";
-import { changesOf, createIndex, indexName, storedIndexes } from "./schema.ts";
+import { createIndex, indexName, storedIndexes } from "./schema.ts";
+import { tableOfRollup } from "./wide_rollup.ts";
 
 /**
  * The largest table, in rows, for which startup waits until newly configured columns are filled and
@@ -44,39 +46,39 @@ export class TableMaintenance {
     readonly highestId: number,
   ) {}
 
-  static async open(
-    transactions: PostgresqlTransactions,
-    table: IngestTable,
-  ): Promise<TableMaintenance> {
-    const [[[lowest, highest]], unfilled] = await transactions.atLength(
-      await changesOf(transactions, table),
-      [
+  /** Reads the state of a table that already has its configured columns, and corrects its ids. */
+  static async load(runner: Runner, table: IngestTable): Promise<TableMaintenance> {
+    const [[[[lowest, highest]], unfilled], indexes] = await Promise.all([
+      runner.run([
         [`SELECT coalesce(min(_id), 0), coalesce(max(_id), 0) FROM ${quoted(table.name)}`],
         [
           `SELECT name, unfilled, definition LIKE '%"upgraded":true}' FROM saguin_columns
           WHERE of_table = $1 AND unfilled > 0`,
           table.name,
         ],
-      ],
-    );
+        catchUpIds(table.name),
+        ...(table.rollups ?? []).map((rollup) => catchUpIds(rollup.name, tableOfRollup(rollup))),
+      ]),
+      storedIndexes(runner, table.name),
+    ]);
     const maintenance = new TableMaintenance(table, lowest, highest);
     maintenance.unfilled = unfilled.map(([name]) => name);
     maintenance.upgraded = unfilled.filter(([, , upgraded]) => upgraded).map(([name]) => name);
     maintenance.#upTo = Math.max(0, ...unfilled.map(([, id]) => id));
-    maintenance.indexes = await storedIndexes(transactions, table.name);
-    if (highest - lowest > ROWS_AT_START) return maintenance;
-    while (maintenance.unfilled.length > 0) {
-      const piece = await maintenance.fill(transactions);
+    maintenance.indexes = indexes;
+    return maintenance;
+  }
+
+  /** Fills the new columns and builds the missing indexes now, unless the table is large. */
+  async finishIfSmall(transactions: PostgresqlTransactions): Promise<void> {
+    if (this.highestId - this.lowestId > ROWS_AT_START) return;
+    while (this.unfilled.length > 0) {
+      const piece = await this.fill(transactions);
       piece.value!(await transactions.transact(piece.statements));
     }
-    for (
-      let index;
-      (index = maintenance.missingIndex) !== undefined;
-      maintenance.indexes.push(index)
-    ) {
-      await transactions.atLength(maintenance.#indexing(index, ""), []);
+    for (let index; (index = this.missingIndex) !== undefined; this.indexes.push(index)) {
+      await transactions.atLength(this.#indexing(index, ""), []);
     }
-    return maintenance;
   }
 
   get missingIndex(): TableIndex | undefined {

@@ -26,7 +26,7 @@ import { releasedDefinition } from "../../sqlite/tables/released_columns.ts";
 import { BUCKET, definitionOf, figureColumns } from "../../tables/figures.ts";
 import { columnTypes, THIS_SCHEMA } from "../schema.ts";
 import { FLOWING } from "../table_settings.ts";
-import { rowsOf, type Runner, type Statement } from "../statement.ts";
+import { type Rows, rowsOf, type Runner, type Statement } from "../statement.ts";
 import { SQL_TYPES } from "./cells.ts";
 import {
   arraysOf,
@@ -182,26 +182,34 @@ export async function ingestTablesIn(runner: Runner): Promise<string[]> {
  */
 export async function changesOf(runner: Runner, table: IngestTable): Promise<Statement[]> {
   const { name } = table;
-  const there = await columnTypes(runner, name);
+  // The reads begin together, so that they can share a round trip.
+  const [there, indexes, columns, view, rollups] = await Promise.all([
+    columnTypes(runner, name),
+    storedIndexes(runner, name),
+    rowsOf(runner, "SELECT name, definition FROM saguin_columns WHERE of_table = $1", name),
+    changesOfView(runner, name),
+    Promise.all((table.rollups ?? []).map((rollup) =>
+      Promise.all([
+        rollup,
+        rowsOf(runner, "SELECT definition FROM saguin_rollups WHERE name = $1", rollup.name),
+        columnTypes(runner, rollup.name),
+      ])
+    )),
+  ]);
   const statements = there.size === 0 ? createTable(name) : [];
   const missing = FIXED_COLUMNS.find((column) => !there.has(column));
   if (there.size > 0 && missing !== undefined) throw mismatch(name, `it has no column ${missing}`);
   const wanted = indexesOf(table).map((index) => indexName(index.name));
-  for (const index of await storedIndexes(runner, name)) {
+  for (const index of indexes) {
     const madeHere = index.name === indexName(columnIndex(name, index.columns.join("__")));
     if (madeHere && !wanted.includes(index.name)) {
       statements.push([`DROP INDEX ${quoted(index.name)}`]);
     }
   }
-  statements.push(...await changesOfColumns(runner, table, there));
-  if (there.size > 0) statements.push(...await changesOfView(runner, name));
-  for (const rollup of table.rollups ?? []) {
-    const [stored] = await rowsOf(
-      runner,
-      "SELECT definition FROM saguin_rollups WHERE name = $1",
-      rollup.name,
-    );
-    if ((await columnTypes(runner, rollup.name)).size === 0) {
+  statements.push(...changesOfColumns(table, there, columns));
+  if (there.size > 0) statements.push(...view);
+  for (const [rollup, [stored], types] of rollups) {
+    if (types.size === 0) {
       statements.push(...createRollup(table, rollup));
     } else if (stored?.[0] !== definitionOf(name, rollup)) {
       throw mismatch(rollup.name, stored ? `it holds the figures ${stored[0]}` : "it is no rollup");
@@ -225,20 +233,16 @@ async function isUnusedTable(runner: Runner, name: string): Promise<boolean> {
   return unused;
 }
 
-async function changesOfColumns(
-  runner: Runner,
+function changesOfColumns(
   table: IngestTable,
   there: Map<string, string>,
-): Promise<Statement[]> {
+  definitions: Rows,
+): Statement[] {
   const statements: Statement[] = [];
   const alter = `ALTER TABLE ${quoted(table.name)}`;
   const missing = new Map(columnsOf(table).map((column) => [column.name, column]));
   for (
-    const [name, definition] of await rowsOf(
-      runner,
-      "SELECT name, definition FROM saguin_columns WHERE of_table = $1",
-      table.name,
-    )
+    const [name, definition] of definitions
   ) {
     const column = missing.get(name);
     const kept = there.delete(name) && column !== undefined;

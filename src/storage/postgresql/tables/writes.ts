@@ -45,6 +45,11 @@ export class TableWrites {
     }
   }
 
+  /** Returns the name of the table at `index` in the list of ingest tables. */
+  nameOf(index: number): string {
+    return this.maintenances[index].table.name;
+  }
+
   async insert(rows: readonly PackedRow[]): Promise<Statement[]> {
     if (rows.length === 0) return [];
     await this.#before(epochOf(rows[0].timestamp));
@@ -103,10 +108,10 @@ export class TableWrites {
    */
   async #before(epoch: bigint): Promise<number[]> {
     if (!this.#beforeEpoch.has(epoch)) {
+      // The sequences are read instead of the tables, because another user may have locked a table.
+      const last = "pg_sequence_last_value(pg_get_serial_sequence($1, '_id'))";
       const ids = await this.runner.run(
-        this.maintenances.map((
-          { table },
-        ) => [`SELECT coalesce(max(_id), 0) FROM ${quoted(table.name)}`]),
+        this.maintenances.map(({ table }) => [`SELECT coalesce(${last}, 0)`, quoted(table.name)]),
       );
       this.#beforeEpoch.set(epoch, ids.flat(2));
     }

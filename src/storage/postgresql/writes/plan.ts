@@ -8,12 +8,6 @@ export interface Plan {
   readonly statements: readonly Statement[];
   /** Computes the write's return value from the results of its statements. */
   value?(results: Rows[]): unknown;
-  /**
-   * The return value that the write nearly always has, and a statement that raises
-   * `Raised.Unusual` if the write would return another value. The write can then commit in one
-   * round trip, because its value is known even if the server's response is lost.
-   */
-  readonly usual?: { readonly check: Statement; readonly value: unknown };
   /** True if the write can simply run again after the server's response was lost. */
   readonly repeatable?: boolean;
   /**

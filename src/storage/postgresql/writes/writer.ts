@@ -11,12 +11,19 @@ import {
 import type { Pack } from "../../database/packing.ts";
 import { mayUseReserve } from "../../database/reserve.ts";
 import type { Offset } from "../../record.ts";
-import { sqlState } from "../connection.ts";
+import { failedStatement, sqlState } from "../connection.ts";
 import { failureOf, isFaultOfRow } from "../failures.ts";
 import { ofChannel } from "../generations.ts";
 import type { PostgresqlSegments } from "../reads/segments.ts";
 import type { ValueAges } from "../reads/value_ages.ts";
 import { Raised, type Rows, type Statement } from "../statement.ts";
+import {
+  impatientPlan,
+  isLockTimeout,
+  lockFailure,
+  TableLocked,
+  withoutWaiting,
+} from "../tables/locks.ts";
 import type { TableWrites } from "../tables/writes.ts";
 import type { PostgresqlTransactions } from "../transactions.ts";
 import { USED, within } from "../usage.ts";
@@ -83,8 +90,10 @@ export class PostgresqlWriter {
     const attempt = async (some: PackedRow[][], room: number): Promise<void> => {
       const releases = some.filter(([first]) => first.kind === RowKind.Release).length;
       try {
-        await this.#publish(some.flat(), offsets, releases === some.length);
+        // A part of the batch waits for locks, because an earlier part may already be stored.
+        await this.#publish(some.flat(), offsets, releases === some.length, some !== entries);
       } catch (error) {
+        if (error instanceof TableLocked) throw error;
         const full = sqlState(error) === Raised.Full;
         if (full && await this.#makeRoom(room)) return attempt(some, 2 * room);
         if (some.length > 1 && (isFaultOfRow(error) || full && releases > 0)) {
@@ -95,7 +104,13 @@ export class PostgresqlWriter {
         for (const [first] of some) failures.set(first.place, failure);
       }
     };
-    await attempt(entries, pack.buffer.byteLength);
+    try {
+      await attempt(entries, pack.buffer.byteLength);
+    } catch (error) {
+      if (!(error instanceof TableLocked)) throw error;
+      const failure = lockFailure(this.deps.place, this.deps.tables.nameOf(error.table));
+      return { lockedTable: error.table, failure, counters, evicted: this.#takeEvicted() };
+    }
     const evicted = this.#takeEvicted();
     if (failures.size < entries.length) return { offsets, failures, counters, evicted };
     return { failure: failures.get(0), failures, counters, evicted };
@@ -105,16 +120,24 @@ export class PostgresqlWriter {
     rows: readonly PackedRow[],
     offsets: Float64Array,
     reserve: boolean,
+    waitsForLocks: boolean,
   ): Promise<void> {
     const { transactions, states, segments, ages, tables } = this.deps;
     const { statements, takers } = await planPublishes(rows, states, transactions);
-    statements.push(...await tables.insert(rows.filter((row) => row.kind === RowKind.Ingest)));
+    const ingested = rows.filter((row) => row.kind === RowKind.Ingest);
+    const inserts = await tables.insert(ingested);
+    statements.push(...waitsForLocks ? inserts : withoutWaiting(inserts));
     const stores = [...takers.keys()];
     const sealing = await segments.seal(transactions, stores);
     const results = await transactions.send(
       [...statements, ...sealing.statements, ...this.#bound(reserve)],
       this.#readings(stores),
-    );
+    ).catch((error) => {
+      const at = isLockTimeout(error) ? inserts.indexOf(failedStatement(error)!) : -1;
+      if (at < 0 || waitsForLocks) throw error;
+      // There is one insert for each table, in the order of the tables' first rows.
+      throw new TableLocked([...new Set(ingested.map((row) => row.tag))][at]);
+    });
     sealing.committed();
     this.#note(results);
     for (const [store, next] of results[0]) {
@@ -136,14 +159,22 @@ export class PostgresqlWriter {
 
   async #together(writes: readonly Write[], mayMakeRoom: boolean): Promise<OperationOutcome[]> {
     const { states, place, tables } = this.deps;
+    let forTable = false;
     try {
       const hasRoom = (bytes: number) => this.#bound(false, bytes);
       const plans: Plan[] = [];
       for (const write of writes) {
-        plans.push(await tables.plan(write) ?? planWrite(write, states, hasRoom));
+        // Planning a write to an ingest table may already meet a lock.
+        forTable = true;
+        const own = await tables.plan(write);
+        forTable = own !== undefined;
+        plans.push(own === undefined ? planWrite(write, states, hasRoom) : impatientPlan(own));
       }
       return (await this.#run(plans, writes.every(mayUseReserve))).map((value) => ({ value }));
     } catch (error) {
+      if (forTable && isLockTimeout(error)) {
+        return writes.map(() => ({ failure: { ...lockFailure(place), decided: true } }));
+      }
       const full = sqlState(error) === Raised.Full;
       if (full && mayMakeRoom && await this.#makeRoom(ROOM_FOR_WRITES)) {
         return this.#together(writes, false);
@@ -160,16 +191,9 @@ export class PostgresqlWriter {
     const { transactions } = this.deps;
     const statements = [...plans.flatMap((plan) => plan.statements), ...this.#bound(reserve)];
     const readings = this.#readings([...new Set(plans.flatMap((plan) => plan.stores ?? []))]);
-    if (plans.every(({ value, usual }) => value === undefined || usual !== undefined)) {
-      const checks = plans.flatMap(({ usual }) => usual === undefined ? [] : [usual.check]);
-      try {
-        this.#note(await transactions.send([...checks, ...statements], readings));
-        return plans.map(({ usual }) => usual?.value);
-      } catch (error) {
-        if (sqlState(error) !== Raised.Unusual) throw error;
-      }
-    }
-    const results = plans.every(({ repeatable }) => repeatable)
+    const results = plans.every(({ value }) => value === undefined)
+      ? await transactions.send(statements, readings)
+      : plans.every(({ repeatable }) => repeatable)
       ? await transactions.sendRepeatable([...statements, ...readings])
       : await transactions.transact([...statements, ...readings]);
     this.#note(results.slice(-readings.length));

@@ -1,6 +1,6 @@
 import type { ChannelState } from "../../database/channel_state.ts";
 import type { Write } from "../../database/messages.ts";
-import { demand, Raised, type Statement } from "../statement.ts";
+import type { Statement } from "../statement.ts";
 import { planAmqp } from "./amqp.ts";
 import { type Plan, plan } from "./plan.ts";
 import { appendDeadLetter, entriesOf } from "./publishes.ts";
@@ -11,8 +11,6 @@ import { restampRecords, restampTable } from "./stamps.ts";
 import type { Removed } from "../../contract.ts";
 
 const DROP_HOLD = "DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = $3";
-
-const HAS_JOB = 'EXISTS (SELECT FROM queue_items WHERE channel = $1 AND "offset" = $2)';
 
 const ATTEMPT = `UPDATE queue_items SET attempts = $3, last_delivered = $4,
   first_delivered = coalesce(nullif(first_delivered, 0), $4) WHERE channel = $1 AND "offset" = $2`;
@@ -44,13 +42,7 @@ export function planWrite(
       return { ...removeOffsets(states[write.store], write.offsets), value: undefined };
     case "removeJob": {
       const removal = removeOffsets(states[write.store], [write.offset]);
-      const { channel } = states[write.store];
-      const check = demand(Raised.Unusual, "the job is gone", HAS_JOB, channel, write.offset);
-      return {
-        ...removal,
-        value: (results) => (removal.value!(results) as Removed).removed > 0,
-        usual: { check, value: true },
-      };
+      return { ...removal, value: (results) => (removal.value!(results) as Removed).removed > 0 };
     }
     case "deadLetter": {
       const [[deadLetter]] = entriesOf(write.deadLetter);

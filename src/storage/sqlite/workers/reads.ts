@@ -195,6 +195,8 @@ export class SqliteReads {
         return packOne(this.#value.get(this.channels[read.store], read.topic));
       case "values":
         return this.#inTransaction(() => this.#values.matching(this.channels[read.store], read));
+      case "valueSets":
+        throw new TypeError("a SQLite provider reads one topic filter at a time");
       case "topics":
         return this.#readTopics(read);
       case "dueValues":

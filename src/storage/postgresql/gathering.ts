@@ -1,0 +1,46 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
+import type { Rows, Runner, Statement } from "./statement.ts";
+
+/**
+ * The most calls that share a round trip. They form one transaction, and PostgreSQL limits the
+ * number of tables that a transaction can lock.
+ */
+const MOST_CALLS = 256;
+
+interface GatheredRead extends PromiseWithResolvers<Rows[]> {
+  readonly statements: readonly Statement[];
+}
+
+/**
+ * Sends the reads that are requested in one event-loop turn to the server in one round trip. If one
+ * of those reads fails, all of them fail.
+ */
+export class GatheringRunner implements Runner {
+  readonly #calls: GatheredRead[] = [];
+  #sending = false;
+
+  constructor(private readonly runner: Runner) {}
+
+  run(statements: readonly Statement[]): Promise<Rows[]> {
+    const call = { statements, ...Promise.withResolvers<Rows[]>() };
+    this.#calls.push(call);
+    if (!this.#sending) void this.#send();
+    return call.promise;
+  }
+
+  async #send(): Promise<void> {
+    this.#sending = true;
+    while (this.#calls.length > 0) {
+      await nextTurn();
+      const calls = this.#calls.splice(0, MOST_CALLS);
+      try {
+        const results = await this.runner.run(calls.flatMap(({ statements }) => statements));
+        for (const { statements, resolve } of calls) resolve(results.splice(0, statements.length));
+      } catch (error) {
+        // The caller may use the connection after this error, so no further read may be sent.
+        for (const { reject } of [...calls, ...this.#calls.splice(0)]) reject(error);
+      }
+    }
+    this.#sending = false;
+  }
+}

@@ -1,0 +1,48 @@
+import type { IngestTable } from "../../../config/ingest_table.ts";
+import { GatheringRunner } from "../gathering.ts";
+import { CATCH_UP_SUBSCRIPTIONS } from "../sequences.ts";
+import type { PostgresqlTransactions } from "../transactions.ts";
+import { countUsage, ON_DISK, USED } from "../usage.ts";
+import { TableMaintenance } from "./maintenance.ts";
+import { changesOf } from "./schema.ts";
+
+export interface OpenedTables {
+  readonly maintenances: TableMaintenance[];
+  /** The bytes that count against the size limit. It is 0 if there is no limit. */
+  readonly used: number;
+  readonly bytesOnDisk: number;
+}
+
+/**
+ * Makes the ingest tables in `added` match their configuration, corrects lagging sequences, and
+ * sets up the counting of bytes. Tables that need no change share their round trips.
+ * @param open the ingest tables that are already in use
+ * @param bounded true if the storage has a size limit
+ */
+export async function openTables(
+  transactions: PostgresqlTransactions,
+  added: readonly IngestTable[],
+  open: readonly IngestTable[],
+  bounded: boolean,
+): Promise<OpenedTables> {
+  const reads = new GatheringRunner(transactions);
+  const [changes, counting, [[[bytesOnDisk]]]] = await allEnded([
+    allEnded(added.map((table) => changesOf(reads, table))),
+    countUsage(reads, bounded, [...open, ...added].map(({ name }) => name)),
+    reads.run([[ON_DISK], CATCH_UP_SUBSCRIPTIONS]),
+  ]);
+  for (const statements of changes) {
+    if (statements.length > 0) await transactions.atLength(statements, []);
+  }
+  const maintenances = await allEnded(added.map((table) => TableMaintenance.load(reads, table)));
+  for (const maintenance of maintenances) await maintenance.finishIfSmall(transactions);
+  if (counting.length === 0) return { maintenances, used: 0, bytesOnDisk };
+  const [[[used]]] = await transactions.atLength(counting, [[USED]]);
+  return { maintenances, used, bytesOnDisk };
+}
+
+/** Works like `Promise.all`, but waits for all promises also if one of them fails. */
+async function allEnded<T extends readonly unknown[] | []>(promises: T) {
+  await Promise.allSettled(promises);
+  return Promise.all(promises);
+}
