@@ -110,8 +110,9 @@ export class PacketInput {
   /**
    * Counts a large packet that has partly arrived against the memory limit. Closes the connection
    * if there is no memory for the rest of the packet.
+   * @param grown the number of bytes that the last read added to the packet or to its buffer
    */
-  #countUnfinished(count: number): void {
+  #countUnfinished(grown: number): void {
     const { taker } = this;
     if (this.#decoder.carryBytes < SMALL_OWNER_BYTES) {
       this.#uncount?.();
@@ -125,7 +126,7 @@ export class PacketInput {
         giveUp: () => this.#admitUnfinished(0),
       });
     }
-    this.#admitUnfinished(count);
+    this.#admitUnfinished(grown);
   }
 
   #admitUnfinished(bytes: number): void {
@@ -157,7 +158,10 @@ export class PacketInput {
       if (restMs > 0) {
         pacing.busy = pacing.rest(restMs);
         await pacing.untilReady();
+        // Connections that are closed for lack of memory must not enlarge their buffers any more.
+        if (!taker.reading) return this.#ended();
       }
+      const carried = decoder.carryBytes;
       let turn = clock.monotonic();
       keepAlive.heard(turn);
       let fault = decoder.decode(this.#input.filled(count), this.#onPacket);
@@ -176,7 +180,9 @@ export class PacketInput {
       }
       if (fault !== undefined) return this.#ended(fault);
       this.#input.used(count, decoder.holdsInput);
-      if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) this.#countUnfinished(count);
+      if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) {
+        this.#countUnfinished(Math.max(count, decoder.carryBytes - carried));
+      }
       const mostUnread = limits.maxMessageSize + MOST_ANSWER_BYTES;
       if (output.unsentReplies > mostUnread) {
         pacing.busy = untilTaken(taker, mostUnread);

@@ -110,8 +110,10 @@ export class IncomingContent {
       );
     }
     // An announced size alone reserves nothing, because it costs the client nothing.
-    if (needed > LARGE_MESSAGE_BYTES && needed < total && this.#large === undefined) {
-      this.pace.reserve(this.#large = { bytes: total, reservation: undefined });
+    if (needed > LARGE_MESSAGE_BYTES && needed < total) {
+      this.#large ??= { bytes: total, arrived: 0, reservation: undefined };
+      this.#large.arrived = this.#filled;
+      this.pace.reserve(this.#large);
     }
     if (needed > this.#content.length) {
       // A reserved message gets its whole buffer at once, because each smaller one is garbage.

@@ -16,6 +16,8 @@ const MOST_CHECKS = { alone: 30, behindOthers: 600 };
 /** A large message that has partly arrived, and the memory that is reserved for it. */
 export interface LargeContent {
   readonly bytes: number;
+  /** The number of bytes that have arrived. They are already part of the measured memory. */
+  arrived: number;
   reservation: Reservation | undefined;
 }
 
@@ -79,8 +81,19 @@ export class MemoryPace {
     this.#block();
   }
 
-  /** Reserves memory for a large message. Without memory, reading pauses until there is some. */
+  /**
+   * Reserves memory for a large message. Without memory, reading pauses until there is some.
+   *
+   * Call this method for each frame of the message. Other clients can take the reserved memory while
+   * the message arrives. The message then loses its reservation and waits for a new one.
+   */
   reserve(content: LargeContent): void {
+    if (this.#waiting.has(content)) return;
+    if (content.reservation !== undefined) {
+      if (memory.fits(...this.#stillNeeded(content))) return;
+      content.reservation.release();
+      content.reservation = undefined;
+    }
     if (this.#reserveFor(content)) return;
     this.#waiting.add(content);
     this.#block();
@@ -91,8 +104,13 @@ export class MemoryPace {
     if (this.#waiting.delete(content)) this.connection.wake();
   }
 
+  #stillNeeded({ bytes, arrived }: LargeContent): [all: number, onHeap: number] {
+    const { all, onHeap } = memoryToStore(this.connection.provider, bytes);
+    return [all - arrived, onHeap];
+  }
+
   #reserveFor(content: LargeContent): boolean {
-    const { all, onHeap } = memoryToStore(this.connection.provider, content.bytes);
+    const [all, onHeap] = this.#stillNeeded(content);
     // Waiting is no refusal, so the room is checked before it is asked for.
     if (memory.hasRoom(all, onHeap)) content.reservation = this.reserveNow(all, onHeap);
     return content.reservation !== undefined;

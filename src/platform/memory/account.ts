@@ -10,7 +10,7 @@
  * - `short`: caches are dropped, and garbage is collected
  * - `slowing`: connections that send much are read more slowly
  * - `refusing`: new work for the largest users of memory is refused
- * - `full`: all new work is refused, except small work of small users up to a fill of 1.1
+ * - `full`: all new work is refused, except small work of small users up to a fill of 1.05
  */
 import type { Clock } from "../clock.ts";
 import type { Timer, Timers } from "../timers.ts";
@@ -36,7 +36,7 @@ const MOST_RESERVED_PEAK = 0.04;
  * Up to this fill, the state `full` admits small work of owners that are no large users. Other
  * clients can push the process over its limit until the next cleanup ends.
  */
-const SMALL_WORK_UNTIL = 1.1;
+const SMALL_WORK_UNTIL = 1.05;
 const SMALL_WORK_BYTES = 4 * 1024;
 
 /** From this fill on, every owner that holds a noticeable amount counts as a large user. */
@@ -191,6 +191,11 @@ export class MemoryAccount {
     // No cleanup can make room if the reservations alone would exceed the limit.
     if (!fits() && reserved.bytes + bytes < gauge.limit) gauge.collectNow();
     return fits();
+  }
+
+  /** Returns whether more bytes fit beside the memory in use. Reservations are not counted. */
+  fits(bytes: number, onHeap: number): boolean {
+    return (this.#gauge?.fillWith(bytes, onHeap) ?? 0) <= 1;
   }
 
   /** Whether any memory is reserved. Reserved memory is expected to become free soon. */

@@ -16,7 +16,10 @@ const COLLECT_AT_ONCE_FROM = 0.85;
 /** A cleanup runs again when the fill has grown by this much since the last cleanup. */
 const GROWTH_PER_CLEANUP = 0.04;
 
-/** Below the limit, the time between two cleanups is at least this many times the last pause. */
+/** From this fill on, growth starts a cleanup even if the last cleanup was very recent. */
+const CLEAN_AT_ONCE_FROM = 0.95;
+
+/** The time between two cleanups is normally at least this many times the last pause. */
 const PAUSES_BETWEEN_CLEANUPS = 4;
 
 /** While memory stays short without growing, the time between cleanups doubles within this range. */
@@ -85,7 +88,7 @@ export class MemoryGauge {
     const sinceMs = this.clock.monotonic() - this.#cleanedAt;
     if (now >= this.#fill + GROWTH_PER_CLEANUP) {
       this.#retryMs = RETRY_MS.first;
-      if (now >= 1) this.#clean();
+      if (now >= CLEAN_AT_ONCE_FROM) this.#clean();
       else this.cleanSoon();
     } else if (sinceMs >= Math.max(this.#retryMs, this.#pauseMs * PAUSES_BETWEEN_CLEANUPS)) {
       this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS.last);
