@@ -1,7 +1,8 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
-import { BROADCAST_LOG, RETAINED } from "../contract.ts";
+import { BROADCAST_LOG, RETAINED, type SessionImage } from "../contract.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
+import { isPayloadPart, isSharedPayload } from "../shared_payload.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "../snapshot/decode.ts";
 import type { SnapshotDirectory } from "../snapshot/directory.ts";
 import { moment, openFile } from "../snapshot/file_header.ts";
@@ -17,6 +18,7 @@ import { FileKind, SnapshotFault } from "../snapshot/format.ts";
 import { contradictions, joinSessions } from "../snapshot/meaning.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport } from "./report.ts";
+import { checkReference } from "./shared_payloads.ts";
 
 /**
  * Checks that the files in a snapshot directory are valid and consistent with each other. It
@@ -183,7 +185,7 @@ class SnapshotCheck {
     const { sessions, groups } = decodeSessions(body, format);
     const log = this.#log;
     if (log === undefined) throw new SnapshotFault(`has no ${LOG_FILE} beside it that can be read`);
-    const { ended } = joinSessions(sessions, log);
+    const { ended, sessions: joined } = joinSessions(sessions, log);
     if (ended > 0) {
       this.report.note(
         `${this.#path(SESSIONS_FILE)}: ${ended} sessions had ended when the log was written`,
@@ -205,7 +207,26 @@ class SnapshotCheck {
       if (!member) findings.add("have no member", name);
     }
     findings.end();
+    this.#checkSharedPayloads(log, joined);
     return sessions.length;
+  }
+
+  #checkSharedPayloads({ records }: ChannelSnapshot, sessions: readonly SessionImage[]): void {
+    const findings = new CheckFindings(
+      this.report,
+      `${this.#path(LOG_FILE)}: channel ${BROADCAST_LOG}`,
+    );
+    const rows = sessions.flatMap(({ inFlight }) => inFlight);
+    const inFlight = new Set(rows.filter((row) => !row.channel).map(({ offset }) => offset));
+    const messages = new Map(records.map(({ offset, message }) => [offset, message]));
+    for (const { offset, message } of records) {
+      if (!isPayloadPart(message) || isSharedPayload(message)) continue;
+      const digits = new TextDecoder().decode(message.payload);
+      const named = messages.get(Number(digits));
+      const namesPayload = named && isSharedPayload(named);
+      checkReference({ offset, digits, namesPayload, inFlight: inFlight.has(offset) }, findings);
+    }
+    findings.end();
   }
 
   #path(file: string): string {

@@ -3,6 +3,7 @@ import { BROADCAST_LOG } from "../contract.ts";
 import type { Offset } from "../record.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
+import { checkReference, referenceIn, referencesSql } from "./shared_payloads.ts";
 import { IN_BROADCAST_LOG, readOrigin } from "../in_flight.ts";
 import { parseLogin } from "../login_text.ts";
 import { schemaVersion } from "../sqlite/workers/schema.ts";
@@ -117,6 +118,12 @@ export function checkSessionRows(
     ({ share_group, offset }) =>
       groups.add("that are gone were returned messages", `${offset} to ${share_group}`),
   );
+  const log = new CheckFindings(report, `channel ${BROADCAST_LOG}`);
+  each(
+    referencesSql("CAST(r.payload AS TEXT)", "CAST(CAST(r.payload AS TEXT) AS INTEGER)"),
+    (row) => checkReference(referenceIn(Object.values(row)), log),
+  );
+  log.end();
   sessions.end();
   groups.end();
   return count;

@@ -10,6 +10,7 @@ import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport } from "../check/report.ts";
 import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "../check/rollups.ts";
+import { checkReference, referenceIn, referencesSql } from "../check/shared_payloads.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { parseWill, storedLogin } from "../database/session_text.ts";
@@ -223,7 +224,18 @@ async function check(runner: Runner, report: CheckReport): Promise<CheckedCounts
     }
     findings.end();
   }
+  await checkSharedPayloads(runner, report);
   return { channels: channels.length, entries, sessions: await count("sessions") };
+}
+
+async function checkSharedPayloads(runner: Runner, report: CheckReport): Promise<void> {
+  const digits = "encode(r.payload, 'escape')";
+  const sql = referencesSql(digits, `substring(${digits} FROM '^[0-9]{1,18}$')::bigint`);
+  const findings = new CheckFindings(report, `channel ${BROADCAST_LOG}`);
+  for await (const rows of piecesOf(runner, PIECE, sql)) {
+    for (const row of rows) checkReference(referenceIn(row), findings);
+  }
+  findings.end();
 }
 
 async function checkRollups(runner: Runner, schema: string, report: CheckReport): Promise<void> {

@@ -71,6 +71,13 @@ Deno.test("T9 D17.16 a shared body is stored once, moves to SQLite and back, and
   await until("the bodies to go", async () => `${await server.sql(second, STORED)}` === "0,0");
   assert.deepEqual(await findingsIn(server, second), []);
 
+  assert.deepEqual(await findingsIn(server, first), []);
+  await server.sql(first, "UPDATE records SET group_copy = 0 WHERE length(payload) > 100");
+  const findings = await findingsIn(server, first);
+  assert.equal(findings.filter((says) => /no shared payloads/.test(says)).length, NAMES.length);
+  await server.sql(first, "DELETE FROM records WHERE length(payload) > 100");
+  assert.match(`${await findingsIn(server, first)}`, /in flight without their shared payload/);
+
   // A release takes the schema with this statement, and does not state the version that it reads.
   await assert.rejects(
     server.sql(first, "UPDATE saguin_lease SET holder = 'an older standby'"),
