@@ -2,13 +2,16 @@
 import { liveQueues } from "../broker/broadcast/live_queue.ts";
 import type { Broker } from "../broker/broker.ts";
 import { countSessions, MEMORY_STORAGE } from "../broker/memory_use.ts";
+import { recordSize } from "../storage/record.ts";
 import { errorText, type Log } from "../platform/log.ts";
 import { memory, MEMORY_STATES, type MemoryStatus } from "../platform/memory/account.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
-import { availableMemory, processMemory } from "../platform/memory/process_memory.ts";
+import { defaultMemoryLimit, processMemory } from "../platform/memory/process_memory.ts";
 
-/** The share of the available memory that the default limit leaves to the operating system. */
-const DEFAULT_MARGIN = 0.15;
+/** Estimates of the memory that one object needs without its messages, in bytes. */
+const GROUP_BYTES = 3_000;
+const GROUP_READER_BYTES = 4_000;
+const JOB_BYTES = 500;
 
 /** A shortage is logged as over when it has not returned for this long. */
 const RECOVERED_MS = 1_000;
@@ -23,7 +26,9 @@ export async function limitMemory(
 ): Promise<void> {
   const { limits, clock, timers, log } = broker.context;
   countHolders(broker);
-  const limit = limits.memory ?? Math.floor(availableMemory() * (1 - DEFAULT_MARGIN));
+  countGroups(broker);
+  countJobs(broker);
+  const limit = limits.memory ?? defaultMemoryLimit();
   await memory.enforce({
     limit,
     process: processMemory(spawn),
@@ -55,6 +60,36 @@ function countHolders(broker: Broker): void {
     name: "newest_records",
     measure: (report) => logs().forEach(({ tail, name }) => report(tail.bytes, "channel", name)),
     drop: () => logs().forEach(({ tail }) => tail.clear()),
+  });
+}
+
+/** Registers the shared subscriptions and the consumer groups with the memory account. */
+function countGroups({ shares, groups }: Broker): void {
+  memory.add({
+    name: "groups",
+    measure(report) {
+      for (const { name, waitingBytes } of shares.values()) {
+        report(GROUP_BYTES + waitingBytes, "group", name);
+      }
+      for (const { group, inFlightBytes } of groups.readers()) {
+        report(GROUP_READER_BYTES + inFlightBytes, "group", group.name);
+      }
+    },
+  });
+}
+
+/** Registers the jobs that workers hold, wait for a retry or were read ahead with the account. */
+function countJobs(broker: Broker): void {
+  memory.add({
+    name: "jobs",
+    measure(report) {
+      for (const channel of broker.channels) {
+        if (channel.kind !== "queue") continue;
+        let bytes = channel.store.memoryBytes();
+        for (const { offer } of channel.held) bytes += JOB_BYTES + recordSize(offer.message);
+        report(bytes, "channel", channel.name);
+      }
+    },
   });
 }
 

@@ -477,6 +477,8 @@ export interface QueueStore extends RecordStore {
   bytes(): number;
   /** Returns the number of jobs in the queue, including those that a worker is processing. */
   depth(): number;
+  /** Estimates the memory of the jobs that were read ahead, are leased or wait for a retry. */
+  memoryBytes(): number;
   setMaxBytes(bytes: number | undefined): void;
   setBackoff(backoff: Backoff): void;
   setMaxAttempts(attempts: number): void;

@@ -1,7 +1,7 @@
 import type { Job } from "./contract.ts";
 import { FreshJobs } from "./fresh_jobs.ts";
 import type { JobRows } from "./job_rows.ts";
-import type { Offset } from "./record.ts";
+import { type Offset, recordSize } from "./record.ts";
 
 /** The limits of one read of jobs, in jobs and in bytes. */
 const READ_JOBS = 256;
@@ -42,6 +42,12 @@ export class JobReads {
   #following: { readonly buffer: JobBuffer; readonly filled: Promise<boolean> } | undefined;
 
   constructor(private readonly rows: JobRows) {}
+
+  /** The size of the jobs in all open buffers, in bytes. */
+  get bytes(): number {
+    const jobs = this.#open.values().flatMap(({ jobs }) => jobs);
+    return jobs.reduce((sum, { message }) => sum + recordSize(message), 0);
+  }
 
   /** Creates an empty buffer that collects the changed jobs from the offset `from`, until `close`. */
   open(from: Offset): JobBuffer {

@@ -24,6 +24,9 @@ export type { JobRows };
  */
 const OVERDUE_READ_JOBS = 32;
 
+/** The estimated memory of the state of one job that is leased or waits for a retry, in bytes. */
+const JOB_STATE_BYTES = 150;
+
 /**
  * The state of a job (a queue message) that is unavailable to other workers. There are three cases:
  *
@@ -112,6 +115,9 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
   bytes(): number {
     return this.rows.bytes();
+  }
+  memoryBytes(): number {
+    return this.#reads.bytes + (this.#out.size + this.#returned.size) * JOB_STATE_BYTES;
   }
   depth(): number {
     return this.rows.depth();

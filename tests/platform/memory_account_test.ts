@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { MemoryAccount } from "../../src/platform/memory/account.ts";
+import { loadingCollector } from "../../src/platform/memory/loading.ts";
 
 const MIB = 1024 * 1024;
 const LIMIT = 1000 * MIB;
@@ -152,4 +153,22 @@ Deno.test("L6 the timer runs only while memory is short or grows", async () => {
   use.live = 200 * MIB;
   await later();
   assert.equal(timers.size, 0);
+});
+
+Deno.test("L12 a start collects garbage near the limit, and seldom above the limit", () => {
+  const load = (liveMib: number) => {
+    let [live, garbage, peak, collections] = [100, 0, 0, 0];
+    const limitGarbage = loadingCollector(LIMIT, () => (live + garbage) * MIB, () => {
+      garbage = 0;
+      collections++;
+    });
+    for (; live < liveMib; live++, garbage += 2) {
+      peak = Math.max(peak, live + garbage);
+      limitGarbage();
+    }
+    return { peak, collections };
+  };
+  assert.equal(load(250).collections, 0);
+  assert.ok(load(900).peak < 1000);
+  assert.ok(load(10_000).collections < 50);
 });

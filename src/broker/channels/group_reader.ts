@@ -161,6 +161,13 @@ export class GroupReader implements Feed, WindowSource {
     return this.#open.size - this.#lanes.length;
   }
 
+  /** The size of the records that members have not acknowledged yet, in bytes. */
+  get inFlightBytes(): number {
+    let bytes = -this.#lanes.bytes;
+    for (const open of this.#open.values()) bytes += open.bytes;
+    return bytes;
+  }
+
   get lag(): Lag {
     const { store } = this.channel;
     const [oldest] = this.#open.values();

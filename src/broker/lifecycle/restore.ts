@@ -1,4 +1,6 @@
 import { NANOSECONDS_PER_MS } from "../../platform/clock.ts";
+import { loadingCollector } from "../../platform/memory/loading.ts";
+import { defaultMemoryLimit } from "../../platform/memory/process_memory.ts";
 import type { GroupImage, InFlight, SessionImage, SessionStore } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { isPayloadPart } from "../../storage/shared_payload.ts";
@@ -54,6 +56,7 @@ export class Restoration {
   /** The shared subscriptions to which a message was returned, by log offset. */
   readonly #returned = new Map<Offset, ShareGroup[]>();
   readonly #channelRows: SessionRow[] = [];
+  readonly #limitGarbage: () => void;
   /**
    * The deliveries that consumer groups had sent to their members and that were still
    * unacknowledged when the broker stopped. They are loaded from storage at startup.
@@ -65,7 +68,9 @@ export class Restoration {
     private readonly store: SessionStore,
     private readonly sessions: Sessions,
     private readonly deps: LifecycleDependencies,
-  ) {}
+  ) {
+    this.#limitGarbage = loadingCollector(context.limits.memory ?? defaultMemoryLimit());
+  }
 
   async load(): Promise<void> {
     const before = this.context.clock.wall();
@@ -77,6 +82,7 @@ export class Restoration {
         // A session that was connected when the broker was killed counts as offline since this load.
         this.#restoreSession(image, image.record.awaySince >= before);
       }
+      this.#limitGarbage();
       if (page.last === undefined) break;
       page = await this.store.load({ most: SESSIONS_A_READ, after: page.last });
     }
@@ -173,6 +179,7 @@ export class Restoration {
         if (record !== undefined) broadcastLog.restore(record.offset, this.#owers(record));
         from = stored.offset + 1;
       }
+      this.#limitGarbage();
     }
     broadcastLog.payloads.restored();
   }
@@ -263,7 +270,9 @@ export class Restoration {
   async settle(): Promise<void> {
     const { disconnects } = this.sessions;
     const now = this.context.clock.wall();
+    let checked = 0;
     for (const session of this.#sessions.keys()) {
+      if (++checked % SESSIONS_A_READ === 0) this.#limitGarbage();
       const awayMs = Math.max(0, Number((now - session.lifetime.awaySince) / NANOSECONDS_PER_MS));
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       if (session.ended) continue;

@@ -19,6 +19,7 @@ import { Backlog, type BacklogOwner, type DueDelivery } from "./backlog.ts";
 import { Member } from "./member.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import { pumpTurns } from "../session/pump_turns.ts";
+import { OWED_BYTES } from "../broadcast/owed.ts";
 import { LiveBacklog, type LiveEntry } from "./live_backlog.ts";
 import { Members } from "./members.ts";
 import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
@@ -162,6 +163,11 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
 
   get size(): number {
     return this.members.all.length;
+  }
+
+  /** The estimated memory of the messages that wait for a member, in bytes. */
+  get waitingBytes(): number {
+    return this.backlog.length * OWED_BYTES + this.#live.bytes;
   }
 
   get connected(): boolean {

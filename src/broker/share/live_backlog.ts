@@ -35,6 +35,11 @@ export class LiveBacklog implements Borrower {
     return this.#waiting.length;
   }
 
+  /** The estimated memory of the waiting messages, in bytes. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get excess(): number {
     return this.#bytes - this.context.limits.sessionQueueBytes;
   }

@@ -81,12 +81,14 @@ export class MemoryGauge {
   measure(): void {
     let now = this.#read();
     const heapGrowth = (this.reading.heap - this.#collectedHeap) / this.capacity;
-    if (now >= COLLECT_AT_ONCE_FROM && heapGrowth >= GROWTH_PER_CLEANUP) now = this.#collect();
+    // Stored data can be far above the limit. The step then follows the size of the process.
+    const step = GROWTH_PER_CLEANUP * Math.max(1, this.#fill);
+    if (now >= COLLECT_AT_ONCE_FROM && heapGrowth >= step) now = this.#collect();
     if (now < this.cleanFrom || now < this.#fill) this.#fill = now;
     if (now < this.cleanFrom) return;
     if (this.cleaning) return;
     const sinceMs = this.clock.monotonic() - this.#cleanedAt;
-    if (now >= this.#fill + GROWTH_PER_CLEANUP) {
+    if (now >= this.#fill + step) {
       this.#retryMs = RETRY_MS.first;
       if (now >= CLEAN_AT_ONCE_FROM) this.#clean();
       else this.cleanSoon();

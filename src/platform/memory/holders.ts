@@ -6,6 +6,7 @@ export type OwnerKind =
   | "user"
   | "queue"
   | "channel"
+  | "group"
   | "provider"
   | "bridge"
   | "table"

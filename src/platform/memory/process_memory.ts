@@ -25,9 +25,18 @@ export interface ProcessMemory {
 /** The time that a worker thread needs to end after its last message. */
 const THREAD_END_MS = 40;
 
-/** Returns the memory of the machine, or the limit of the process's cgroup if that is lower. */
-export function availableMemory(): number {
-  return Math.min(Deno.systemMemoryInfo().total, process.constrainedMemory() || Infinity);
+/** The share of the available memory that the default limit leaves to the operating system. */
+const DEFAULT_MARGIN = 0.15;
+
+/**
+ * Returns the default of `broker.limits.memory`. The default follows the memory of the machine, or
+ * the limit of the process's cgroup if that is lower. The limit of a parent cgroup is unknown,
+ * because Deno opens files below /proc and /sys only for a program that has every permission.
+ */
+export function defaultMemoryLimit(): number {
+  const { total } = Deno.systemMemoryInfo();
+  const available = Math.min(total, process.constrainedMemory() || Infinity);
+  return Math.floor(available * (1 - DEFAULT_MARGIN));
 }
 
 /** Returns the operations on the real process. `spawn` starts a worker thread with a given role. */

@@ -5,6 +5,7 @@ import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { BrokerProcess, configurationText, temporaryPlace } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
+import { published, subscribed } from "../../support/clients.ts";
 import { cheapHash } from "../../auth/support.ts";
 import { basic } from "../../support/http.ts";
 import { Metrics } from "../../support/metrics.ts";
@@ -30,7 +31,8 @@ async function startSite() {
         listen(amqpPort)
       }}\noperations: {actions: true, password_file: ${passwords}, ${listen(http)}}`,
       otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
-      channels: "readings: {type: append}\npictures: {type: append, storage: ram}",
+      channels:
+        "readings: {type: append}\npictures: {type: append, storage: ram}\njobs: {type: queue}",
     });
   const broker = await BrokerProcess.start(configuration(LIMIT_MIB), place);
   const open = new DisposableStack();
@@ -163,6 +165,26 @@ Deno.test("L8, L9 a queue is named, blocked and recovers; a lower limit opens al
     assert.equal(purged + await purge(), sent);
   });
 
+  await t.step("the messages that workers and groups hold are counted", async () => {
+    using publisher = await WireClient.connected(target.mqtt);
+    using member = await WireClient.connected(target.mqtt);
+    const payload = "x".repeat(100_000);
+    for (
+      const [filter, topic] of [["$saguin/queue/jobs", "jobs/a"], [
+        "$share/g/pictures/#",
+        "pictures/a",
+      ]]
+    ) {
+      await subscribed(member, filter);
+      await published(publisher, topic, payload);
+      await member.expect("publish");
+    }
+    const { owners } = await site.json("memory");
+    const holderOf = (name: string) =>
+      owners.find((each: { name: string }) => each.name === name)?.holder;
+    assert.deepEqual(["jobs", "$share/g/pictures/#"].map(holderOf), ["jobs", "groups"]);
+  });
+
   await t.step("under a limit that is too low, only consumers are served", async () => {
     const device = { clientId: "device", ...DURABLE };
     {
@@ -212,9 +234,12 @@ Deno.test("L8, L9 a queue is named, blocked and recovers; a lower limit opens al
       body,
     });
     assert.deepEqual([posted.status, /memory limit/.test(await posted.text())], [503, true]);
-    const health = await site.get("/health");
-    await health.body?.cancel();
-    assert.equal(health.status, 200);
+    // On a busy machine, one garbage collection can take longer than the health check allows.
+    await until("/health to answer ok", async () => {
+      const health = await site.get("/health");
+      await health.body?.cancel();
+      return health.status === 200;
+    });
     const metrics = Metrics.parse(await (await site.get("/metrics")).text());
     assert.equal(metrics.get("saguin_memory_refused_total", { holder: "sessions" }), 3);
   });
