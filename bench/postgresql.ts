@@ -1,8 +1,8 @@
 /**
  * A PostgreSQL provider beside the bare library, SQLite and RabbitMQ; a log of ten million records; the
- * prototype of several brokers; and 200 gateways through a takeover. The server has its default settings. Contenders take turns.
+ * manual's sizing table; and 200 gateways through a takeover. The server has its default settings. Contenders take turns.
  *
- *     make bench BENCHES=bench/postgresql.ts ARGS="--parts publish,several"
+ *     make bench BENCHES=bench/postgresql.ts ARGS="--parts publish,sizing"
  */
 import { parseArgs } from "node:util";
 import * as amqp from "../tests/amqp/support/amqp_bytes.ts";
@@ -13,7 +13,7 @@ import { rabbitmq } from "../tests/support/rabbitmq.ts";
 import { bare, repeated } from "./postgresql/bare.ts";
 import { gateways } from "./postgresql/gateways.ts";
 import { growth } from "./postgresql/growth.ts";
-import { several } from "./postgresql/several.ts";
+import { sizing, SIZING_COLUMNS } from "./postgresql/sizing.ts";
 import { AmqpLoad, publishes } from "./support/amqp_load.ts";
 import { load, type Running, saguin } from "./support/brokers.ts";
 import type { LoadResult } from "./support/load.ts";
@@ -21,7 +21,7 @@ import { median, table, whole } from "./support/measure.ts";
 
 const { values: { smoke, parts } } = parseArgs({
   options: {
-    parts: { type: "string", default: "publish,several,growth,gateways" },
+    parts: { type: "string", default: "publish,sizing,growth,gateways" },
     smoke: { type: "boolean" },
   },
 });
@@ -103,8 +103,9 @@ async function publish(server: Server): Promise<void> {
 await using server = await Server.start(undefined, "");
 console.log(`PostgreSQL ${await server.sql("public", "SHOW server_version")}\n`);
 if (parts.includes("publish")) await publish(server);
-if (parts.includes("several")) {
-  console.log(`\n${table(["several brokers", ""], await several(server, ms))}`);
+// The sizing needs a replica and five brokers, which is too much for a smoke run.
+if (parts.includes("sizing") && !smoke) {
+  console.log(`\n${table(SIZING_COLUMNS, await sizing(8_000))}`);
 }
 if (parts.includes("growth")) {
   const records = smoke ? 30_000 : 10_000_000;

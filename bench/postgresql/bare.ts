@@ -12,7 +12,7 @@ import { message } from "../../tests/storage/conformance/subject.ts";
 import { median } from "../support/measure.ts";
 
 /** Rows like those of the load generator. */
-export function groupOf(size: number): PackedRow[] {
+function groupOf(size: number): PackedRow[] {
   const packer = new Packer();
   for (let i = 0; i < size; i++) {
     const sent = message(`bench/${i % 8}`, "x".repeat(128), {
