@@ -582,7 +582,7 @@ function placeChannels(
  * that is configured to use this provider. Further stores hold the broker's own data, such as
  * retained messages.
  */
-function storesOf(configuration: Configuration, name: string): StoreSpec[] {
+export function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   const stores: StoreSpec[] = configuration.channels
     .filter((channel) => channel.storage === name)
     .map((channel) => ({ channel: channel.name, kind: channel.type }));

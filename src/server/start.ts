@@ -23,7 +23,7 @@ import { HealthSocket } from "./health_socket.ts";
 import { MadeFolders } from "./folders.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
 import { reloadBridges } from "./reload_bridges.ts";
-import { standBy } from "./standby.ts";
+import { awaitLeases, standBy } from "./standby.ts";
 import { OwnershipLost } from "../storage/contract.ts";
 import { Identities } from "./identities.ts";
 import { loadPostgresql, makeProviders, stopProgress } from "./providers.ts";
@@ -163,11 +163,11 @@ export async function startBroker(
     if (configuration.standby) {
       operations?.standBy();
       health.standBy();
-      if (!await standBy(providers, configuration.pidFile, stop.requested, log)) return STOPPED;
+      if (!await standBy(providers, configuration, stop.requested, log)) return STOPPED;
       health.close();
       bind();
       for (const socket of sockets) socket.bindFurther(log);
-    }
+    } else if (!await awaitLeases(providers, stop.requested, log)) return STOPPED;
     broker = await Broker.open(
       context,
       configuration,

@@ -667,9 +667,16 @@ export interface Provider {
   readonly kind: "memory" | "sqlite" | "postgresql";
   /**
    * Waits until no other broker is using this storage. Call it before opening the storage.
+   * @param stores the stores that will be opened, so that they can be checked during the wait
    * @throws if `stop` is aborted
    */
-  standBy?(stop: AbortSignal): Promise<void>;
+  standBy?(stop: AbortSignal, stores: readonly StoreSpec[]): Promise<void>;
+  /**
+   * Waits until the lease of a previous broker has ended, and takes the storage. A broker that is
+   * not a standby calls this before it opens the storage.
+   * @throws if another broker is running, or if `stop` is aborted
+   */
+  awaitLease?(stop: AbortSignal): Promise<void>;
   /**
    * True if this broker has not renewed its lock on the database in time. Another broker may then
    * have taken over the database.

@@ -9,8 +9,10 @@ import {
   storedVersion,
   THIS_SCHEMA,
 } from "./schema.ts";
+import { hasEnded, holderText } from "./owner_file.ts";
+import { OwnerSilence } from "./owner_silence.ts";
 import { READS_VERSION } from "./schema_steps.ts";
-import { rowsOf, type Runner } from "./statement.ts";
+import { type Rows, rowsOf, type Runner } from "./statement.ts";
 
 export const LOOK_EVERY_MS = 100;
 
@@ -23,19 +25,57 @@ export const ENDLESS_LEASE_MS = 2 ** 31 - 1;
 
 export const TRY_LOCK = `pg_try_advisory_lock(${Lock.Owner}, ${THIS_SCHEMA}::int)`;
 
+/** The `lease_ms` of a schema that has no owner, because the last owner has released the lease. */
+export const RELEASED = 0;
+
+/** The time that an owner may need to reconnect after an outage, for each configured server. */
+export const RECONNECT_MS = 3_000;
+
+/** A standby checks its configuration and its spare connections at this interval. */
+const PREPARE_EVERY_MS = 10_000;
+
 export interface LockWaitOptions {
   readonly signal?: AbortSignal;
   /**
-   * True if the PostgreSQL server has just come back from an outage. This broker then waits one
-   * lease period before it tries to lock the schema. The wait lets the broker that held the lock
-   * before the outage take it back first.
+   * True if the PostgreSQL server has just come back from an outage. The owner still has the
+   * clients, so this broker gives the owner time to reconnect.
    */
   readonly afterOutage?: boolean;
+  /** The time in milliseconds that the owner gets to reconnect, in addition to its lease. */
+  readonly reconnectMs?: number;
+  /** This broker's own lease. It stands in for a stored lease that a failover may have lost. */
+  readonly leaseMs?: number;
   /**
    * Called while this broker waits for the schema's lock, whenever the lock's holder is seen to be
    * alive. The callback can throw to stop the wait.
    */
   alive(holder: string): void;
+  /** Called once when the lock is free, but the previous owner's lease has not ended. */
+  leased?(holder: string, leaseMs: number): void;
+  /** Called when the wait begins, and then at intervals. The callback can throw to stop the wait. */
+  prepare?(): Promise<void>;
+}
+
+/** The state of the schema's lease and lock at one moment. */
+export interface SchemaLease {
+  /** The fencing token of the lease's holder. It is 0 if the schema has never had an owner. */
+  readonly owner: number;
+  readonly beat: number;
+  readonly leaseMs: number;
+  readonly holder: string;
+  /** The server process of the other session that holds the lock, or null if there is none. */
+  readonly pid: number | null;
+  /** The server process of the session that read this state. */
+  readonly ownPid: number;
+  /** The version of the broker's tables. */
+  readonly version: number;
+}
+
+const LOOK = `SELECT owner, beat, lease_ms, holder, (SELECT min(pid) ${holdersOf(Lock.Owner)}),
+  pg_backend_pid(), (SELECT version FROM meta) FROM saguin_lease`;
+
+function stateOf([[owner, beat, leaseMs, holder, pid, ownPid, version]]: Rows): SchemaLease {
+  return { owner, beat, leaseMs, holder, pid, ownPid, version };
 }
 
 /**
@@ -52,42 +92,71 @@ export const AT_ONCE: LockWaitOptions = {
 
 /**
  * Takes the advisory lock that lets only one broker write to the schema, and waits for it if
- * necessary.
+ * necessary. Returns the state of the previous owner's lease.
  *
- * A holder that sends no heartbeat for one lease period is disconnected. This process measures that
- * period itself, so the clocks of the machines need not agree.
+ * A free lock is not enough, because an owner can lose its session without noticing. That owner
+ * acknowledges publishes until its lease ends. So this function returns only if the lease was
+ * released, the owner's process has ended, or no heartbeat came for a whole lease.
+ *
+ * This process measures the lease itself, so the clocks of the machines need not agree.
  */
-export async function takeLock(
-  session: Runner,
-  { signal, afterOutage, alive }: LockWaitOptions,
-): Promise<void> {
-  let seen: { beat: number; session: number | null; at: number } | undefined;
-  for (let holdBack = afterOutage;; await sleep(LOOK_EVERY_MS, undefined, { signal })) {
-    const [[beat, leaseMs, holder, pid]] = await rowsOf(
-      session,
-      `SELECT beat, lease_ms, holder, (SELECT min(pid) ${holdersOf(Lock.Owner)}) FROM saguin_lease`,
-    );
+export async function takeLock(session: Runner, options: LockWaitOptions): Promise<SchemaLease> {
+  const { signal, alive } = options;
+  const silence = new OwnerSilence(options);
+  let [announced, preparedAt] = [false, -Infinity];
+  for (;; await sleep(LOOK_EVERY_MS, undefined, { signal })) {
+    // The owner cannot send a heartbeat while the database accepts no writes. So a write must
+    // succeed before the owner counts as silent. A slow write restarts the measurement.
+    const probed = silence.exceedsLease;
+    if (probed) await rowsOf(session, "UPDATE saguin_lease SET beat = beat");
+    const state = stateOf(await rowsOf(session, LOOK));
+    const { pid, leaseMs, holder } = state;
+    // This call throws the sentence that names the newer broker.
+    if (state.version > SCHEMA_VERSION) await storedVersion(session);
     const migration = leaseMs === ENDLESS_LEASE_MS;
-    if (pid !== null && (migration || seen !== undefined && beat !== seen.beat)) alive(holder);
-    if (seen === undefined || beat !== seen.beat || pid !== seen.session) {
-      seen = { beat, session: pid, at: performance.now() };
+    const renewed = silence.observe(state);
+    if (pid !== null && (migration || renewed)) alive(holderText(holder));
+    const lapsed = probed && silence.exceedsLease;
+    if (pid !== null) {
+      if (lapsed) await terminate(session, state);
+    } else if (lapsed || migration || silence.isCurrent && isGivenUp(state)) {
+      if (await lockUnlessRenewed(session, state)) return state;
+    } else if (!announced && leaseMs !== RELEASED) {
+      announced = true;
+      options.leased?.(holderText(holder), leaseMs);
     }
-    const lapsed = performance.now() - seen.at > Math.max(leaseMs, 1_000);
-    holdBack &&= pid === null && !lapsed && !migration;
-    if (pid === null) {
-      if (!holdBack && (await rowsOf(session, `SELECT ${TRY_LOCK}`))[0][0]) return;
-    } else if (lapsed) {
-      // Terminates the owner's session. This is an UPDATE so that it fails if the database accepts
-      // no writes. In that case the owner could not have sent a heartbeat.
-      await rowsOf(
-        session,
-        `UPDATE saguin_lease SET beat = beat WHERE beat = $1
-        RETURNING (SELECT pg_terminate_backend(pid) ${holdersOf(Lock.Owner)} AND pid = $2)`,
-        beat,
-        pid,
-      );
+    if (!migration && !lapsed && performance.now() - preparedAt > PREPARE_EVERY_MS) {
+      await options.prepare?.();
+      preparedAt = performance.now();
     }
   }
+}
+
+function isGivenUp({ leaseMs, holder }: SchemaLease): boolean {
+  return leaseMs === RELEASED || hasEnded(holder);
+}
+
+/** Ends the session of a silent owner, unless a heartbeat has come since `state` was read. */
+async function terminate(session: Runner, { beat, pid }: SchemaLease): Promise<void> {
+  await rowsOf(
+    session,
+    `UPDATE saguin_lease SET beat = beat WHERE beat = $1
+    RETURNING (SELECT pg_terminate_backend(pid) ${holdersOf(Lock.Owner)} AND pid = $2)`,
+    beat,
+    pid,
+  );
+}
+
+/**
+ * Takes the lock if it is free and no heartbeat has come since `state` was read. Only the lock's
+ * holder sends heartbeats, so no later heartbeat can come.
+ */
+async function lockUnlessRenewed(session: Runner, state: SchemaLease): Promise<boolean> {
+  const [[[locked]], rows] = await session.run([[`SELECT ${TRY_LOCK}`], [LOOK]]);
+  if (!locked) return false;
+  if (stateOf(rows).beat === state.beat) return true;
+  await rowsOf(session, `SELECT pg_advisory_unlock(${Lock.Owner}, ${THIS_SCHEMA}::int)`);
+  return false;
 }
 
 /**
@@ -122,12 +191,14 @@ export async function takeNumber(
  * Upgrades the broker's tables to the newest version in one transaction. The caller must hold the
  * schema's lock, so that no older broker is using the tables.
  * @param provider the name and the log of the provider. The log gets a line before and after an upgrade
+ * @param known the version of the tables, if the caller has read it under the lock
  */
 export async function upgradeTables(
   session: Runner,
   provider?: { readonly log: Log; readonly name: string },
+  known?: number,
 ): Promise<void> {
-  const version = await storedVersion(session);
+  const version = known ?? await storedVersion(session);
   if (version === SCHEMA_VERSION) return;
   const began = performance.now();
   const fields = { provider: provider?.name, from: version, to: SCHEMA_VERSION };

@@ -1,6 +1,6 @@
 import type { StoreSpec } from "../contract.ts";
 import type { OpenedContents } from "../database/messages.ts";
-import { columnsOf, Raised, unnest } from "./statement.ts";
+import { columnsOf, Raised, type Statement, unnest } from "./statement.ts";
 import type { PostgresqlTransactions } from "./transactions.ts";
 import { COUNTERS_SQL } from "./writes/writer.ts";
 
@@ -21,13 +21,7 @@ export async function openStores(
       names,
       kinds,
     ],
-    [
-      `SELECT saguin_raise('${Raised.Refused}', format('channel "%s" is stored as type %s and configured as %s; '
-        || 'give it the stored type, or another name or storage', name, channels.kind, given.kind))
-      FROM channels JOIN ${GIVEN} USING (name) WHERE channels.kind <> given.kind`,
-      names,
-      kinds,
-    ],
+    checkKinds(specs),
   ], [
     [COUNTERS_SQL, [...specs.keys()], names],
     ['SELECT reader, "offset", channel FROM positions WHERE channel = ANY($1)', names],
@@ -54,4 +48,16 @@ export async function openStores(
       entries > 0
     ),
   };
+}
+
+/** Returns a statement that fails if a channel is stored with another type than it has in `specs`. */
+export function checkKinds(specs: readonly StoreSpec[]): Statement {
+  const [names, kinds] = columnsOf(specs, "channel", "kind");
+  return [
+    `SELECT saguin_raise('${Raised.Refused}', format('channel "%s" is stored as type %s and configured as %s; '
+        || 'give it the stored type, or another name or storage', name, channels.kind, given.kind))
+      FROM channels JOIN ${GIVEN} USING (name) WHERE channels.kind <> given.kind`,
+    names,
+    kinds,
+  ];
 }

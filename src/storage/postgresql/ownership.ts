@@ -5,6 +5,8 @@ import { errorText, type Log } from "../../platform/log.ts";
 import {
   type LockWaitOptions,
   LOOK_EVERY_MS,
+  RECONNECT_MS,
+  RELEASED,
   takeLock,
   takeNumber,
   TRY_LOCK,
@@ -17,6 +19,8 @@ import {
   PostgresqlConnection,
   type Target,
 } from "./connection.ts";
+import { holderText, OwnerFile, removeFileOf } from "./owner_file.ts";
+import { SpareConnections } from "./readiness.ts";
 import { ensureTables, holdersOf, Lock } from "./schema.ts";
 import { rowsOf, type Runner } from "./statement.ts";
 
@@ -27,6 +31,28 @@ const LONGEST_PAUSE_MS = 500;
  * slow. After startup, the timeout is the configured duration of the broker's lease on the schema.
  */
 const SILENCE_AT_START_MS = 10_000;
+
+/** How long a stop waits for the server to record that the lease is released. */
+const RELEASE_MS = 2_000;
+
+export interface ClaimOptions extends Pick<LockWaitOptions, "signal" | "afterOutage" | "alive"> {
+  /**
+   * Checks a standby's configuration against the schema while the standby waits. If this callback
+   * is given, spare connections are also kept open.
+   */
+  checkAhead?(session: Runner): Promise<void>;
+}
+
+/** The results of a successful claim. */
+interface ClaimedSchema {
+  readonly session: PostgresqlConnection;
+  readonly pid: number;
+  readonly owner: number;
+  /** The time just before the lease was stored, on the clock of `performance.now()`. */
+  readonly askedAt: number;
+  readonly file: OwnerFile | undefined;
+  readonly spares: SpareConnections;
+}
 
 export interface OwnershipOptions extends Target {
   readonly name: string;
@@ -66,17 +92,25 @@ export class Ownership {
    */
   onLost: (why: Error) => void = () => {};
   #outage: { readonly since: number; why: string } | undefined;
-  #renewedAt = performance.now();
+  readonly owner: number;
+  private session: PostgresqlConnection;
+  private pid: number;
+  #renewedAt: number;
+  /** True if the schema's lease no longer names this broker as a running owner. */
+  #leaseIsGone = false;
+  readonly #file: OwnerFile | undefined;
+  readonly #spares: SpareConnections;
   readonly #others = new Set<PostgresqlConnection>();
   readonly #stop = new AbortController();
   readonly #keeping: Promise<void>;
 
-  private constructor(
-    private readonly options: OwnershipOptions,
-    private session: PostgresqlConnection,
-    private pid: number,
-    readonly owner: number,
-  ) {
+  private constructor(private readonly options: OwnershipOptions, claimed: ClaimedSchema) {
+    this.session = claimed.session;
+    this.pid = claimed.pid;
+    this.owner = claimed.owner;
+    this.#renewedAt = claimed.askedAt;
+    this.#file = claimed.file;
+    this.#spares = claimed.spares;
     this.#keeping = this.#keep();
   }
 
@@ -88,29 +122,50 @@ export class Ownership {
    */
   static async claim(
     options: OwnershipOptions,
-    waiting: LockWaitOptions,
+    waiting: ClaimOptions,
     checks: readonly string[],
   ): Promise<Ownership> {
     const kept = sessionOptions(options);
     const session = await findServer(options, { ...kept, silenceMs: SILENCE_AT_START_MS });
+    const spares = new SpareConnections(options, Math.min(options.leaseMs, RECONNECT_MS));
+    const { checkAhead } = waiting;
+    let file: OwnerFile | undefined;
     try {
       await ensureTables(session, options.schema, options.revision, options.clock.wall());
       for (const check of checks) await rowsOf(session, check);
-      await takeLock(session, waiting);
+      const previous = await takeLock(session, {
+        ...waiting,
+        leaseMs: options.leaseMs,
+        reconnectMs: RECONNECT_MS * options.url.servers.length,
+        leased: (holder, leaseMs) =>
+          options.log.info("the broker waits until the lease of the previous owner has ended", {
+            provider: options.name,
+            holder,
+            lease_ms: leaseMs,
+          }),
+        prepare: checkAhead && (() => checkAhead(session).then(() => spares.refresh(session))),
+      });
       // An upgrade may read a large table, so it has no time limit.
       session.options = { ...kept, silenceMs: undefined };
-      await upgradeTables(session, options);
+      await upgradeTables(session, options, previous.version);
       session.options = { ...kept, silenceMs: SILENCE_AT_START_MS };
-      const owner = await takeNumber(
-        session,
-        `process ${Deno.pid} on ${Deno.hostname()}`,
-        options.leaseMs,
-      );
-      const [[pid]] = await rowsOf(session, "SELECT pg_backend_pid()");
+      file = OwnerFile.create();
+      const holder = `process ${Deno.pid} on ${Deno.hostname()}`;
+      const askedAt = performance.now();
+      const owner = await takeNumber(session, file?.namedIn(holder) ?? holder, options.leaseMs);
+      removeFileOf(previous.holder);
       session.options = kept;
-      return new Ownership(options, session, pid, owner);
+      return new Ownership(options, {
+        session,
+        pid: previous.ownPid,
+        owner,
+        askedAt,
+        file,
+        spares,
+      });
     } catch (error) {
-      await session.end();
+      file?.remove();
+      await Promise.all([session.end(), spares.close()]);
       throw error;
     }
   }
@@ -156,7 +211,8 @@ export class Ownership {
     session: PostgresqlConnection,
     options: ConnectionOptions,
   ): Promise<PostgresqlConnection> {
-    const connection = await PostgresqlConnection.open(session.server, this.options, options);
+    const connection = await this.#spares.take(options) ??
+      await PostgresqlConnection.open(session.server, this.options, options);
     if (session.closed) {
       await connection.close();
       throw new ConnectionLost("the server has closed the connection");
@@ -177,7 +233,10 @@ export class Ownership {
       session,
       "SELECT o.owner, mark, holder FROM saguin_owner o, saguin_lease",
     );
-    if (owner > this.owner) throw this.lose(`another broker has taken over (${holder})`);
+    if (owner > this.owner) {
+      this.#leaseIsGone = true;
+      throw this.lose(`another broker has taken over (${holderText(holder)})`);
+    }
     if (owner === this.owner && mark >= known) return mark;
     throw this.lose(
       `the database has lost the last ${
@@ -196,15 +255,37 @@ export class Ownership {
   }
 
   /**
-   * Closes every connection to the server. Closing the last connection releases the schema's lock,
-   * so a standby broker can take over at once.
+   * Releases the lease and closes every connection, so a standby broker can take over at once. The
+   * broker must acknowledge nothing after this call.
    */
   async release(): Promise<void> {
     this.ended ??= new Error("is closed");
     this.#stop.abort();
-    await Promise.all([...this.#others].map((connection) => connection.end()));
+    const deadline = setTimeout(() => this.session.close("no answer"), RELEASE_MS);
+    const others = [...this.#others].map((connection) => connection.end());
+    await Promise.all([...others, this.#spares.close(), this.#keeping]);
+    if (!this.#leaseIsGone) await this.#releaseLease();
+    clearTimeout(deadline);
+    if (this.#leaseIsGone) this.#file?.remove();
+    else this.#file?.unlock();
     await this.session.end();
-    await this.#keeping;
+  }
+
+  async #releaseLease(): Promise<void> {
+    const { log, name: provider } = this.options;
+    try {
+      await rowsOf(
+        this.session,
+        `UPDATE saguin_lease SET lease_ms = ${RELEASED} WHERE owner = $1`,
+        this.owner,
+      );
+      this.#leaseIsGone = true;
+    } catch (error) {
+      log.info("the lease could not be released; the next owner waits until it ends", {
+        provider,
+        error: errorText(error),
+      });
+    }
   }
 
   async #keep(): Promise<void> {
@@ -227,6 +308,7 @@ export class Ownership {
         if (this.session.closed) {
           this.#outage = { since: this.#outage?.since ?? performance.now(), why: error };
           for (const connection of this.#others) void connection.close(error);
+          void this.#spares.close();
         }
         if (error !== said) {
           log.error("the database of a storage provider cannot be used", { provider, error });

@@ -15,11 +15,12 @@ import {
 import { ReadPool } from "../database/read_pool.ts";
 import { sayUnclaimed } from "../database/unclaimed.ts";
 import { WriteQueue } from "../database/write_queue.ts";
-import { AT_ONCE, type LockWaitOptions } from "./claim.ts";
+import { AT_ONCE } from "./claim.ts";
 import { ConnectionLost, type ConnectionOptions, NoPrimary, placeOf } from "./connection.ts";
 import { failureOf, storageFailure } from "./failures.ts";
 import { openStores } from "./opening.ts";
-import { Ownership, type OwnershipOptions } from "./ownership.ts";
+import { type ClaimOptions, Ownership, type OwnershipOptions } from "./ownership.ts";
+import { checkAhead } from "./readiness.ts";
 import { PostgresqlReader } from "./reads/reader.ts";
 import { PostgresqlReads } from "./reads/reads.ts";
 import { PostgresqlSegments } from "./reads/segments.ts";
@@ -124,10 +125,15 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     return this.#ownership?.lapsed !== false;
   }
 
-  async standBy(signal: AbortSignal): Promise<void> {
+  async standBy(signal: AbortSignal, specs: readonly StoreSpec[]): Promise<void> {
     for (let said = "", wasFit = false;; await sleep(RETRY_MS, undefined, { signal })) {
       try {
-        await this.#claim({ signal, afterOutage: said !== "", alive: () => wasFit = true });
+        await this.#claim({
+          signal,
+          afterOutage: said !== "",
+          alive: () => wasFit = true,
+          checkAhead: (session) => checkAhead(session, specs, this.options.ingest ?? []),
+        });
         return;
       } catch (thrown) {
         signal.throwIfAborted();
@@ -146,7 +152,15 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     }
   }
 
-  async #claim(waiting: LockWaitOptions): Promise<Ownership> {
+  async awaitLease(signal: AbortSignal): Promise<void> {
+    try {
+      await this.#claim({ ...AT_ONCE, signal });
+    } catch (error) {
+      throw storageFailure(error, this.#place);
+    }
+  }
+
+  async #claim(waiting: ClaimOptions): Promise<Ownership> {
     const checks = this.options.acknowledge === "replicated" ? [`SELECT ${HAS_STANDBY}`] : [];
     return this.#ownership ??= await Ownership.claim(this.options, waiting, checks);
   }

@@ -1,0 +1,85 @@
+/** Prepares a waiting standby, so that its takeover is quick and does not fail. */
+import type { StoreSpec } from "../contract.ts";
+import type { IngestTable } from "../ingest.ts";
+import { type ConnectionOptions, PostgresqlConnection, type Target } from "./connection.ts";
+import { checkKinds } from "./opening.ts";
+import { TABLES, THIS_SCHEMA } from "./schema.ts";
+import { Raised, rowsOf, type Runner } from "./statement.ts";
+import { changesOf } from "./tables/schema.ts";
+
+/** A takeover needs one connection for writing and one for reading. */
+const SPARES = 2;
+
+const RIGHTS = `SELECT saguin_raise('${Raised.Refused}', format(
+    'permission denied for table %s; the user needs every right on the schema and its tables', relname))
+  FROM pg_class, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS needed
+  WHERE relnamespace = ${THIS_SCHEMA} AND relname = ANY($1) AND NOT has_table_privilege(oid, needed)`;
+
+/**
+ * Checks that the configured channels and ingest tables fit the stored ones. The check writes
+ * nothing, so it can run while another broker owns the schema.
+ * @throws Error with the sentence that the takeover would fail with
+ */
+export async function checkAhead(
+  session: Runner,
+  specs: readonly StoreSpec[],
+  tables: readonly IngestTable[],
+): Promise<void> {
+  // One snapshot hides the changes that the owner makes to its tables meanwhile.
+  await session.run([
+    ["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"],
+    [RIGHTS, [...Object.keys(TABLES), "saguin_owner", "saguin_lease"]],
+    checkKinds(specs),
+  ]);
+  for (const table of tables) await changesOf(session, table);
+  await rowsOf(session, "COMMIT");
+}
+
+/** The connections that a standby opens ahead of its takeover. */
+export class SpareConnections {
+  #ready: PostgresqlConnection[] = [];
+  #refreshing: Promise<void> | undefined;
+  #closed = false;
+
+  constructor(private readonly target: Target, private readonly silenceMs: number) {}
+
+  /**
+   * Tests the spare connections in the background, and opens the missing ones to the server of
+   * `session`. The test also keeps a firewall from dropping an idle connection.
+   */
+  refresh(session: PostgresqlConnection): void {
+    this.#refreshing ??= this.#refresh(session).finally(() => this.#refreshing = undefined);
+  }
+
+  async #refresh({ server }: PostgresqlConnection): Promise<void> {
+    const options = { silenceMs: this.silenceMs };
+    const spares = Array.from({ length: SPARES }, () => this.#ready.pop());
+    // A spare that fails is no error, because the takeover opens the connections that it lacks.
+    await Promise.allSettled(spares.map(async (kept) => {
+      const spare = kept ?? await PostgresqlConnection.open(server, this.target, options);
+      await rowsOf(spare, "SELECT 1").catch(() => spare.close());
+      if (this.#closed) await spare.end();
+      else if (!spare.closed) this.#ready.push(spare);
+    }));
+  }
+
+  /** Returns a spare connection with `options` applied, or undefined if no spare works. */
+  async take(options: ConnectionOptions): Promise<PostgresqlConnection | undefined> {
+    const spare = this.#ready.pop();
+    if (spare === undefined) return undefined;
+    try {
+      await spare.set(options.settings ?? {});
+      spare.options = options;
+      return spare;
+    } catch {
+      // The caller opens a new connection, and reports the error if that fails too.
+      await Promise.all([spare, ...this.#ready.splice(0)].map((each) => each.close()));
+      return undefined;
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    await Promise.all(this.#ready.splice(0).map((spare) => spare.end()));
+  }
+}
