@@ -204,7 +204,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     switch (packet.type) {
       case PacketType.Publish:
         this.#publishes++;
-        return this.#requests!.publish(packet);
+        return this.pacing.stopping || this.#requests!.publish(packet);
       case PacketType.Puback:
         this.#session!.outbox.onPuback(packet.packetId, packet.reasonCode >= 0x80);
         return true;

@@ -26,6 +26,11 @@ export class Pacing {
    */
   saturated: Provider | undefined;
   /**
+   * True once the broker is stopping. New publishes are then read but not accepted, so the client
+   * sends them again after it has reconnected.
+   */
+  stopping = false;
+  /**
    * The number of this connection's PUBREL packets that wait for a storage write. They count
    * towards the same backpressure limit as waiting publishes. Otherwise a client could queue
    * unlimited work by repeating a PUBREL.
@@ -46,6 +51,11 @@ export class Pacing {
 
   get #waiting(): number {
     return this.answers.outstanding + this.#releases;
+  }
+
+  /** True if no publish and no PUBREL of this connection waits for its acknowledgement. */
+  get idle(): boolean {
+    return this.#waiting === 0;
   }
 
   get full(): boolean {

@@ -299,6 +299,7 @@ async function shutDown(
   for (const listener of listeners) listener.stopAccepting();
   amqp?.stopAccepting();
   await amqp?.stop(broker.context);
+  await Promise.all(listeners.map((listener) => listener.finishAccepted(GOODBYE_MS)));
   await broker.stopSessions();
   await Promise.all(listeners.map((listener) => listener.drain(GOODBYE_MS)));
   return await broker.close();

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Broker } from "../../broker/broker.ts";
 import type { MqttListenerConfiguration } from "../../config/configuration.ts";
 import { type Admission, ConnectRate } from "../../listeners/admission.ts";
@@ -126,6 +127,19 @@ export class MqttListener {
     this.socket.close();
     this.#admission?.stop();
     for (const opening of this.#openings) opening.cut();
+  }
+
+  /**
+   * Accepts no more publishes, and waits up to `deadlineMs` until the accepted ones have their
+   * acknowledgements. A client would send a stored publish again if it got no acknowledgement.
+   */
+  async finishAccepted(deadlineMs: number): Promise<void> {
+    let waiting = [...this.#connections];
+    for (const { pacing } of waiting) pacing.stopping = true;
+    for (const end = performance.now() + deadlineMs; performance.now() < end; await sleep(2)) {
+      waiting = waiting.filter(({ open, pacing }) => open && !pacing.idle);
+      if (waiting.length === 0) return;
+    }
   }
 
   /**
