@@ -58,6 +58,18 @@ export function unpack({ commit, exceptions }: Release): string {
   return folder;
 }
 
+/** Unpacks a release's source below `run/released`, and returns the command that runs its broker. */
+export function releasedCommand(commit: string): string[] {
+  const folder = `${ROOT}run/released/${commit}`;
+  Deno.mkdirSync(folder, { recursive: true });
+  run("git", "archive", `--output=${folder}.tar`, commit, ":!tests", ":!bench", ":!rfcs");
+  run("tar", "-xf", `${folder}.tar`, "-C", folder);
+  Deno.removeSync(`${folder}.tar`);
+  installDependencies(folder);
+  const flags = ["--quiet", "--cached-only", "--allow-all", `--config=${folder}/deno.json`];
+  return [Deno.execPath(), "run", ...flags, `${folder}/main.ts`];
+}
+
 /** Fills Deno's cache with the release's locked packages. A second run stays offline. */
 export function installDependencies(folder: string): void {
   const install = ["install", "--frozen", "--quiet", `--config=${folder}/deno.json`];

@@ -117,9 +117,19 @@ export class Publishes implements AmqpPublisher {
     }
     const publication = publishing.place(accepted);
     if (publication.largeQueue !== undefined) channel.link.memoryPace.feeds(publication.largeQueue);
-    publishing.submit(publication);
+    if (this.confirming && this.#lacksLease(publication)) publication.settled(LEASE_ENDED);
+    else publishing.submit(publication);
     publication.decided = this.#decided;
     return publication;
+  }
+
+  /**
+   * Returns true if a publish needs no write, and this broker's lease on its storage has ended.
+   * Another broker may then have the queues and consumers, and no write would reveal that.
+   */
+  #lacksLease({ rows, handOver, notes }: Publication): boolean {
+    return rows.length === 0 && (handOver === undefined || !notes.persistent) &&
+      this.channel.link.host.provider.unconfirmed === true;
   }
 
   /**
@@ -176,7 +186,7 @@ export class Publishes implements AmqpPublisher {
 
   #failure(outcome: Exclude<PublishOutcome, "stored">): AmqpRefusal {
     if (outcome instanceof StorageFailure) {
-      this.channel.link.host.alarm.raise(outcome);
+      if (outcome !== LEASE_ENDED) this.channel.link.host.alarm.raise(outcome);
       return storageRefusal(outcome);
     }
     if (outcome === OUT_OF_MEMORY) return NO_AMQP_MEMORY;
@@ -218,6 +228,9 @@ export class Publishes implements AmqpPublisher {
     }
     const publications = publishes.map(({ accepted }) => publishing.place(accepted));
     let refusal = publications.map(routingRefusal).find((each) => each !== undefined);
+    if (publications.length > 0 && publications.every((each) => this.#lacksLease(each))) {
+      refusal ??= this.#failure(LEASE_ENDED);
+    }
     if (refusal === undefined) {
       this.#committing = true;
       const failure = await publishing.commit(publications, transaction.drops());
@@ -238,6 +251,8 @@ export class Publishes implements AmqpPublisher {
     if (!this.#committing) this.transaction?.end(false);
   }
 }
+
+const LEASE_ENDED = new StorageFailure("failed", "the lease on the storage of AMQP has run out");
 
 const ONLY_SUSPENDED = refuse(
   Reply.PreconditionFailed,

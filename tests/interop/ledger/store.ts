@@ -28,7 +28,7 @@ export class Store implements AsyncDisposable {
   /** The name of the file, the directory or the schema. Each migration takes a new one. */
   #name: string;
 
-  private constructor(public kind: Kind, private readonly server: Server) {
+  private constructor(public kind: Kind, readonly server: Server) {
     this.#cleanup.defer(() => Deno.remove(this.#disk));
     this.cable = new Cable(server);
     this.#name = server.schema();

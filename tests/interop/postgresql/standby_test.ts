@@ -3,10 +3,9 @@ import { cutOff } from "../../crash/publisher.ts";
 import { appended, message, submit, window } from "../../storage/conformance/subject.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { left, published, subscribed, taken } from "../../support/clients.ts";
-import { freePort } from "../../support/ports.ts";
 import { until, within } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
-import { Program } from "../recipes/program.ts";
+import { haproxy } from "./support/haproxy.ts";
 import { health, Load, member, serving } from "./support/plant.ts";
 import { ask } from "../../support/http.ts";
 import { Cable } from "./support/cable.ts";
@@ -62,29 +61,14 @@ Deno.test("Q4 Q5 an owner that stood still past its lease writes and acknowledge
   await using one = await member({ url: server.url, providerKeys: `schema: ${schema}\nlease: 5s` });
   await serving(one);
   await using two = await member({ url: server.url, providerKeys: `schema: ${schema}\nlease: 2m` });
-  const front = { port: freePort(), amqp: freePort() };
-  const text = Deno.readTextFileSync(
-    new URL("../../../fixtures/haproxy-standby.cfg", import.meta.url),
-  )
-    .replace(
-      /192\.0\.2\.(\d):1883 check port 9883/g,
-      (_, n) => `127.0.0.1:${[one, two][n - 1].port} check port ${[one, two][n - 1].operations}`,
-    )
-    .replace(/192\.0\.2\.(\d):5672/g, (_, n) => `127.0.0.1:${[one, two][n - 1].amqp}`)
-    .replace("bind :1883", `bind 127.0.0.1:${front.port}`).replace(
-      "bind :5672",
-      `bind 127.0.0.1:${front.amqp}`,
-    );
-  assert.doesNotMatch(text, /192\.0\.2/);
-  Deno.writeTextFileSync(`${one.directory}/haproxy.cfg`, text);
-  await using proxy = new Program("/usr/sbin/haproxy", "-db", "-f", `${one.directory}/haproxy.cfg`);
-  await proxy.until("the standby to be left out", () => /amqp\/two is DOWN/.test(proxy.output));
+  await using proxy = await haproxy(one, two);
+  const { front } = proxy;
   using direct = await WireClient.connected(one.port, { clientId: "direct" });
   const load = new Load();
   await load.begin(front, 8);
   one.signal("SIGSTOP");
   await load.end();
-  await proxy.until("the takeover", () => /amqp\/two is UP/.test(proxy.output));
+  await proxy.leadsTo("two");
   for (const [i, topic] of ["nobody/stale", "crash/stale", "jobs/stale"].entries()) {
     await direct.publish({ topic, payload: "stale", qos: 1, packetId: i + 1 });
   }

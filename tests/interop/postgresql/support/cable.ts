@@ -13,6 +13,7 @@ export class Cable implements Disposable {
   deliver = () => {};
   #planned: { text: string; how: Break } | undefined;
   readonly #sockets = new Set<Socket>();
+  readonly #farEnds = new Set<Socket>();
   readonly #listener = createServer((near) => this.#join(near)).listen(this.port, "127.0.0.1");
 
   constructor(private readonly server: { readonly port: number }) {}
@@ -22,8 +23,21 @@ export class Cable implements Disposable {
     this.#planned = { text, how };
   }
 
+  /** Closes the server's side of each connection, as a proxy can. The broker hears nothing. */
+  cutAtServer(): void {
+    this.dead = true;
+    for (const socket of this.#farEnds) socket.destroy();
+  }
+
+  /** Lets new connections pass again, and closes the connections that have lost bytes. */
+  mend(): void {
+    this.dead = false;
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
   #join(near: Socket): void {
     const far = connect(this.server.port, "127.0.0.1");
+    this.#farEnds.add(far);
     let broken: Break | undefined;
     for (const [one, other] of [[near, far], [far, near]]) {
       this.#sockets.add(one.setNoDelay(true));

@@ -33,7 +33,7 @@ export function serving(broker: Member): Promise<unknown> {
 }
 
 /** Returns when it stands by, or serves. */
-export async function member(config: BrokerOptions): Promise<Member> {
+export async function member(config: BrokerOptions, command?: readonly string[]): Promise<Member> {
   const ports = { amqp: freePort(), operations: freePort() };
   const listeners = Object.entries(ports).map(([name, port]) =>
     `${name}: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`
@@ -51,7 +51,7 @@ export async function member(config: BrokerOptions): Promise<Member> {
         ...config,
       }).replace("providers:", "$&\n      ram: {type: memory, snapshot_dir: none}"),
     undefined,
-    undefined,
+    command && (() => command),
     async () => await health(ports) !== undefined,
   );
   return Object.assign(broker, ports);
@@ -77,6 +77,8 @@ class AmqpPublisher extends Publisher {
         await client.send(...Array.from({ length: window }, next));
         while (this.acknowledged < this.sent) {
           const { name, delivery } = await client.next(20_000);
+          // A broker that stops closes the connection.
+          if (name === "close") return;
           assert.equal(name, "ack");
           this.acknowledged = this.first + delivery;
         }

@@ -139,6 +139,26 @@ export class Server implements AsyncDisposable {
     await child.status;
   }
 
+  /** Every process of the server stands still until `during` has ended, as on a paused machine. */
+  async pause(during: () => Promise<unknown>): Promise<void> {
+    const child = this.#child!;
+    // A process may end between the listing and the signal.
+    const signalChildren = (name: string) =>
+      output(
+        new Deno.Command("sh", {
+          args: ["-c", `kill -${name} $(pgrep -P "$0") || true`, `${child.pid}`],
+        }),
+      );
+    child.kill("SIGSTOP");
+    try {
+      await signalChildren("STOP");
+      await during();
+    } finally {
+      await signalChildren("CONT");
+      child.kill("SIGCONT");
+    }
+  }
+
   /** Ends it without a checkpoint, so that the next start is a recovery. */
   async crash(): Promise<void> {
     this.#child?.kill("SIGQUIT");

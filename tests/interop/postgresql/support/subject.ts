@@ -11,6 +11,26 @@ import type { Statement } from "../../../../src/storage/postgresql/statement.ts"
 import { STORES, type Subject } from "../../../storage/conformance/subject.ts";
 import { type Server, targetOf } from "./server.ts";
 
+export function unopenedProvider(server: Server, options: Partial<PostgresqlProviderOptions>) {
+  return new PostgresqlProvider({
+    ...targetOf(server.url),
+    name: "main",
+    maxBytes: undefined,
+    reserveBytes: 0,
+    acknowledge: "synced",
+    poolSize: 2,
+    leaseMs: 30_000,
+    waitMs: 30_000,
+    statementTimeoutMs: 30_000,
+    clock: systemClock,
+    timers: new HeapTimers(systemClock, assert.ifError),
+    log: new LogfmtLog("broker", "warn", systemClock, () => {}),
+    revision: "0123456789abcdef",
+    onFatal: assert.ifError,
+    ...options,
+  });
+}
+
 /** A provider on a new schema, with what it logs. */
 export async function openProvider(
   server: Server,
@@ -21,20 +41,10 @@ export async function openProvider(
   const lines: string[] = [];
   const fatal: string[] = [];
   const open = async () => {
-    const provider = new PostgresqlProvider({
-      ...targetOf(server.url, schema),
-      name: "main",
-      maxBytes: undefined,
-      reserveBytes: 0,
-      acknowledge: "synced",
-      poolSize: 2,
-      leaseMs: 30_000,
-      waitMs: 30_000,
-      statementTimeoutMs: 30_000,
-      clock: systemClock,
+    const provider = unopenedProvider(server, {
+      schema,
       timers,
       log: new LogfmtLog("broker", "warn", systemClock, (line) => lines.push(line)),
-      revision: "0123456789abcdef",
       onFatal: ({ message }) => fatal.push(message),
       ...options,
     });
