@@ -13,6 +13,7 @@ import { rabbitmq } from "../tests/support/rabbitmq.ts";
 import { bare, repeated } from "./postgresql/bare.ts";
 import { gateways } from "./postgresql/gateways.ts";
 import { growth } from "./postgresql/growth.ts";
+import { handOver } from "./postgresql/hand_over.ts";
 import { sizing, SIZING_COLUMNS } from "./postgresql/sizing.ts";
 import { AmqpLoad, publishes } from "./support/amqp_load.ts";
 import { load, type Running, saguin } from "./support/brokers.ts";
@@ -21,7 +22,7 @@ import { median, table, whole } from "./support/measure.ts";
 
 const { values: { smoke, parts } } = parseArgs({
   options: {
-    parts: { type: "string", default: "publish,sizing,growth,gateways" },
+    parts: { type: "string", default: "publish,sizing,growth,gateways,hand-over" },
     smoke: { type: "boolean" },
   },
 });
@@ -106,6 +107,10 @@ if (parts.includes("publish")) await publish(server);
 // The sizing needs a replica and five brokers, which is too much for a smoke run.
 if (parts.includes("sizing") && !smoke) {
   console.log(`\n${table(SIZING_COLUMNS, await sizing(8_000))}`);
+}
+if (parts.includes("hand-over")) {
+  const rows = smoke ? await handOver(server, 100, 1) : await handOver(server, 10_000, 3);
+  console.log(`\n${table(["planned hand-over", "ms"], rows)}`);
 }
 if (parts.includes("growth")) {
   const records = smoke ? 30_000 : 10_000_000;

@@ -10,6 +10,8 @@ export class Cable implements Disposable {
   /** Nothing passes, and nobody is told. */
   dead = false;
   breaks = 0;
+  /** The time that each request takes, which makes the server that far away. */
+  delayMs = 0;
   deliver = () => {};
   #planned: { text: string; how: Break } | undefined;
   readonly #sockets = new Set<Socket>();
@@ -30,7 +32,7 @@ export class Cable implements Disposable {
   }
 
   /** Lets new connections pass again, and closes the connections that have lost bytes. */
-  mend(): void {
+  reset(): void {
     this.dead = false;
     for (const socket of this.#sockets) socket.destroy();
   }
@@ -55,7 +57,9 @@ export class Cable implements Disposable {
       }
       if (broken === "late") this.deliver = () => far.write(bytes);
       if (broken === "late" || broken === "request lost") near.destroy();
-      else if (!this.dead) far.write(bytes);
+      else if (this.dead) return;
+      else if (this.delayMs > 0) setTimeout(() => far.write(bytes), this.delayMs);
+      else far.write(bytes);
     });
   }
 
