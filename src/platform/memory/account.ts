@@ -193,9 +193,9 @@ export class MemoryAccount {
     return fits();
   }
 
-  /** Returns whether more bytes fit beside the memory in use. Reservations are not counted. */
+  /** Returns whether reserved bytes still fit beside the memory that is in use now. */
   fits(bytes: number, onHeap: number): boolean {
-    return (this.#gauge?.fillWith(bytes, onHeap) ?? 0) <= 1;
+    return (this.#gauge?.fillWith(bytes, onHeap) ?? 0) <= 1 + HYSTERESIS;
   }
 
   /** Whether any memory is reserved. Reserved memory is expected to become free soon. */
