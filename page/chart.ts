@@ -101,7 +101,8 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
           fill: small ? colour("accent", "22") : undefined,
           width: 1.5,
           points: {
-            show: ({ data }) => data[0].length <= (small ? 1 : 60),
+            show: ({ data }) =>
+              [...data[1]].filter((value) => value !== null).length <= (small ? 1 : 60),
             size: 5,
             fill: colour("accent"),
           },

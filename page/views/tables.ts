@@ -3,7 +3,7 @@ import { curveFor } from "../chart.ts";
 import { exportButton, showDetails, snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { exact, fullTime, measured, some } from "../figures.ts";
-import { feed, phone, place, setQuery, withQuery } from "../state.ts";
+import { type Feed, feed, phone, place, type Query, setQuery, withQuery } from "../state.ts";
 import {
   ago,
   badge,
@@ -100,22 +100,65 @@ function notes(answer: QueryAnswer | undefined): Content {
   return answer?.notes?.map((note) => h("p.about.warn", null, note));
 }
 
+/** The open table, with the rows that the user has selected. */
+interface OpenTable {
+  readonly table: string;
+  readonly route: string;
+  readonly columns: TableRow["columns"];
+  /** The text column that tells the readings of one topic apart, such as the name of a tag. */
+  readonly by: string | undefined;
+  /** The query parameters that select a topic, and a value of the column `by`. */
+  readonly selection: Query & { readonly topic?: string };
+  readonly last: Feed<QueryAnswer>;
+}
+
+function isNumber({ type }: TableRow["columns"][number]): boolean {
+  return type === "REAL" || type === "INTEGER";
+}
+
+/** Returns the keys in the last values of a table that declares no columns. */
+function keysIn(rows: readonly Cells[]): TableRow["columns"] {
+  return Object.keys(rows[0] ?? {}).slice(1).filter((name) => name !== "_topic").map((name) => ({
+    name,
+    type: rows.some((row) => typeof row[name] === "number") ? "REAL" : "TEXT",
+  }));
+}
+
+function openTable({ table, columns }: TableRow): OpenTable {
+  const { query } = place();
+  const route = `ingest/${encodeURIComponent(table)}`;
+  const texts = columns.filter(({ type }) => type === "TEXT").map(({ name }) => name);
+  const by = texts.find((name) =>
+    query.has("by") ? name === query.get("by") : /^(id|n|_key)$/.test(name)
+  );
+  const topic = query.get("topic") ?? undefined;
+  const selection = { topic, ...by && { [`${by}.eq`]: query.get("is") ?? undefined } };
+  const asked = withQuery(`${route}/last`, { topic, by: by && `topic,${by}` });
+  const last = feed<QueryAnswer>(`last ${route} ${by}`, asked, { everyMs: 10_000 });
+  if (columns.length === 0) columns = keysIn(last.body?.rows ?? []);
+  return { table, route, columns, by, selection, last };
+}
+
 /** The first time that a series had, by the query that asked for it. */
 let firstTime: { key: string; ms: number } | undefined;
 
-function seriesSection({ table, columns }: TableRow, route: string, topic: string | undefined) {
-  const fields = columns.filter(({ type }) => type === "REAL" || type === "INTEGER").map((
-    { name },
-  ) => name);
+function seriesSection({ table, columns, route, selection }: OpenTable): Content {
+  const fields = columns.filter(isNumber).map(({ name }) => name);
   const field = fields.find((name) => name === place().query.get("field")) ?? fields[0];
   if (field === undefined) return undefined;
   // The buckets become shorter once an answer has shown that the data begin later than the range.
-  const key = JSON.stringify([table, field, topic, chosenRange()]);
+  const key = JSON.stringify([table, field, selection, chosenRange()]);
   const [from, to] = chosenTimes();
   const seconds = (to - Math.max(from, firstTime?.key === key ? firstTime.ms : from)) / 1_000;
   const [every] = BUCKETS.find(([, each]) => seconds / each <= MOST_BUCKETS) ?? BUCKETS.at(-1)!;
-  const selection = { topic, ...chosenRange() };
-  const query = { ...selection, values: field, every, figures: "count,avg,min,max" };
+  const chosen = Object.values(selection).filter((value) => value !== undefined).join(", ");
+  const query = {
+    ...selection,
+    ...chosenRange(),
+    values: field,
+    every,
+    figures: "count,avg,min,max",
+  };
   const answer = feed<QueryAnswer>(`series ${key}`, withQuery(`${route}/series`, query), {
     everyMs: 10_000,
   });
@@ -155,8 +198,8 @@ function seriesSection({ table, columns }: TableRow, route: string, topic: strin
       "p.about",
       null,
       `The line is the mean of ${
-        topic === undefined ? "all topics" : "the topic"
-      } per ${every}, and the band spans the lowest to the highest value. Drag over the plot to zoom in.`,
+        chosen || "all rows"
+      } per ${every}, and the band spans the lowest to the highest value. Drag over the plot to zoom in. Click a name in the last values to plot only that series.`,
     ),
     notes(body),
   );
@@ -171,21 +214,35 @@ function section(id: string, title: Content, buttons: Content, ...content: Conte
   );
 }
 
-function lastValues({ columns }: TableRow, route: string, topic: string | undefined): Content {
-  const answer = feed<QueryAnswer>(`last ${route}`, withQuery(`${route}/last`, { topic }), {
-    everyMs: 10_000,
-  });
+/** Draws the menu that splits the last values of each topic by a text column. */
+function groupChoice({ columns }: TableRow, by: string | undefined): Content {
+  const texts = columns.filter(({ type }) => type === "TEXT");
+  return texts.length > 0 && h(
+    "select",
+    {
+      value: by ?? "",
+      "aria-label": "Series",
+      onchange: ({ target }: FieldEvent) =>
+        setQuery({ by: target.value, is: undefined, before: undefined }),
+    },
+    h("option", { value: "" }, "One row per topic"),
+    texts.map(({ name }) => h("option", { value: name }, `One row per topic and ${name}`)),
+  );
+}
+
+function lastValues({ columns, by, last: answer }: OpenTable, menu: Content): Content {
   const { body } = answer;
-  const choose = ({ _topic }: Cells) =>
-    h("button.plain.name", {
-      onclick: () => setQuery({ topic: String(_topic), before: undefined }),
-    }, _topic);
+  const choose = (row: Cells) => {
+    const is = by === undefined ? undefined : row[by] ?? undefined;
+    const onclick = () => setQuery({ topic: String(row._topic), is, before: undefined });
+    return h("button.plain.name", { onclick }, row._topic, is !== undefined && ` · ${is}`);
+  };
   const cell = (value: Cells[string]) => typeof value === "number" ? measured(value) : value ?? "–";
   const hidden = (body?.rows.length ?? 0) - LAST_VALUES_SHOWN;
   return section(
     "last",
     "Last values",
-    undefined,
+    menu,
     h(
       "div.panel.scrolls",
       null,
@@ -194,10 +251,10 @@ function lastValues({ columns }: TableRow, route: string, topic: string | undefi
         : plainTable(body.rows.slice(0, LAST_VALUES_SHOWN), "The table has no row yet.", [
           ["Topic", "words", choose],
           ["Time", "words", (row) => ago(timeOf(row))],
-          ...columns.map(({ name, type }): PlainColumn<Cells> => [
-            name,
-            type === "REAL" || type === "INTEGER" ? "number" : "words",
-            (row) => cell(row[name]),
+          ...columns.filter(({ name }) => name !== by).map((column): PlainColumn<Cells> => [
+            column.name,
+            isNumber(column) ? "number" : "words",
+            (row) => cell(row[column.name]),
           ]),
         ]),
     ),
@@ -205,19 +262,20 @@ function lastValues({ columns }: TableRow, route: string, topic: string | undefi
       h(
         "p.about",
         null,
-        `${some(hidden, "more topic")} are not shown. Enter a topic filter to find them.`,
+        `The list leaves out ${some(hidden, "row")}. Enter a topic filter to find more.`,
       ),
     notes(body),
   );
 }
 
-function storedRows({ table }: TableRow, route: string, topic: string | undefined): Content {
+function storedRows({ table, route, selection }: OpenTable): Content {
+  const { topic } = selection;
   const before = place().query.get("before") ?? undefined;
   // The route of the rows takes one topic, but no filter.
   const one = topic !== undefined && /[+#]/.test(topic) ? undefined : topic;
   const answer = feed<{ rows: StoredRow[]; next: string | null }>(
     `rows ${route}`,
-    withQuery(route, { topic: one, ...chosenRange(), before, limit: 10 }),
+    withQuery(route, { ...selection, topic: one, ...chosenRange(), before, limit: 10 }),
     { everyMs: 5_000 },
   );
   const { body } = answer;
@@ -231,7 +289,12 @@ function storedRows({ table }: TableRow, route: string, topic: string | undefine
     one === topic ? "Rows" : "Rows of all topics",
     !!body?.rows.length &&
       exportButton(
-        withQuery(`${route}/series`, { topic, ...chosenRange(), by: "topic", format: "csv" }),
+        withQuery(`${route}/series`, {
+          ...selection,
+          ...chosenRange(),
+          by: "topic",
+          format: "csv",
+        }),
         table,
       ),
     h(
@@ -274,7 +337,7 @@ function misfitSection(route: string): Content {
             ),
             reason,
           ),
-          h("p.quiet", null, h("code", null, example), ` on ${topic}, `, ago(last_at)),
+          h("p.quiet", null, topic && [h("code", null, example), ` on ${topic}, `], ago(last_at)),
           h("p", null, fix),
           setting && snippet(setting),
         )
@@ -291,7 +354,7 @@ export function tablesView(): Content {
     withQuery("ingest", { filter: name, page_size: 500 }),
   );
   const table = answer.body?.rows.find((row) => row.table === name);
-  const route = `ingest/${encodeURIComponent(name)}`;
+  const open = table && openTable(table);
   const topic = place().query.get("topic") ?? undefined;
   const filter = h("input", {
     type: "search",
@@ -300,16 +363,16 @@ export function tablesView(): Content {
     "aria-label": "Topic",
     autocapitalize: "off",
     onchange: ({ target }: FieldEvent) =>
-      setQuery({ topic: target.value || undefined, before: undefined }),
+      setQuery({ topic: target.value || undefined, is: undefined, before: undefined }),
   });
   return [
     trail("Tables", name, undefined, h("div.controls", null, filter)),
-    table
+    open
       ? [
-        seriesSection(table, route, topic),
-        misfitSection(route),
-        lastValues(table, route, topic),
-        storedRows(table, route, topic),
+        seriesSection(open),
+        misfitSection(open.route),
+        lastValues(open, groupChoice(table, open.by)),
+        storedRows(open),
       ]
       : answer.body
       ? h("p.panel.empty", null, "There is no such table.")

@@ -270,6 +270,12 @@ function showSuggestion(topic: string): void {
             "and send the broker SIGHUP. To include other devices, put + in place of the device's name.",
         ),
         snippet(body.yaml),
+        body.yaml.includes("time_zone: UTC") &&
+        h(
+          "p.about",
+          null,
+          "The device sends times without a zone. Replace UTC by the device's zone.",
+        ),
         body.left_out.length > 0 &&
         h(
           "p.about",

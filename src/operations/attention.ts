@@ -65,6 +65,7 @@ export async function problems(dashboard: Dashboard): Promise<Problem[]> {
     ...amqp ? ofAmqp(amqp) : [],
     ...await ofSlowClients(broker),
     ...ofTheLastHour(broker),
+    ...ofTables(dashboard),
   ].sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
   return [...Map.groupBy(all, ({ kind, severity }) => kind + severity).values()].flatMap((same) => {
     if (same.length <= MOST_OF_A_KIND + 1) return same;
@@ -188,6 +189,17 @@ function* ofStats({ channels, groups, counters }: BrokerStats): Iterable<Problem
       "",
       `${some(dropped, "delivery was", "deliveries were")} dropped since the start`,
     );
+  }
+}
+
+/** Reports the ingest tables that had a misfit in the last hour. */
+function* ofTables({ deps: { broker, ingest } }: Dashboard): Iterable<Problem> {
+  const since = toMilliseconds(broker.context.clock.wall()) - 3_600_000;
+  for (const table of ingest?.()?.tables ?? []) {
+    const misfits = table.report();
+    if (!misfits.some(({ last_at: at }) => Date.parse(at) > since)) continue;
+    const count = misfits.reduce((sum, each) => sum + each.count, 0);
+    yield warning("misfit", table.name, `${some(count, "value")} did not fit table ${table.name}`);
   }
 }
 

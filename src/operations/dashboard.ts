@@ -14,6 +14,7 @@ import { type BrokerStats, StatsCollector } from "./stats.ts";
 import { channelRow, owed, providerRow } from "./v1/overview.ts";
 import type { Problem } from "./attention.ts";
 import type { AmqpView, BridgeRow, ParkedView, SeekableBridge } from "./views.ts";
+import type { Ingest } from "../ingest/ingest.ts";
 import { MOST_BYTES_WITHOUT_ACTIONS } from "./topics/seen.ts";
 import { TopicsRoute } from "./topics/route.ts";
 
@@ -38,6 +39,8 @@ export interface DashboardDependencies {
   readonly seekable?: (bridge: string) => SeekableBridge | undefined;
   /** Returns the parked topics of a bridge, or undefined if no bridge has the name. */
   readonly parked?: (bridge: string) => ParkedView | undefined;
+  /** Returns the ingest tables, or undefined while none is configured. */
+  readonly ingest?: () => Ingest | undefined;
   /** Returns the problems that other parts of the process have found, such as a failed backup. */
   readonly problems?: () => readonly Problem[];
 }

@@ -139,7 +139,7 @@ export function routesOf(
     listing("sessions", () => sessions(broker.sessions.values())),
     listing("sessions/traces", () => jsonResponse(200, packetTrace.report())),
     listing("users", () => users(configuration, credentials().listeners)),
-    ...Object.entries(pageAnswers(dashboard, actions, version, startedAt, deps.ingest)).map((
+    ...Object.entries(pageAnswers(dashboard, actions, version, startedAt)).map((
       [name, answer],
     ) => listing(name, answer)),
     ...actionRoutes(dashboard, actions),

@@ -131,9 +131,9 @@ Deno.test("05 17.21 an operator gets records, publishing and deleting only from 
   assert.doesNotMatch(plant.broker.lines.join("\n"), /token/);
 });
 
-Deno.test("05 17.22 a thinned plot keeps the peaks and stays within its size", () => {
+Deno.test("05 17.22 a thinned plot keeps the peaks and stays within its size", async () => {
   const values = fc.array(fc.integer(), { minLength: 1, maxLength: 200, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(values, fc.integer({ min: 2, max: 40 }), (values, most) => {
       const thinning = new Thinning(most, values.length);
       values.forEach((value, time) => thinning.add([time, value]));

@@ -11,20 +11,31 @@ export class ShortStart implements AsyncDisposable {
   /**
    * @param broker one more line below `broker`
    * @param more further top-level blocks
-   * @param operations further keys of `broker.operations`, each followed by a comma
    */
-  static async open(broker = "", more = "", operations = ""): Promise<ShortStart> {
+  static async open(broker = "", more = ""): Promise<ShortStart> {
     const start = new ShortStart();
     start.broker = await BrokerProcess.start(({ port, directory }) =>
       `broker:
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
-  operations: {${operations} listen: {tcp: {address: "${new URL(start.url).host}"}}}
+  operations: {listen: {tcp: {address: "${new URL(start.url).host}"}}}
   storage: {providers: {disk: {type: sqlite, file_path: ${directory}/saguin.db}}}
   ${broker}
 ${more}\n`
     );
-    start.link = /http\S+/.exec(await start.broker.line(/^ +Page /))![0];
+    await start.#readLink();
     return start;
+  }
+
+  async #readLink(): Promise<void> {
+    this.link = /http\S+/.exec(await this.broker.line(/^ +Page /))![0];
+  }
+
+  /** Stops the broker and starts it again, which changes the token. */
+  async restart(): Promise<void> {
+    await this.broker.stop();
+    this.broker.lines.length = 0;
+    await this.broker.startAgain();
+    await this.#readLink();
   }
 
   get port(): number {

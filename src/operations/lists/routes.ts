@@ -21,9 +21,8 @@ import { readerRows, sessionDetails, sessionRows } from "./clients.ts";
 import { list, type Shape, wholeNumber } from "./listing.ts";
 import { deadLettersOf, jobsOf, listMessages } from "./messages.ts";
 import { holderRows } from "../memory_use.ts";
-import type { Ingest } from "../../ingest/ingest.ts";
 import { tableRows } from "./tables.ts";
-import { TOPIC_ROUTES } from "../topics/one_topic.ts";
+import { MESSAGE_ROUTES } from "../topics/route.ts";
 import { NO_FILE } from "../../config/overrides.ts";
 import { memory } from "../../platform/memory/account.ts";
 
@@ -39,9 +38,8 @@ export function pageAnswers(
   gate: Actions,
   version: string,
   startedAt: number,
-  ingest: () => Ingest | undefined,
 ): PageHandlers {
-  const { broker, configuration, amqp, bridges } = dashboard.deps;
+  const { broker, configuration, amqp, bridges, ingest } = dashboard.deps;
   const { clock } = broker.context;
   const topicsFor = (request: HttpRequest, caller: Caller | undefined, scope?: string) => {
     if (gate.look(request, caller, scope)) return dashboard.topics!;
@@ -50,20 +48,20 @@ export function pageAnswers(
       "topics and their values need broker.operations.actions: true and a password",
     );
   };
-  const tableNames = () => ingest()?.store.tables.map(({ name }) => name) ?? [];
+  const tableNames = () => ingest?.()?.store.tables.map(({ name }) => name) ?? [];
   return {
     ...lists(dashboard),
-    ...Object.fromEntries(TOPIC_ROUTES.map((name): [string, HttpRoute["answer"]] => [
+    ...Object.fromEntries(MESSAGE_ROUTES.map((name): [string, HttpRoute["answer"]] => [
       `messages/${name}`,
       (request, _rest, _operator, caller) =>
-        topicsFor(request, caller, MESSAGES).about(request, tableNames()).answer(name),
+        topicsFor(request, caller, MESSAGES).about(name, request, tableNames()),
     ])),
     "ingest": ({ query }) =>
       list(
         query,
         { texts: ["table"], figures: ["rows", "misfits"], order: ["table"] },
         clock,
-        () => tableRows(ingest()),
+        () => tableRows(ingest?.()),
       ),
     "sessions/client": ({ query }, _rest, _operator, caller) =>
       jsonResponse(
@@ -81,7 +79,7 @@ export function pageAnswers(
         messages: gate.showsPayloads(caller, MESSAGES),
         amqp: amqp !== undefined,
         bridges: bridges?.() !== undefined,
-        tables: ingest() !== undefined,
+        tables: ingest?.() !== undefined,
         link: dashboard.deps.token !== undefined,
         config_file: configuration.file !== NO_FILE,
         now_ms: toMilliseconds(clock.wall()),

@@ -1,5 +1,5 @@
 /** Builds the web page's list of ingest tables, the SQL tables that store published messages. */
-import { columnsOf, timeColumnOf } from "../../config/ingest_table.ts";
+import { columnsOf } from "../../config/ingest_table.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 
 /** Returns one row for each table. `rows` and `misfits` count from the start of the broker. */
@@ -7,8 +7,7 @@ export function tableRows(ingest: Ingest | undefined): object[] {
   return ingest?.store.tables.map((table, i) => ({
     table: table.name,
     columns: columnsOf(table).map(({ name, type }) => ({ name, type })),
-    time: timeColumnOf(table),
     rows: ingest.tables[i]?.rows ?? 0,
-    misfits: ingest.tables[i]?.misfits.values().reduce((sum, count) => sum + count, 0) ?? 0,
+    misfits: ingest.tables[i]?.report().reduce((sum, { count }) => sum + count, 0) ?? 0,
   })) ?? [];
 }

@@ -1,9 +1,13 @@
 /** Finds the fields of a payload, for plots, CSV columns and suggested table columns. */
+import { TooManyRows } from "../../ingest/payloads/decoded.ts";
+import { decodeInflux } from "../../ingest/payloads/influx.ts";
 import { documentOf } from "../../storage/tables/document.ts";
 
 /** A longer payload is not parsed, because parsing it would delay publishes. */
 const LONGEST_PARSED_BYTES = 256 * 1024;
-const DEEPEST = 8;
+/** The time for an Influx line without a timestamp. Only the form of that time matters here. */
+const ANY_TIME_MS = 1_700_000_000_000;
+export const DEEPEST = 8;
 const LONGEST_NAME = 200;
 
 /** The maximum number of field names that one answer lists. */
@@ -14,28 +18,71 @@ const SWITCH = /^(?:(on|true)|off|false)$/i;
 
 export type PayloadValue = string | number | boolean;
 
+/** The keys by which an item of an array says which reading it is, as in Kepware and SenML. */
+const ITEM_NAMES = ["id", "n", "name"];
+
+/** Returns the JSON document that an ingest table would store for a payload. */
+export function parsedPayload(payload: Uint8Array): unknown {
+  const isRead = payload.length > 0 && payload.length <= LONGEST_PARSED_BYTES;
+  return isRead ? documentOf(payload).parsed : undefined;
+}
+
+/** One line of InfluxDB line protocol. */
+export interface InfluxLine {
+  readonly measurement: string;
+  readonly tags?: object;
+  readonly fields: object;
+}
+
+/**
+ * Returns the lines of a payload in InfluxDB line protocol, or undefined for any other payload.
+ * @param parsed the result of `parsedPayload`
+ */
+export function influxLines(payload: Uint8Array, parsed: unknown): InfluxLine[] | undefined {
+  const text = (parsed as { payload?: unknown } | undefined)?.payload;
+  if (typeof text !== "string" || !/^[^\s{["]+ [^\s=]+=/.test(text.slice(0, 2_000))) return;
+  try {
+    const { docs, faults } = decodeInflux(payload, "", ANY_TIME_MS);
+    return faults === undefined ? docs.map((doc) => JSON.parse(doc)) : undefined;
+  } catch (error) {
+    if (error instanceof TooManyRows) return undefined;
+    throw error;
+  }
+}
+
 /**
  * Calls `visit` for each text, number and boolean in a payload. A field's name is its path, such as
- * `ENERGY.Power` or `values[0].v`. A payload that is not a JSON object has the name `payload`.
+ * `ENERGY.Power` or `values[0]`. A payload that is not a JSON object has the name `payload`.
+ *
+ * A device may send only the readings that have changed, so a position in an array can hold another
+ * reading in each message. An item that has a name is therefore called by it: `values[Oven].v`.
  */
 export function visitFields(
   payload: Uint8Array,
   visit: (name: string, value: PayloadValue) => void,
 ): void {
-  if (payload.length === 0 || payload.length > LONGEST_PARSED_BYTES) return;
   const walk = (value: unknown, name: string, depth: number) => {
     if (value === null || value === undefined || name.length > LONGEST_NAME) return;
     if (typeof value !== "object") return visit(name, value as PayloadValue);
     if (depth === DEEPEST) return;
     if (Array.isArray(value)) {
-      value.slice(0, MOST_FIELDS).forEach((each, i) => walk(each, `${name}[${i}]`, depth + 1));
+      value.forEach((item, i) => {
+        const own = ITEM_NAMES.map((key) => item?.[key]).find((each) => typeof each === "string");
+        walk(item, `${name}[${own ?? i}]`, depth + 1);
+      });
     } else {
       for (const [key, each] of Object.entries(value)) {
         walk(each, depth === 0 ? key : `${name}.${key}`, depth + 1);
       }
     }
   };
-  walk(documentOf(payload).parsed, "", 0);
+  const parsed = parsedPayload(payload);
+  const lines = influxLines(payload, parsed);
+  if (lines === undefined) return walk(parsed, "", 0);
+  for (const { measurement, tags = {}, fields } of lines) {
+    const series = Object.values(tags).join();
+    walk(fields, series === "" ? measurement : `${measurement}[${series}]`, 1);
+  }
 }
 
 /**
@@ -62,6 +109,6 @@ export function numbersIn(payload: Uint8Array): Map<string, number> {
 
 /** Returns the field to plot first: the first one whose name does not suggest a time or an id. */
 export function firstToPlot(names: readonly string[]): string | undefined {
-  const label = /(^|[._])(t|ts|tst|time|timestamp|uptime|id|seq|sequence)$/i;
+  const label = /(^|[._])(t|bt|ts|tst|time|timestamp|uptime|id|seq|sequence)$/i;
   return names.find((name) => !label.test(name)) ?? names[0];
 }

@@ -11,13 +11,13 @@ import { wholeNumber } from "../lists/listing.ts";
 import { payloadFields, PREVIEW_BYTES } from "../lists/payload.ts";
 import { csvCell } from "../tables/answer_text.ts";
 import { BadParameter, boundOf } from "../tables/parameters.ts";
+import { currentValue } from "./current_value.ts";
 import { firstToPlot, MOST_FIELDS, numberOf, numbersIn, visitFields } from "./fields.ts";
 import { receivedMs, type TimeRange, TopicRecords } from "./records.ts";
 import type { SeenTopics } from "./seen.ts";
+import type { MessageRoute } from "./route.ts";
 import { suggestRoute } from "./suggestion.ts";
 import { Thinning } from "./thinning.ts";
-
-export const TOPIC_ROUTES = ["last", "records", "series", "csv", "suggestion"] as const;
 
 const UTC = new Zone("UTC");
 
@@ -95,7 +95,7 @@ export class TopicRequest {
   }
 
   /** @throws HttpError or StorageFailure */
-  async answer(route: typeof TOPIC_ROUTES[number]): Promise<HttpResponse> {
+  async answer(route: MessageRoute): Promise<HttpResponse> {
     if (route === "csv") return await this.#csv();
     const reservation = reserve(WORK_BYTES);
     try {
@@ -292,11 +292,4 @@ async function* csvPieces(stored: TopicRecords, columns: readonly string[]) {
     });
     if (lines.length > 0) yield Buffer.from(lines.join(""));
   }
-}
-
-/** Returns the retained message of a topic, or the topic's value in a `latest` channel. */
-export async function currentValue({ routes, retained }: Broker, topic: string) {
-  const channel = routes.holder(topic);
-  const record = await (channel?.kind === "latest" ? channel.store : retained).get(topic);
-  return record?.message.payload.length ? record : undefined;
 }

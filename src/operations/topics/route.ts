@@ -9,10 +9,14 @@ import { filterFault, levelEnd, matches } from "../../topics/filter.ts";
 import { HttpError, type HttpRequest, type HttpResponse } from "../http/message.ts";
 import { Listing, visitAll } from "../lists/listing.ts";
 import { memory } from "../../platform/memory/account.ts";
-import { TopicRequest } from "./one_topic.ts";
 import { payloadFields, PREVIEW_BYTES } from "../lists/payload.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
+
+/** The routes below `messages/`, each of which answers about one topic. */
+export const MESSAGE_ROUTES = ["last", "records", "series", "csv", "suggestion"] as const;
+
+export type MessageRoute = typeof MESSAGE_ROUTES[number];
 
 const SHAPE = {
   texts: ["topic"],
@@ -72,12 +76,13 @@ export class TopicsRoute {
   }
 
   /**
-   * Prepares a request about one topic.
+   * Answers a request about one topic. The code for these answers is loaded at its first use.
    * @param tables the names of the ingest tables
    * @throws HttpError if the request is invalid
    */
-  about(request: HttpRequest, tables: readonly string[]): TopicRequest {
-    return new TopicRequest(this.broker, this.#seen, request, tables);
+  async about(route: MessageRoute, request: HttpRequest, tables: readonly string[]) {
+    const { TopicRequest } = await import("./one_topic.ts");
+    return await new TopicRequest(this.broker, this.#seen, request, tables).answer(route);
   }
 
   async answer(query: URLSearchParams): Promise<HttpResponse> {

@@ -1,32 +1,141 @@
 /** Suggests the ingest route that would copy the payloads of a topic into an SQL table. */
 import { stringify } from "yaml";
+import { pathOf } from "../../config/ingest_items.ts";
 import { columnName, FIXED_COLUMNS } from "../../config/ingest_names.ts";
-import { numberOf, type PayloadValue, visitFields } from "./fields.ts";
+import type { DocumentPath } from "../../config/ingest_table.ts";
+import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
+import {
+  DEEPEST,
+  influxLines,
+  MOST_FIELDS,
+  numberOf,
+  parsedPayload,
+  type PayloadValue,
+} from "./fields.ts";
 
 const MOST_COLUMNS = 32;
-const PLAIN_PATH = /^[A-Za-z]\w{0,29}(\.[A-Za-z]\w{0,29})?$/;
-const TIME_WITH_ZONE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)$/;
-const TIME_NAME = /(^|[._])(t|ts|tst|time|timestamp)$/i;
+const LONGEST_COLUMN = 30;
 
-/** Returns true for a time in seconds or milliseconds since 1970, between 2001 and 2096. */
-function isEpoch(value: PayloadValue): boolean {
-  return typeof value === "number" && [value, value / 1_000].some((s) => s >= 1e9 && s < 4e9);
+/** The number of items of one array that are examined. */
+const MOST_ITEMS = 8;
+
+const PLAIN_PATH = /^[A-Za-z]\w*(\.[A-Za-z]\w*)?$/;
+const TIME_NAME = /(^|[._])(t|ts|tst|time|timestamp)$/i;
+const SENML_COLUMNS = {
+  t: "TIMESTAMP",
+  n: "TEXT",
+  u: "TEXT",
+  v: "REAL",
+  vb: "INTEGER",
+  vs: "TEXT",
+};
+
+type PayloadObject = Record<string, unknown>;
+
+/** The keys of a route that say how to read a payload, and the documents of the route's rows. */
+interface PayloadLayout {
+  readonly keys: PayloadObject;
+  readonly documents: readonly unknown[];
 }
 
-function typeOf(name: string, values: readonly PayloadValue[]): string {
-  const isTime = (value: PayloadValue) =>
-    TIME_WITH_ZONE.test(String(value)) || TIME_NAME.test(name) && isEpoch(value);
-  if (values.every(isTime)) return "TIMESTAMP";
-  // A text with leading zeros or many digits is an identifier, whose spelling must be kept.
+function isObjects(value: unknown): value is PayloadObject[] {
+  return Array.isArray(value) && value.length > 0 &&
+    value.every((item) => typeof item === "object" && item !== null && !Array.isArray(item));
+}
+
+function hasOneOf(item: PayloadObject, ...keys: string[]): boolean {
+  return keys.some((key) => key in item);
+}
+
+/** Recognizes the format of a topic's payloads by the topic and by the newest payload. */
+function layoutOf(topic: string, payloads: readonly Uint8Array[]): PayloadLayout {
+  const [namespace, group] = topic.split("/");
+  if (namespace === "spBv1.0" && group !== "STATE") {
+    // The filter includes the birth messages, which give the metrics their names.
+    return { keys: { filter: `spBv1.0/${group ?? "+"}/#`, payload: "sparkplug" }, documents: [] };
+  }
+  const documents = payloads.map((payload) => (parsedPayload(payload) ?? {}) as PayloadObject);
+  const lines = payloads.map((payload, i) =>
+    influxLines(payload, documents[i])?.slice(0, MOST_ITEMS)
+  );
+  if (lines.at(-1)) return { keys: { payload: "influx" }, documents: lines.flat() };
+  // An array of details, such as the gateways that heard a message, gives no rows of its own.
+  const [key, items] =
+    Object.entries(documents.at(-1) ?? {}).find(([key, items]) =>
+      isObjects(items) && PLAIN_PATH.test(key) && !key.includes(".") &&
+      (key === "payload" || items.every((item) => hasOneOf(item, "v", "value")))
+    ) as [string, PayloadObject[]] | undefined ?? [];
+  if (key === undefined) return { keys: {}, documents };
+  const isWhole = key === "payload" && /^\s*\[/.test(new TextDecoder().decode(payloads.at(-1)));
+  const isSenml = isWhole && items!.every((item) => hasOneOf(item, "n", "bn")) &&
+    items!.some((item) => hasOneOf(item, "v", "vb", "vs"));
+  if (isSenml) return { keys: { payload: "senml", columns: SENML_COLUMNS }, documents: [] };
+  return {
+    keys: { each: isWhole ? "$" : key },
+    documents: documents.flatMap(({ [key]: items, ...outer }) =>
+      isObjects(items)
+        ? items.slice(0, MOST_ITEMS).map((item) => ({ ...item, ...outer, ...item }))
+        : []
+    ),
+  };
+}
+
+/** Writes a path as the key `from` of a column takes it. */
+function pathText(path: DocumentPath): string {
+  return path.map((step) =>
+    typeof step === "number" ? `[${step}]` : /^\w+$/.test(step) ? `.${step}` : `["${step}"]`
+  ).join("").replace(/^\./, "");
+}
+
+/** Collects the values of the documents, by the text of their path. */
+function fieldsOf(documents: readonly unknown[]) {
+  const fields = new Map<string, { path: DocumentPath; values: PayloadValue[] }>();
+  const walk = (value: unknown, path: DocumentPath) => {
+    if (value === null || value === undefined || path.length > DEEPEST) return;
+    if (typeof value === "object") {
+      const members = Array.isArray(value)
+        ? value.slice(0, MOST_ITEMS).entries()
+        : Object.entries(value);
+      for (const [step, each] of members) walk(each, [...path, step]);
+      return;
+    }
+    const text = pathText(path);
+    if (!fields.has(text) && fields.size < MOST_FIELDS) fields.set(text, { path, values: [] });
+    fields.get(text)?.values.push(value as PayloadValue);
+  };
+  for (const document of documents) walk(document, []);
+  return fields;
+}
+
+/** Returns the type of a column, and the time zone if its times have none. */
+function typeOf(
+  name: string,
+  values: readonly PayloadValue[],
+): { type: string; time_zone?: string } {
+  const isTime = (timeZone?: string) => (value: PayloadValue) =>
+    typeof value === "number"
+      ? TIME_NAME.test(name) && timeOfNumber(value, undefined) !== null
+      : typeof value === "string" && /^\d{4}-/.test(value) &&
+        timeOfText(value, { timeZone }) !== null;
+  if (values.every(isTime())) return { type: "TIMESTAMP" };
+  if (values.every(isTime("UTC"))) return { type: "TIMESTAMP", time_zone: "UTC" };
+  // A value with leading zeros or many digits is an identifier, whose spelling must be kept.
   const isNumber = (value: PayloadValue) =>
-    typeof value !== "string" ||
-    /\d/.test(value) && !/^0\d|\d{12}/.test(value) && numberOf(value) !== undefined;
-  return values.every(isNumber) ? "REAL" : "TEXT";
+    typeof value === "string"
+      ? /\d/.test(value) && !/^0\d|\d{12}|e/i.test(value) && numberOf(value) !== undefined
+      : Math.abs(Number(value)) <= Number.MAX_SAFE_INTEGER;
+  return { type: values.every(isNumber) ? "REAL" : "TEXT" };
+}
+
+/** Returns a free column name, made from as few of the path's last steps as possible. */
+function freeName(path: DocumentPath, taken: ReadonlySet<string>): string | undefined {
+  return path.map((_, i) =>
+    path.slice(-1 - i).join("_").replace(/\W+/g, "_").replace(/^_+/, "").slice(0, LONGEST_COLUMN)
+  ).find((name) => /^[A-Za-z]/.test(name) && !taken.has(name.toLowerCase()));
 }
 
 /**
- * Returns a block of YAML for the configuration, and the fields that the block leaves out. A field
- * is left out if its name cannot be the name of a column.
+ * Returns a block of YAML for the configuration, and the fields that the block gives no column.
  * @param tables the names of the tables that exist already
  */
 export function suggestRoute(
@@ -34,26 +143,34 @@ export function suggestRoute(
   payloads: readonly Uint8Array[],
   tables: readonly string[],
 ): { readonly yaml: string; readonly left_out: string[] } {
-  const fields = new Map<string, PayloadValue[]>();
-  for (const payload of payloads) {
-    visitFields(payload, (name, value) => {
-      if (!fields.has(name) && fields.size < 2 * MOST_COLUMNS) fields.set(name, []);
-      fields.get(name)?.push(value);
-    });
+  const { keys, documents } = layoutOf(topic, payloads);
+  const fields = [...fieldsOf(documents)].map(([from, { path, values }]) => (
+    { from, path, column: typeOf(from, values) }
+  ));
+  // If there are too many fields, texts are the first to be left out.
+  if (fields.length > MOST_COLUMNS) {
+    fields.sort((a, b) => Number(a.column.type === "TEXT") - Number(b.column.type === "TEXT"));
   }
-  const columns = new Map<string, string>();
+  const columns = new Map<string, unknown>();
   const taken = new Set(FIXED_COLUMNS);
-  for (const [name, values] of fields) {
-    const column = columnName(name).toLowerCase();
-    if (!PLAIN_PATH.test(name) || taken.has(column) || columns.size === MOST_COLUMNS) continue;
-    taken.add(column);
-    columns.set(name, typeOf(name, values));
+  const leftOut: string[] = [];
+  for (const { from, path, column } of fields) {
+    const isPlain = PLAIN_PATH.test(from) && from.length <= LONGEST_COLUMN &&
+      !taken.has(columnName(from).toLowerCase());
+    const name = isPlain ? from : freeName(path, taken);
+    const isReachable = !from.includes("${") &&
+      JSON.stringify(pathOf(from)) === JSON.stringify(path);
+    if (name === undefined || !isReachable || columns.size === MOST_COLUMNS) {
+      leftOut.push(from);
+      continue;
+    }
+    taken.add(columnName(name).toLowerCase());
+    columns.set(name, !isPlain ? { ...column, from } : column.time_zone ? column : column.type);
   }
   let table = "readings";
   for (let number = 2; tables.includes(table); number++) table = `readings${number}`;
-  const route = { filter: topic, table, ...columns.size > 0 && { columns } };
-  return {
-    yaml: stringify({ ingest: { routes: [route] } }, { lineWidth: 0 }),
-    left_out: [...fields.keys()].filter((name) => !columns.has(name)),
-  };
+  // The filter of a route may not contain braces, so such a level becomes a wildcard.
+  const filter = topic.split("/").map((level) => /[{}]/.test(level) ? "+" : level).join("/");
+  const route = { filter, table, ...keys, ...columns.size > 0 && { columns } };
+  return { yaml: stringify({ ingest: { routes: [route] } }, { lineWidth: 0 }), left_out: leftOut };
 }

@@ -1,0 +1,8 @@
+import type { Broker } from "../../broker/broker.ts";
+
+/** Returns the retained message of a topic, or the topic's value in a `latest` channel. */
+export async function currentValue({ routes, retained }: Broker, topic: string) {
+  const channel = routes.holder(topic);
+  const record = await (channel?.kind === "latest" ? channel.store : retained).get(topic);
+  return record?.message.payload.length ? record : undefined;
+}
