@@ -3,7 +3,7 @@ import { actionButton } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import { duration, exact, some, waited } from "../figures.ts";
 import { plotSection } from "../plots.ts";
-import { feed, place, setQuery, withQuery } from "../state.ts";
+import { feed, phone, place, setQuery, withQuery } from "../state.ts";
 import {
   ago,
   badge,
@@ -161,6 +161,7 @@ function parkedSection({ name, connected, ...bridge }: BridgeRow): Content {
     withQuery("bridges", { parked: name, from }),
   ).body?.parked.slice(0, PARKED_PAGE) ?? [];
   const next = from + PARKED_PAGE < bridge.parked_topics ? from + PARKED_PAGE : null;
+  const wide = !phone.matches;
   const turn = (to: string | number | undefined) => setQuery({ [`parked.${name}`]: to });
   return h(
     "section.list.parked",
@@ -178,15 +179,15 @@ function parkedSection({ name, connected, ...bridge }: BridgeRow): Content {
     ),
     h("p.about", null, "The peer refuses the next record of these topics. The other topics go on."),
     h(
-      "div.panel.scrolls",
+      wide ? "div.panel.scrolls" : "div.panel",
       null,
       plainTable(parked, "The list ends before this page.", [
         ["Topic", "words", (row) => row.topic],
         ["Reason", "sentence", (row) => row.reason],
-        ["Records", "number", (row) => exact(row.records)],
-        ["Tries", "number", (row) => exact(row.tries)],
-        ["Parked", "number", (row) => ago(row.since)],
-        [
+        wide && ["Records", "number", (row) => exact(row.records)],
+        wide && ["Tries", "number", (row) => exact(row.tries)],
+        wide && ["Parked", "number", (row) => ago(row.since)],
+        wide && [
           "Next try",
           "number",
           (row) => row.next_try_seconds ? `in ${duration(row.next_try_seconds)}` : "now",

@@ -13,7 +13,7 @@ function queueLink(kind: string, name: string, text = name): Content {
 function amqpName(unique: string): string {
   const [, vhost, name] = /^amq\.vhost\/([^/]+)\/(.*)$/s.exec(unique) ?? [];
   if (vhost === undefined) return unique;
-  return `${name} (virtual host ${vhost.replaceAll("%2F", "/").replaceAll("%25", "%")})`;
+  return `${name} (${vhost.replaceAll("%2F", "/").replaceAll("%25", "%")})`;
 }
 
 interface QueueRow {

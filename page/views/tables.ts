@@ -238,6 +238,8 @@ function lastValues({ columns, by, last: answer }: OpenTable, menu: Content): Co
     return h("button.plain.name", { onclick }, row._topic, is !== undefined && ` · ${is}`);
   };
   const cell = (value: Cells[string]) => typeof value === "number" ? measured(value) : value ?? "–";
+  // The answer has the table's time column under the name `time`.
+  const shown = columns.filter(({ name }) => name !== by && name in (body?.rows[0] ?? {}));
   const hidden = (body?.rows.length ?? 0) - LAST_VALUES_SHOWN;
   return section(
     "last",
@@ -251,7 +253,7 @@ function lastValues({ columns, by, last: answer }: OpenTable, menu: Content): Co
         : plainTable(body.rows.slice(0, LAST_VALUES_SHOWN), "The table has no row yet.", [
           ["Topic", "words", choose],
           ["Time", "words", (row) => ago(timeOf(row))],
-          ...columns.filter(({ name }) => name !== by).map((column): PlainColumn<Cells> => [
+          ...shown.map((column): PlainColumn<Cells> => [
             column.name,
             isNumber(column) ? "number" : "words",
             (row) => cell(row[column.name]),

@@ -178,12 +178,25 @@ function livePlot({ topic, messages, message, numbers, first_to_plot: first }: T
   ];
 }
 
+/** Says how to make the broker use the configuration lines that follow. */
+function howToApply(): Content {
+  const code = (text: string) => h("code", null, text);
+  return state.me.config_file
+    ? ["Merge these lines into the configuration file, and send the broker ", code("SIGHUP"), "."]
+    : [
+      "Save these lines as ",
+      code("saguin.yaml"),
+      ", and start again with ",
+      code("saguin -c saguin.yaml"),
+      ".",
+    ];
+}
+
 /** Explains how to store the history of a topic that no channel holds. */
 function keepHistory({ topic }: Topic): Content {
   const filter = topic.includes("/") ? `${topic.split("/")[0]}/#` : topic;
   const yaml = `channels:\n  history:\n    type: append\n    filter: ${JSON.stringify(filter)}\n` +
     "    retention_period: 30d\n";
-  const command = (text: string) => h("code", null, text);
   return h(
     "section.panel.advice",
     { key: "advice", id: "keep-history" },
@@ -192,19 +205,7 @@ function keepHistory({ topic }: Topic): Content {
       "p",
       null,
       "No channel stores this topic yet. With a channel, this page plots last week and exports it. ",
-      state.me.config_file
-        ? [
-          "Add this channel to the configuration file, and send the broker ",
-          command("SIGHUP"),
-          ".",
-        ]
-        : [
-          "Save these lines as ",
-          command("saguin.yaml"),
-          ", and start again with ",
-          command("saguin -c saguin.yaml"),
-          ".",
-        ],
+      howToApply(),
     ),
     snippet(yaml),
   );
@@ -266,8 +267,9 @@ function showSuggestion(topic: string): void {
         h(
           "p",
           null,
-          "This ingest route fits the topic's recent payloads. Merge it into the configuration file, " +
-            "and send the broker SIGHUP. To include other devices, put + in place of the device's name.",
+          "This ingest route fits the topic's recent payloads. ",
+          howToApply(),
+          " To include other devices, put + in place of the device's name.",
         ),
         snippet(body.yaml),
         body.yaml.includes("time_zone: UTC") &&

@@ -75,8 +75,8 @@ export class Browser implements AsyncDisposable {
     return this.#ask("hover", { selector });
   }
 
-  drag(selector: string): Promise<void> {
-    return this.#ask("drag", { selector });
+  drag(selector: string, finger = false): Promise<void> {
+    return this.#ask("drag", { selector, finger });
   }
 
   /** Clicks, and returns the text of the file that the click saves. */

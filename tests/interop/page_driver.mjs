@@ -48,9 +48,17 @@ const commands = {
   },
   click: ({ selector }) => page.locator(selector).first().click(),
   hover: ({ selector }) => page.locator(selector).first().hover(),
-  /** Drags over the first fifth of an element. */
-  async drag({ selector }) {
+  /** Drags the mouse or a finger over the first fifth of an element. */
+  async drag({ selector, finger }) {
     const { x, y, width, height } = await page.locator(selector).boundingBox();
+    if (finger) {
+      const session = await context.newCDPSession(page);
+      const touch = (type, ...touchPoints) =>
+        session.send("Input.dispatchTouchEvent", { type, touchPoints });
+      await touch("touchStart", { x: x + 2, y: y + height / 2 });
+      await touch("touchMove", { x: x + width / 5, y: y + height / 2 });
+      return await touch("touchEnd");
+    }
     await page.mouse.move(x + 2, y + height / 2);
     await page.mouse.down();
     await page.mouse.move(x + width / 5, y + height / 2, { steps: 3 });

@@ -55,12 +55,17 @@ ingest: {routes: [{filter: iot/#, table: readings, columns: {celsius: REAL, note
     assert.doesNotMatch(await browser.evaluate("location.href"), /token/);
     await browser.click("#plot button:text-is('power.kw')");
     await browser.until("#plot .figures", "max 7.9");
-    await browser.drag("#plot .u-over");
-    await browser.until("#plot [aria-pressed=true]", "Dates");
-    await browser.click("#plot button:text-is('7 d')");
     const csv = await browser.download("button:text-is('Export CSV')");
     assert.match(csv, /^_time,celsius,fan,power\.kw,/);
     assert.equal(csv.trimEnd().split("\r\n").length, 81);
+    for (const finger of [false, true]) {
+      await go("tables");
+      await browser.until("#tables-list", "readings");
+      await go("topics", { topic: KILN });
+      await browser.until("#plot .figures", "max 480");
+      await browser.drag("#plot .u-over", finger);
+      await browser.until("#plot [aria-pressed=true]", "Dates");
+    }
   });
 
   await t.step("a topic without a channel is plotted live, published to and deleted", async () => {
@@ -90,9 +95,11 @@ ingest: {routes: [{filter: iot/#, table: readings, columns: {celsius: REAL, note
       await go("topics", { topic: `iot/${MARKUP}` });
       await shown("markup", width, "#plot .fields", "<img src=x");
       await browser.click("button:text-is('Suggest a table')");
-      await shown("suggestion", width, "dialog", "note: TEXT[^]*<img src=x");
+      await shown("suggestion", width, "dialog", "from: [^]*<img src=x[^]*note: TEXT");
       await go("tables", { table: "readings" });
       await shown("table", width, "main", "max 480[^]*did not fit[^]*<img src=x");
+      await go("overview");
+      await browser.until("#problems", "1 value did not fit table readings");
       await go("exchanges");
       await shown("exchanges", width, "main", "<img src=x[^]*amq.topic");
       await go("clients");

@@ -14,11 +14,11 @@ export class ShortStart implements AsyncDisposable {
    */
   static async open(broker = "", more = ""): Promise<ShortStart> {
     const start = new ShortStart();
-    start.broker = await BrokerProcess.start(({ port, directory }) =>
+    start.broker = await BrokerProcess.start(({ port, database }) =>
       `broker:
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
   operations: {listen: {tcp: {address: "${new URL(start.url).host}"}}}
-  storage: {providers: {disk: {type: sqlite, file_path: ${directory}/saguin.db}}}
+  storage: {providers: {disk: {type: sqlite, file_path: ${database}}}}
   ${broker}
 ${more}\n`
     );

@@ -115,7 +115,7 @@ export class TopicRequest {
   #stored(): Promise<TopicRecords> {
     const channel = this.#channel;
     if (channel?.kind !== "append") throw new HttpError(404, "no append channel holds this topic");
-    return TopicRecords.open(channel.store, this.#topic, this.#range, this.broker.context.clock);
+    return TopicRecords.open(channel.store, this.#topic, this.#range);
   }
 
   /** Returns the topic's last message, from memory if it is whole there, and else from storage. */

@@ -1,21 +1,16 @@
 /** Reads the records of one topic from an `append` channel, by time range. */
+import { setImmediate } from "node:timers/promises";
 import { firstReceivedMs } from "../../broker/publishing/origin_times.ts";
-import {
-  adjustForClockStep,
-  type Clock,
-  fromMilliseconds,
-  toMilliseconds,
-} from "../../platform/clock.ts";
-import { Pace } from "../../platform/pace.ts";
+import { adjustForClockStep, fromMilliseconds, toMilliseconds } from "../../platform/clock.ts";
 import type { AppendStore } from "../../storage/contract.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 
 /** The size of one read. It is small, so that publishes never wait long behind a read. */
-const PAGE_RECORDS = 256;
+const PAGE_RECORDS = 64;
 const PAGE_BYTES = 256 * 1024;
 
-/** The longest time for which the records of a page are processed without a pause. */
-const STRETCH_MS = 1;
+/** The number of records that are processed in one turn of the event loop. */
+const TURN_RECORDS = 16;
 
 /** The number of offsets that the search for the newest records looks at first. */
 const FIRST_WINDOW = 64;
@@ -39,7 +34,6 @@ export class TopicRecords {
     private readonly store: AppendStore,
     private readonly topic: string,
     private readonly range: TimeRange,
-    private readonly clock: Clock,
     readonly start: Offset,
     readonly end: Offset,
   ) {}
@@ -48,22 +42,22 @@ export class TopicRecords {
    * Finds the offsets at which a time range begins and ends.
    * @throws StorageFailure
    */
-  static async open(store: AppendStore, topic: string, range: TimeRange, clock: Clock) {
+  static async open(store: AppendStore, topic: string, range: TimeRange) {
     const next = store.next();
     const offsetAt = async (ms: number) => {
       const { offset, found } = await store.firstAtOrAfter(fromMilliseconds(Math.max(0, ms)));
       return found ? offset : next;
     };
     const start = range.from === undefined ? store.floor() : await offsetAt(range.from);
-    if (range.to === undefined) return new TopicRecords(store, topic, range, clock, start, next);
+    if (range.to === undefined) return new TopicRecords(store, topic, range, start, next);
     // A bridge can deliver records of the range after the range has ended. The range therefore ends
     // at the topic's first record that has a later time.
     const after = { from: range.to, to: undefined };
-    const later = new TopicRecords(store, topic, after, clock, await offsetAt(range.to), next);
+    const later = new TopicRecords(store, topic, after, await offsetAt(range.to), next);
     for await (const [first] of later.pages()) {
-      if (first) return new TopicRecords(store, topic, range, clock, start, first.offset);
+      if (first) return new TopicRecords(store, topic, range, start, first.offset);
     }
-    return new TopicRecords(store, topic, range, clock, start, next);
+    return new TopicRecords(store, topic, range, start, next);
   }
 
   /**
@@ -72,15 +66,18 @@ export class TopicRecords {
    */
   async *pages(start = this.start, end = this.end): AsyncGenerator<StoredRecord[]> {
     const { from = -Infinity, to = Infinity } = this.range;
-    const pace = new Pace(this.clock, STRETCH_MS);
-    for (let at = start; at < end; await pace.yieldIfDue()) {
+    for (let at = start; at < end;) {
       const most = Math.min(PAGE_RECORDS, end - at);
       const read = await this.store.readMatching(at, [this.topic], most, PAGE_BYTES);
       at = read.belowFloor ? read.floor : read.next;
       if (read.belowFloor) continue;
-      yield read.records.filter(({ offset, message }) =>
-        offset < end && receivedMs(message) >= from && receivedMs(message) < to
-      );
+      for (let i = 0; i === 0 || i < read.records.length; i += TURN_RECORDS) {
+        await setImmediate();
+        yield read.records.slice(i, i + TURN_RECORDS).filter(({ offset, message }) => {
+          const time = receivedMs(message);
+          return offset < end && time >= from && time < to;
+        });
+      }
     }
   }
 

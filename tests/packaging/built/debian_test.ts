@@ -127,7 +127,7 @@ Deno.test("a Debian package installs, starts, upgrades and purges cleanly", asyn
     using client = await WireClient.connected(port, { clientId: "a" });
     await client.publish({ topic: "log/x", payload: "kept", qos: 1, packetId: 1 });
     await client.expectPuback(1);
-    assert.match(await (await fetch(`http://${page}/`)).text(), /<title>/);
+    assert.match(await (await fetch(`http://${page}/`)).text(), /<title>[^]*includes uPlot/);
   });
   assert.equal(await debian.run("stat", "-c", "%U %a", "/var/lib/saguin"), "saguin 750\n");
 
