@@ -16,6 +16,10 @@ Deno.test("N14 the system's sqlite3 computes the same index entries as the broke
   database.exec("BEGIN");
   const stores = fc.property(jsonValue, (value) => void insert.run(`{"x":${value}}`));
   await fc.assert(stores, { seed: 1, numRuns: 2000 });
+  // The arithmetic of SQLite 3.40 rounds these numbers wrongly, but its JSON parser does not.
+  for (const text of ["51.686083", "+64.690334", "048.855518", "51,144482", " 421.3238487774926"]) {
+    insert.run(`{"x":"${text}"}`);
+  }
   database.exec("COMMIT");
   const said = execFileSync("sqlite3", [path, "PRAGMA integrity_check"], { encoding: "utf8" });
   assert.equal(said, "ok\n");

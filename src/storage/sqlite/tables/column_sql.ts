@@ -16,7 +16,7 @@ const LEVELS = `json_extract('['||replace(json_quote(_topic),'/','","')||']',`;
  * release wrote. A column whose expression begins differently was added by a user.
  */
 const OWN_EXPRESSION =
-  /^(CASE WHEN (CAST|upper)\()?(coalesce\()?((CASE json_type|json_extract)\(doc,'\$\.|json_extract\('\['\|\|replace\(json_quote\(_topic\))/;
+  /^(CASE WHEN (CAST|upper)\(|nullif\(nullif\(CASE typeof\()?(coalesce\()?((CASE json_type|json_extract)\(doc,'\$\.|json_extract\('\['\|\|replace\(json_quote\(_topic\))/;
 
 export function storedType(type: ColumnType): string {
   return type === "TIMESTAMP" ? "INTEGER" : type;
@@ -61,15 +61,27 @@ function expressionOf({ type, source }: Column): string {
   if (type === "TEXT") return firstFound(source.path, spelling);
   const value = firstFound(source.path, (path) => `json_extract(doc,${path})`);
   if (type !== "TIMESTAMP") {
-    const texts = source.decimalComma ? [value, `replace(${value},',','.')`] : [value];
-    const finite = (text: string) => `nullif(nullif(${text}+0,9e999),-9e999)`;
-    return `CASE ${texts.map((text) => whenNumber(text, finite(text))).join(" ")} END`;
+    const text = source.decimalComma ? `replace(${value},',','.')` : value;
+    const number = `CASE typeof(${value}) WHEN 'text' THEN ${numberInText(text)} ELSE ${value} END`;
+    return `nullif(nullif(${number},9e999),-9e999)`;
   }
   if (source.format !== undefined) {
     return `CASE ${whenTextIsTime(firstFound(source.path, spelling), source)} END`;
   }
   const number = whenNumber(value, numberAsTime(value, source.unit));
   return `CASE ${number} ${whenTextIsTime(value, source)} END`;
+}
+
+/**
+ * Returns SQL that converts a numeric text, such as "51.686083", to a number. The SQL prefers the
+ * JSON parser, because the arithmetic of older SQLite versions rounds some numbers wrongly.
+ */
+function numberInText(text: string): string {
+  const digits = `ltrim(${text},' +0')`;
+  const parsed = (json: string) => `WHEN json_valid(${json}) THEN json_extract(${json},'$')`;
+  return `CASE ${
+    whenNumber(text, `CASE ${parsed(digits)} ${parsed(`'0'||${digits}`)} ELSE ${text}+0 END`)
+  } END`;
 }
 
 /**
