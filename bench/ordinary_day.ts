@@ -1,0 +1,132 @@
+/**
+ * What a gateway's ordinary load costs with default settings: processor time, delay, bytes written
+ * and memory. The floor (support/floor.ts) and mosquitto get the same load in the same run.
+ *
+ *     deno run -A bench/ordinary_day.ts --rates 50 --seconds 30 --only ordinary,floor
+ */
+import { parseArgs } from "node:util";
+import { temporaryPlace } from "../tests/support/broker_process.ts";
+import { sleep } from "../tests/support/wait.ts";
+import { type Contender, mosquitto, type Running, saguin, start } from "./support/brokers.ts";
+import { Fleet } from "./support/fleet.ts";
+import {
+  median,
+  residentBytes,
+  table,
+  threadMicros,
+  whole,
+  writtenBytes,
+} from "./support/measure.ts";
+
+const { values } = parseArgs({
+  options: {
+    rates: { type: "string", default: "1,50,1000" },
+    seconds: { type: "string", default: "30" },
+    only: { type: "string" },
+    beside: { type: "string" },
+    provider: { type: "string" },
+    smoke: { type: "boolean", default: false },
+  },
+});
+const rates = values.smoke ? [50] : values.rates.split(",").map(Number);
+const seconds = values.smoke ? 0.2 : Number(values.seconds);
+const only = values.smoke ? ["ordinary", "floor"] : values.only?.split(",");
+/** The runtime compiles hot code during the first minute of a day, so the bench skips that minute. */
+const WARM_UP_READINGS = values.smoke ? 10 : 3_000;
+/** Below this rate the brokers hardly use the machine, so they are measured at the same time. */
+const TOGETHER_BELOW = 100;
+
+const floor: Contender = {
+  name: "floor",
+  mqtt5: false,
+  async start() {
+    const { port, database, directory } = temporaryPlace();
+    const script = new URL("support/floor.ts", import.meta.url).pathname;
+    const args = ["run", "--quiet", "--no-config", "--allow-all", script, `${port}`, database];
+    const server = await start("floor", port, Deno.execPath(), args);
+    return {
+      ...server,
+      async [Symbol.asyncDispose]() {
+        await server[Symbol.asyncDispose]();
+        await Deno.remove(directory, { recursive: true });
+      },
+    };
+  },
+};
+
+const plain = { limits: undefined, providerKeys: values.provider };
+const TABLE = "routes: [{filter: site/#, table: readings, columns: {value: REAL, unit: TEXT}}]";
+const contenders = [
+  saguin("ordinary", plain),
+  saguin("append", { ...plain, channels: "site: {type: append, filter: site/#}" }),
+  saguin("latest", { ...plain, channels: "site: {type: latest, filter: site/#}" }),
+  saguin("table", { ...plain, ingest: TABLE }),
+  floor,
+  mosquitto,
+].filter(({ name }) => only?.includes(name) ?? true);
+if (values.beside !== undefined) contenders.push(saguin("beside", plain, values.beside));
+
+interface Subject {
+  readonly broker: Running;
+  readonly fleet: Fleet;
+  readonly idleBytes: number;
+}
+
+async function measure({ broker: { pid }, fleet }: Subject, rate: number) {
+  const count = Math.ceil(rate * (rate < TOGETHER_BELOW ? seconds : seconds / 6));
+  const [micros, written] = [threadMicros(pid), writtenBytes(pid)];
+  fleet.delays.length = 0;
+  await fleet.publish(count, rate);
+  const threads = threadMicros(pid).map((after, i) => (after - micros[i]) / count);
+  return {
+    threads,
+    micros: threads.reduce((sum, each) => sum + each),
+    delay: median(fleet.delays),
+    bytes: (writtenBytes(pid) - written) / count,
+    resident: residentBytes(pid),
+  };
+}
+
+await using running = new AsyncDisposableStack();
+const subjects: Subject[] = [];
+for (const contender of contenders) {
+  const broker = running.use(await contender.start());
+  const idleBytes = residentBytes(broker.pid);
+  subjects.push({ broker, idleBytes, fleet: running.use(await Fleet.connect(broker.port)) });
+}
+await Promise.all(subjects.map(({ fleet }) => fleet.publish(WARM_UP_READINGS, 200)));
+
+const rows: string[][] = [];
+for (const rate of rates) {
+  const results = [];
+  if (rate < TOGETHER_BELOW) {
+    const staggered = subjects.map(async (subject, i) => {
+      await sleep(i * 1000 / rate / subjects.length);
+      return await measure(subject, rate);
+    });
+    results.push(...await Promise.all(staggered));
+  } else for (const subject of subjects) results.push(await measure(subject, rate));
+  const base = results[subjects.findIndex(({ broker }) => broker.name === "floor")];
+  const times = (value: number, of?: number) =>
+    of === undefined ? "" : ` (${(value / of).toFixed(1)})`;
+  for (const [i, { threads, micros, delay, bytes, resident }] of results.entries()) {
+    rows.push([
+      `${subjects[i].broker.name}, ${whole(rate)} a second`,
+      whole(micros) + times(micros, base?.micros),
+      threads.map(whole).join(" + "),
+      delay.toFixed(2) + times(delay, base?.delay),
+      whole(bytes),
+      (bytes * rate * 86_400 / 1e9).toFixed(1),
+      `${subjects[i].idleBytes >> 20} / ${resident >> 20}`,
+    ]);
+  }
+}
+console.log(table([
+  "Load",
+  "µs a message (x floor)",
+  "loop + workers + runtime",
+  "Median ms (x floor)",
+  "Bytes a message",
+  "GB a day",
+  "MiB idle / loaded",
+], rows));
