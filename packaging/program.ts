@@ -19,7 +19,8 @@ const SOURCES = ["main.ts", "worker.ts", "src", "deno.json", "deno.lock", "packa
 
 /**
  * Bundles the working copy, with the kind of build and the revision written into it. Code splitting
- * keeps a worker thread from loading code that it does not need.
+ * keeps a worker thread from loading code that it does not need. Every thread holds its source text
+ * in memory, so the code is minified. With `--keep-names`, the bundler breaks CommonJS packages.
  */
 export async function bundle(
   root: string,
@@ -41,6 +42,7 @@ export async function bundle(
     "--quiet",
     "--platform=deno",
     "--code-splitting",
+    "--minify",
     "--frozen",
     `--outdir=${directory}`,
     "main.ts",
