@@ -1,5 +1,5 @@
 import { errorText } from "../../platform/log.ts";
-import type { AppendStore, SessionStore } from "../../storage/contract.ts";
+import type { AppendStore, Priority, SessionStore } from "../../storage/contract.ts";
 import { type Message, type Offset, recordSize } from "../../storage/record.ts";
 import { isSharedPayload } from "../../storage/shared_payload.ts";
 import { Tail } from "../tail.ts";
@@ -20,6 +20,12 @@ const FULL_WARNING_MS = 10_000;
  * batches are deleted after a delay.
  */
 const RELEASE_BATCH = 500;
+
+/**
+ * While new messages keep arriving, delivered messages are deleted only once in this many ms. Each
+ * deletion is a commit of its own, which writes several pages.
+ */
+const BUSY_RELEASE_MS = 3_000;
 
 /**
  * A recipient for which messages are stored until it has received them: a persistent session or a
@@ -47,6 +53,9 @@ export class BroadcastLog implements Flushable {
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
   #released: Offset[] = [];
+  /** The end of the log when `flush` was last called. */
+  #endAtFlush = 0;
+  #deletedAt = -Infinity;
   #noRoom = { messages: 0, deliveries: 0, warnedAt: -Infinity };
 
   constructor(
@@ -172,7 +181,7 @@ export class BroadcastLog implements Flushable {
 
   #release(offset: Offset): void {
     this.#released.push(offset);
-    if (this.#released.length % RELEASE_BATCH === 0) void this.flush();
+    if (this.#released.length % RELEASE_BATCH === 0) void this.#delete();
     else this.context.drain.add(this);
   }
 
@@ -181,11 +190,20 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Deletes the messages that have no recipient left. If that fails, they are retried with the next
-   * batch.
+   * Deletes the messages that have no recipient left. A routine flush of a growing log leaves them
+   * for a later flush.
    */
-  async flush(): Promise<void> {
+  async flush(priority?: Priority): Promise<void> {
+    const growing = this.#endAtFlush !== this.end;
+    this.#endAtFlush = this.end;
+    const recently = this.context.clock.monotonic() - this.#deletedAt < BUSY_RELEASE_MS;
+    if (!(priority === "connected" && growing && recently)) await this.#delete();
+  }
+
+  /** If the deletion fails, the messages are retried with the next batch. */
+  async #delete(): Promise<void> {
     if (this.#released.length === 0) return;
+    this.#deletedAt = this.context.clock.monotonic();
     const offsets = this.#released.sort((a, b) => a - b);
     this.#released = [];
     try {
