@@ -1,6 +1,12 @@
 import { StorageFailure } from "../contract.ts";
 import { Fifo } from "../../platform/fifo.ts";
+import type { Timers } from "../../platform/timers.ts";
 import type { Link, Read, ReadRequest, WorkerReply } from "./messages.ts";
+
+/** The first read worker starts when the write connection has run this many reads in one second. */
+const MOST_WRITER_READS = 200;
+/** The first read worker also starts when the write connection takes this long for one read. */
+const SLOW_READ_MS = 100;
 
 interface QueuedRead {
   readonly read: Read;
@@ -29,6 +35,11 @@ export interface ReadPoolOptions {
    * By default, the first read that waits starts one.
    */
   readonly waitsBeforeAnother?: number;
+  /**
+   * If set, the write connection runs the reads until they become frequent or slow. A broker that
+   * rarely reads then saves the memory of a read worker.
+   */
+  readonly writerFirst?: { readonly timers: Timers };
   /** Called if a read worker fails to start. The running workers continue. */
   notStarted?(error: unknown): void;
 }
@@ -51,6 +62,9 @@ export class ReadPool {
   #closed: StorageFailure | undefined;
   #running = 0;
   #onceIdle: (() => void) | undefined;
+  /** The read that the write connection runs while the pool has no worker. */
+  #onWriter: QueuedRead | undefined;
+  #recentWriterReads = 0;
 
   constructor(private readonly options: ReadPoolOptions) {
     if (options.reader === undefined) return;
@@ -110,6 +124,10 @@ export class ReadPool {
   }
 
   #next(): void {
+    const { writerFirst } = this.options;
+    if (writerFirst !== undefined && this.#started === 0) {
+      return this.#nextOnWriter(writerFirst.timers);
+    }
     while (!this.#paused && this.#idle.length > 0 && this.#waiting.length > 0) {
       const reader = this.#idle.pop()!;
       this.#ask(reader, this.#waiting.shift()!, () => {
@@ -120,7 +138,20 @@ export class ReadPool {
     if (this.#waiting.length > 0 && this.#idle.length === 0) this.#startAnother();
   }
 
+  #nextOnWriter(timers: Timers): void {
+    if (this.#paused || this.#onWriter !== undefined || this.#waiting.length === 0) return;
+    if (this.#recentWriterReads++ === 0) timers.after(1_000, () => this.#recentWriterReads = 0);
+    if (this.#recentWriterReads > MOST_WRITER_READS) this.#startAnother();
+    const slow = timers.after(SLOW_READ_MS, () => this.#startAnother());
+    this.#ask(this.options.writer, this.#onWriter = this.#waiting.shift()!, () => {
+      slow.cancel();
+      this.#onWriter = undefined;
+      this.#next();
+    });
+  }
+
   #startAnother(): void {
+    if (this.#closed !== undefined) return;
     if (this.#starting || this.#started >= this.options.most) return;
     if (this.#started > 0 && this.#waits < (this.options.waitsBeforeAnother ?? 0)) return;
     this.#starting = true;
@@ -128,11 +159,17 @@ export class ReadPool {
       this.#starting = false;
       this.#started++;
       this.#idle.push(reader);
+      // The write connection may be waiting for a lock or for the disk, so the new worker repeats
+      // its read. The first answer counts.
+      if (this.#onWriter !== undefined && this.#closed === undefined) {
+        this.#waiting.unshift([this.#onWriter]);
+      }
+      this.#onWriter = undefined;
       this.#next();
     }, (error) => {
-      // If a worker is already running, it serves all reads and no further worker is started.
+      // If a worker or the write connection serves the reads, no further worker is started.
       if (this.#closed === undefined) this.options.notStarted?.(error);
-      if (this.#started > 0) return;
+      if (this.#started > 0 || this.options.writerFirst !== undefined) return;
       this.#starting = false;
       const failure = new StorageFailure(
         "failed",

@@ -110,7 +110,7 @@ Deno.test("S112 reads that would wait start further workers, up to read_connecti
     const started: string[] = [];
     await withProvider(file, SPECS, async ({ provider }) => {
       await fill(provider, 10, () => 1n);
-      assert.deepEqual(started, ["writer", "reader"]);
+      assert.deepEqual(started, ["writer"]);
       const store = provider.append("readings");
       const read = async () => {
         const answer = await store.readFrom(1, 10, 1e6);

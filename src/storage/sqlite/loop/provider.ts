@@ -17,7 +17,7 @@ import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";
 import { CheckpointScheduler } from "./checkpoint_scheduler.ts";
 import type { AddedStores, Failure, WorkerReply } from "../../database/messages.ts";
-import type { Opened, ReaderRequest, WriterRequest } from "../file_messages.ts";
+import type { Opened, WriterRequest } from "../file_messages.ts";
 import { ReadPool } from "../../database/read_pool.ts";
 import { sayUnclaimed } from "../../database/unclaimed.ts";
 import { LOW_SPACE_BYTES } from "../free_space.ts";
@@ -154,10 +154,6 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     try {
       const publishWaits = new SharedArrayBuffer(4);
       const writer = this.#threads.start<WriterRequest>("writer");
-      // The reader thread starts up while the writer opens the file.
-      const reader = this.options.readConnections === 0
-        ? undefined
-        : this.#threads.start<ReaderRequest>("reader");
       const available = await availableBeside(filePath);
       const opened = await this.#threads.ask(writer, {
         ask: "open",
@@ -175,14 +171,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
       }) as Opened;
       grantAccess(filePath, this.options);
-      const channels = this.#channels = specs.map((spec) => spec.channel);
-      if (reader !== undefined) {
-        await this.#threads.ask(reader, { ask: "open", filePath, channels });
-      }
+      this.#channels = specs.map((spec) => spec.channel);
       this.deps = this.#assemble(specs, opened, new Int32Array(publishWaits), {
         lock,
         writer,
-        reader,
         available,
       });
       this.#sayBound(opened);
@@ -219,8 +211,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     specs: readonly StoreSpec[],
     opened: Opened,
     publishWaits: Int32Array,
-    { lock, writer, reader, available }: Pick<OpenSqlite, "lock" | "writer"> & {
-      readonly reader: WorkerLink<ReaderRequest> | undefined;
+    { lock, writer, available }: Pick<OpenSqlite, "lock" | "writer"> & {
       /** The free space of the disk, in bytes. */
       readonly available: number;
     },
@@ -234,6 +225,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     const reading = {
       place: filePath,
       another: () => this.#threads.another("reader", this.#channels),
+      reader: undefined,
       writer,
       notStarted: (error: unknown) =>
         log.warn("cannot start another read worker", { provider, error: errorText(error) }),
@@ -241,10 +233,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     const reads = new ReadPool({
       ...reading,
       most: options.readConnections,
-      reader,
+      writerFirst: { timers },
       waitsBeforeAnother: WAITS_BEFORE_ANOTHER,
     });
-    const queryPool = new ReadPool({ ...reading, most: QUERY_WORKERS, reader: undefined });
+    const queryPool = new ReadPool({ ...reading, most: QUERY_WORKERS });
     const resetLog = (answered: (answer: WorkerReply | undefined) => void) => {
       reads.pause();
       queryPool.pause();

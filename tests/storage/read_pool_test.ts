@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { ReadPool } from "../../src/storage/database/read_pool.ts";
+import { ManualTime } from "../broker/rig.ts";
+
+/** A connection that answers every read with its name, unless it is stalled. */
+class Connection {
+  stalled = false;
+  constructor(readonly name: string) {}
+  ask(_request: unknown, _transfer: unknown, answered: (answer: never, death: undefined) => void) {
+    if (!this.stalled) queueMicrotask(() => answered({ value: this.name } as never, undefined));
+  }
+}
+
+function pool(another = () => Promise.resolve(new Connection("reader"))) {
+  const [timers, writer] = [new ManualTime(), new Connection("writer")];
+  const options = { place: "test", most: 2, reader: undefined, writerFirst: { timers } };
+  const reads = new ReadPool({ ...options, writer, another });
+  return { timers, writer, read: () => reads.read<string>({} as never) };
+}
+
+Deno.test("rare reads start no read worker", async () => {
+  const { timers, read } = pool();
+  for (let i = 0; i < 300; i++) {
+    assert.equal(await read(), "writer");
+    await timers.pass(20);
+  }
+});
+
+Deno.test("frequent reads start a read worker", async () => {
+  const { read } = pool();
+  for (let i = 0; i < 300; i++) await read();
+  assert.equal(await read(), "reader");
+});
+
+Deno.test("a read worker takes over the reads from a write connection that is stalled", async () => {
+  const { timers, writer, read } = pool();
+  writer.stalled = true;
+  const reads = Promise.all([read(), read()]);
+  await timers.pass(100);
+  assert.deepEqual(await reads, ["reader", "reader"]);
+});
+
+Deno.test("the write connection goes on reading if no read worker can start", async () => {
+  const { read } = pool(() => Promise.reject(new Error("too many open files")));
+  for (let i = 0; i < 300; i++) assert.equal(await read(), "writer");
+});
