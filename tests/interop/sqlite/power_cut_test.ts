@@ -1,0 +1,142 @@
+/**
+ * Power cuts on a real file system. The database is on a loop-mounted ext4 image. The broker is
+ * frozen under load, and the image is copied without what is only in the page cache. A second broker
+ * starts on the copy. This needs root and loop devices, so only `make campaign` runs it.
+ */
+import assert from "node:assert/strict";
+import { BrokerProcess, configurationText, runToEnd } from "../../support/broker_process.ts";
+import { CAMPAIGN } from "../../support/campaign.ts";
+import { seeded } from "../../support/random.ts";
+import { patient, sleep, until } from "../../support/wait.ts";
+import { WireClient } from "../../support/wire.ts";
+
+/** The default `flush_interval` of 150 ms, and time for the flush itself. */
+const MAY_LOSE_MS = 150 + patient(500);
+/** One topic is in a channel. The broker stores the other only for the subscriber's session. */
+const TOPICS = ["log/reading", "plain/reading"];
+const SUBSCRIBER = { clientId: "app", cleanStart: false, properties: { sessionExpiry: 3_600 } };
+
+function run(program: string, ...args: string[]): void {
+  const { success } = new Deno.Command(program, { args, stderr: "inherit" }).outputSync();
+  assert.ok(success, `${program} ${args.join(" ")}`);
+}
+
+/** Mounts an image. The journal's own timer is long, so that only the broker's flushes count. */
+function mounted(image: string) {
+  const path = Deno.makeTempDirSync({ prefix: "saguin-card-" });
+  run("mount", "-o", "loop,commit=600", image, path);
+  return {
+    database: `${path}/broker.db`,
+    [Symbol.dispose]() {
+      run("umount", path);
+      Deno.removeSync(path);
+    },
+  };
+}
+
+function isFrozen(pid: number): boolean {
+  return [...Deno.readDirSync(`/proc/${pid}/task`)].every(({ name }) =>
+    /^State:\s+T/m.test(Deno.readTextFileSync(`/proc/${pid}/task/${name}/status`))
+  );
+}
+
+/** Publishes numbers one at a time until the connection ends. Returns the time of each PUBACK. */
+async function publishUntilCut(client: WireClient, topic: string, times: number[]): Promise<void> {
+  for (;; await sleep(2)) {
+    const packetId = 1 + times.length;
+    await client.publish({ topic, payload: `${times.length}`, qos: 1, packetId });
+    const [answer] = await client.some();
+    assert.ok(answer.type === "puback" && answer.reasonCode < 0x80, "a publish was refused");
+    times.push(performance.now());
+  }
+}
+
+/** Returns the numbers that the subscriber gets on each topic, up to a marker that is sent last. */
+async function delivered(port: number): Promise<number[][]> {
+  using subscriber = await WireClient.connected(port, SUBSCRIBER);
+  using marker = await WireClient.connected(port);
+  for (const topic of TOPICS) {
+    await marker.publish({ topic, payload: "end", qos: 1, packetId: 1 + TOPICS.indexOf(topic) });
+  }
+  const numbers = TOPICS.map((): number[] => []);
+  for (let ends = 0; ends < TOPICS.length;) {
+    for (const packet of await subscriber.some()) {
+      assert.ok(packet.type === "publish");
+      await subscriber.puback(packet.packetId);
+      const text = new TextDecoder().decode(packet.payload);
+      if (text === "end") ends++;
+      else numbers[TOPICS.indexOf(packet.topic)].push(Number(text));
+    }
+  }
+  return numbers;
+}
+
+async function cut(acknowledge: "committed" | "synced", folder: string, loadMs: number) {
+  const start = (database: string) =>
+    BrokerProcess.start((place) =>
+      configurationText({ ...place, database }, { acknowledge, channels: "log: {type: append}" })
+    );
+  const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
+  run("mkfs.ext4", "-q", "-F", "-b", "4096", image, "256M");
+  const times = TOPICS.map((): number[] => []);
+  let cutAt: number;
+  {
+    using card = mounted(image);
+    await using broker = await start(card.database);
+    {
+      using subscriber = await WireClient.connected(broker.port, SUBSCRIBER);
+      for (const filter of TOPICS) {
+        await subscriber.subscribe({ packetId: 1, subscriptions: [{ filter, qos: 1 }] });
+        assert.equal((await subscriber.some())[0].type, "suback");
+      }
+    }
+    const loads = Promise.allSettled(TOPICS.map(async (topic, i) => {
+      using client = await WireClient.connected(broker.port);
+      await publishUntilCut(client, topic, times[i]);
+    }));
+    await until("acknowledgements", () => times.every(({ length }) => length > 20));
+    await sleep(MAY_LOSE_MS + loadMs);
+    broker.signal("SIGSTOP");
+    cutAt = performance.now();
+    await until("the broker to freeze", () => isFrozen(broker.pid));
+    run("cp", "--sparse=always", image, copy);
+    await broker.kill();
+    for (const load of await loads) {
+      assert.doesNotMatch(`${(load as PromiseRejectedResult).reason}`, /a publish was refused/);
+    }
+  }
+  using card = mounted(copy);
+  await using broker = await start(card.database);
+  for (const [i, numbers] of (await delivered(broker.port)).entries()) {
+    assert.deepEqual(numbers, numbers.map((_, number) => number), "the messages have a gap");
+    const firstLost = times[i].at(numbers.length);
+    if (firstLost === undefined) continue;
+    assert.equal(acknowledge, "committed", `${times[i].length - numbers.length} messages are lost`);
+    assert.ok(cutAt - firstLost < MAY_LOSE_MS, `the last ${cutAt - firstLost} ms are lost`);
+  }
+  await broker.stop();
+  assert.equal((await runToEnd(["--check-storage", card.database])).code, 0);
+}
+
+for (
+  const [acknowledge, loses] of [["synced", "nothing"], [
+    "committed",
+    "only its last flush interval",
+  ]] as const
+) {
+  Deno.test(
+    `${acknowledge} loses ${loses} when the power is cut`,
+    { ignore: CAMPAIGN === 1 },
+    async () => {
+      const random = seeded(`power cut, ${acknowledge}`);
+      for (let round = 0; round < CAMPAIGN; round++) {
+        const folder = Deno.makeTempDirSync({ dir: "/var/tmp", prefix: "saguin-cut-" });
+        try {
+          await cut(acknowledge, folder, random.below(1_500));
+        } finally {
+          Deno.removeSync(folder, { recursive: true });
+        }
+      }
+    },
+  );
+}
