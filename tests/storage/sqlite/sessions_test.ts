@@ -247,8 +247,6 @@ Deno.test("D6.5 what others hold is read once for a session that is replaced, wh
           filter: `${prefix}${i}`,
         })),
       });
-      await Promise.all(Array.from({ length: 100 }, (_, i) =>
-        sessions.begin(session(`other ${i}`, holding(100, "$share/theirs/")), 1, "answering")));
       const replaced = async (groups: number) => {
         let least = Infinity;
         for (let round = 0; round < 3; round++) {
@@ -259,8 +257,11 @@ Deno.test("D6.5 what others hold is read once for a session that is replaced, wh
         }
         return least;
       };
+      const alone = await replaced(500);
+      await Promise.all(Array.from({ length: 100 }, (_, i) =>
+        sessions.begin(session(`other ${i}`, holding(100, "$share/theirs/")), 1, "answering")));
       const one = await replaced(1);
       const many = await replaced(500);
-      assert.ok(many < 100 * one, `500 groups take ${many} ms, one takes ${one} ms`);
+      assert.ok(many < 30 * (alone + one), `500 groups take ${many} ms, and ${alone} ms alone`);
     })
   ));
