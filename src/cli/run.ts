@@ -1,4 +1,4 @@
-import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
+import { EMPTY_FILE_BYTES } from "../storage/sqlite/page_size.ts";
 import { main, realDependencies } from "./main.ts";
 import { startBroker } from "../server/start.ts";
 
@@ -13,7 +13,7 @@ export function run(argv: readonly string[], spawn: (name: string) => Worker): P
       ...realDependencies(
         (configuration, credentials, settings, readyFile) =>
           startBroker(configuration, credentials, settings, spawn, readyFile),
-        EMPTY_FILE_PAGES * PAGE_SIZE,
+        EMPTY_FILE_BYTES,
       ),
     },
   );

@@ -7,7 +7,7 @@ import { loadConfiguration } from "../config/load.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
-import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
+import { EMPTY_FILE_BYTES } from "../storage/sqlite/page_size.ts";
 
 /**
  * The maximum number of configuration keys that one warning names. The warning follows a reload,
@@ -64,7 +64,7 @@ export async function reload(
   const options = {
     ...DEFAULT_LOAD_OPTIONS,
     overrides: running.inForce.settings.overrides,
-    emptyDatabaseBytes: EMPTY_FILE_PAGES * PAGE_SIZE,
+    emptyDatabaseBytes: EMPTY_FILE_BYTES,
   };
   const loading = loadConfiguration(file, options);
   if ("findings" in loading) {

@@ -35,3 +35,21 @@ Deno.test("with page_size 512 a lone publish adds under 3 KB to the log, and the
   assert.deepEqual({ ...found }, { page_size: 512, bytes: 100_400 });
   assert.equal((await runToEnd(["--check-storage", broker.database])).code, 0);
 });
+
+Deno.test("a new database has small pages, and a migration to snapshots and back keeps another size", async () => {
+  for (const [size, text] of [[1024, configurationText], [512, withPages(512)]] as const) {
+    await using broker = await BrokerProcess.start(text);
+    using client = await WireClient.connected(broker.port, {
+      clientId: "sensor",
+      properties: { sessionExpiry: 600 },
+    });
+    await published(client, "log/hall", "20.5");
+    await broker.stop();
+    const [snapshots, back] = [`${broker.directory}/snapshots`, `${broker.directory}/back.db`];
+    assert.equal((await runToEnd(["--sqlite-to-snapshots", broker.database, snapshots])).code, 0);
+    assert.equal((await runToEnd(["--snapshots-to-sqlite", snapshots, back])).code, 0);
+    const database = openDatabase(back);
+    assert.equal(database.prepare("PRAGMA page_size").get()!.page_size, size);
+    database.close();
+  }
+});

@@ -163,13 +163,14 @@ export const STORAGE_KEYS = [
     kind: count(0, 8),
     default: "2",
     only: SQLITE,
-    doc: "The number of database connections for reading. With 0, reads use the write connection.",
+    doc: "The maximum number of database connections for reading. The broker opens them when " +
+      "reads become frequent or slow. With 0, all reads use the write connection.",
   },
   {
     path: "broker.storage.providers.*.page_size",
     field: false,
     kind: word("a page size", "512", "1024", "2048", "4096"),
-    default: { says: "4096" },
+    default: { says: "1024, or 4096 with `max_bytes`" },
     only: SQLITE,
     doc: "The page size in bytes for a new database file. Small pages cause less wear on an SD " +
       "card. Large pages are faster under load.",

@@ -33,6 +33,7 @@ import {
   TABLE_NAMES,
 } from "../sqlite/workers/schema.ts";
 import { storedSessions } from "../sqlite/workers/session_reads.ts";
+import { pageSizeNote } from "./page_size_note.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_tables.ts";
 import { readRanges } from "../acknowledged_ranges.ts";
@@ -99,6 +100,11 @@ export class DatabaseExport implements StorageExport {
       stores.some(({ channel }) => this.#inUse(this.#channels.get(channel)!))
     );
     this.names = this.files.map(({ file }) => file);
+  }
+
+  /** The note that keeps this database's page size for a migration back to SQLite. */
+  get pageSizeNote(): string | undefined {
+    return pageSizeNote(this.database);
   }
 
   /**

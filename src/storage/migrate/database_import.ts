@@ -29,15 +29,17 @@ type ImportValue = string | number | bigint | null | Uint8Array;
  * Locks `path` and calls the callback `use` with an importer for a new database at that path. If
  * the callback returns or throws without finishing the import, the database is removed.
  *
+ * @param pageSize the page size of the new database, or undefined for the default
  * @throws StorageFailure if `path` exists already, or a broker holds the lock
  */
 export async function withDatabaseImport<T>(
   path: string,
   stamp: MigrationStamp,
   use: (target: StorageImport) => Promise<T>,
+  pageSize?: number,
 ): Promise<T> {
   const lock = ProviderLock.takeFor(`${path}.lock`, path);
-  const target = new DatabaseImport(path, stamp);
+  const target = new DatabaseImport(path, stamp, pageSize);
   try {
     freeForDatabase(path);
     return await use(target);
@@ -55,11 +57,15 @@ class DatabaseImport implements StorageImport {
   #file: NewDatabase | undefined;
   #written = false;
 
-  constructor(private readonly path: string, private readonly stamp: MigrationStamp) {}
+  constructor(
+    private readonly path: string,
+    private readonly stamp: MigrationStamp,
+    private readonly pageSize: number | undefined,
+  ) {}
 
   // deno-lint-ignore require-await
   async write(image: StorageImage): Promise<void> {
-    this.#file ??= NewDatabase.create(this.path, this.stamp);
+    this.#file ??= NewDatabase.create(this.path, this.stamp, this.pageSize);
     this.#file.put(image);
     this.#written = true;
   }
@@ -130,11 +136,11 @@ class NewDatabase {
    * Creates the database file and its schema. If that fails, it removes the file and rethrows the
    * error.
    */
-  static create(path: string, { revision, now }: MigrationStamp): NewDatabase {
+  static create(path: string, { revision, now }: MigrationStamp, pageSize?: number): NewDatabase {
     if (!createPrivate(path)) throw new Error(`${path} was created by somebody else meanwhile`);
     let database: DatabaseSync | undefined;
     try {
-      database = openForWriting(path);
+      database = openForWriting(path, pageSize);
       createSchema(database, revision, now);
       return new NewDatabase(path, database);
     } catch (error) {

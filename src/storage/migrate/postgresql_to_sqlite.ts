@@ -18,6 +18,7 @@ import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
 import { createSchema } from "../sqlite/workers/schema.ts";
 import { atomically, openPart } from "../sqlite/workers/upgrade.ts";
+import { notedPageSize } from "./page_size_note.ts";
 import { BESIDE_DATABASE, freeForDatabase, refusal } from "./places.ts";
 import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
@@ -50,7 +51,8 @@ export async function postgresqlToSqlite(
     await asOwner(source, prepare, async (server) => {
       removeDraft();
       createPrivate(draft);
-      const file = openForWriting(draft);
+      const [[note]] = await rowsOf(server, "SELECT obj_description('channels'::regclass)");
+      const file = openForWriting(draft, notedPageSize(note as string | null));
       try {
         pragma(file, `wal_autocheckpoint=${CHECKPOINT_PAGES}`);
         createSchema(file, stamp.revision, stamp.now);

@@ -1,7 +1,8 @@
 import { ProviderLock } from "../lock.ts";
 import { LOCK_FILE } from "../snapshot/file_names.ts";
 import { withDatabaseImport } from "./database_import.ts";
-import { freeForDatabase, sourceDirectory } from "./places.ts";
+import { NOTE_FILE, notedPageSize } from "./page_size_note.ts";
+import { freeForDatabase, lookAt, sourceDirectory } from "./places.ts";
 import type { MigrationOutcome, MigrationReport, MigrationStamp } from "./report.ts";
 import { SnapshotExport } from "./snapshot_export.ts";
 import { transfer } from "./transfer.ts";
@@ -22,13 +23,15 @@ export async function snapshotsToSqlite(
 ): Promise<MigrationOutcome> {
   const directory = sourceDirectory(from);
   freeForDatabase(into);
+  const noteFile = `${from}/${NOTE_FILE}`;
+  const pageSize = notedPageSize(lookAt(noteFile) && Deno.readTextFileSync(noteFile));
   const lock = ProviderLock.takeToRead(`${from}/${LOCK_FILE}`, from);
   try {
     return await withDatabaseImport(into, stamp, async (target) => {
       const source = await SnapshotExport.open(directory, (sentence) => report.note(sentence));
       const failure = (file: string) => `${directory.path}/${file} is not moved`;
       return await transfer(source, target, { into, report, failure });
-    });
+    }, pageSize);
   } finally {
     lock?.abandon();
   }

@@ -43,6 +43,7 @@ import {
   runSteps,
   versionAfter,
 } from "../sqlite/workers/upgrade.ts";
+import { pageSizeNote } from "./page_size_note.ts";
 import { refusal, sourceDatabase } from "./places.ts";
 import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
@@ -179,6 +180,8 @@ class PostgresqlImport {
       await this.#continueIds(name, tableOfRollup(rollup));
     }
     await server.run(COUNT);
+    const note = pageSizeNote(file);
+    if (note !== undefined) await rowsOf(server, `COMMENT ON TABLE channels IS '${note}'`);
     await rowsOf(server, "COMMIT");
   }
 

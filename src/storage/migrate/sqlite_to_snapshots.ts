@@ -4,6 +4,7 @@ import { ProviderLock } from "../lock.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
 import { LOCK_FILE } from "../snapshot/file_names.ts";
 import { DatabaseExport } from "./database_export.ts";
+import { NOTE_FILE } from "./page_size_note.ts";
 import { freeForSnapshots, sourceDatabase } from "./places.ts";
 import {
   anythingMoved,
@@ -49,6 +50,10 @@ export async function sqliteToSnapshots(
       });
       const failure = (file: string) => `${into}/${file} is not written`;
       const outcome = await transfer(opened, target, { into, report, failure });
+      const note = opened.pageSizeNote;
+      if (note !== undefined && anythingMoved(outcome)) {
+        Deno.writeTextFileSync(`${into}/${NOTE_FILE}`, `${note}\n`, { mode: 0o600 });
+      }
       if (left.length > 0) report.note(`${from}: ${left.join(", ")} stay behind`);
       return { ...outcome, failed: outcome.failed + strays.length };
     });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { configuration, sameAsRestart, type Storage } from "../../crash/moves.ts";
 import { BrokerProcess, runToEnd, temporaryPlace } from "../../support/broker_process.ts";
+import { openDatabase } from "../../support/database.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { PASSWORD, serverOfFile, versions } from "./support/server.ts";
 
@@ -21,11 +22,16 @@ async function migrate(schema: string, ...args: string[]): Promise<void> {
 
 for (const end of ["stop", "kill"] as const) {
   Deno.test(`Q8 S160 clients see a migration into PostgreSQL after a ${end}, and back, as a restart`, async () => {
-    await using broker = await BrokerProcess.start(configuration({}));
+    await using broker = await BrokerProcess.start(
+      configuration({ providerKeys: "page_size: 512" }),
+    );
     await sameAsRestart(broker, end, async () => {
       const [schema, database] = [server.schema(), `${broker.directory}/back.db`];
       await migrate(schema, "--sqlite-to-postgresql", broker.database, url);
       await migrate(schema, "--postgresql-to-sqlite", url, database);
+      const file = openDatabase(database);
+      assert.equal(file.prepare("PRAGMA page_size").get()!.page_size, 512);
+      file.close();
       return [inSchema(schema), { database }];
     });
   });

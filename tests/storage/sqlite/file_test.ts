@@ -51,7 +51,9 @@ Deno.test("S87 S88 S152 no statement attaches, compacts, or replaces a row unsee
   for (const path of sources(SOURCES)) {
     const code = Deno.readTextFileSync(path).replaceAll(/^\s*(?:\/\/|\*|\/\*).*$/gm, "");
     for (
-      const [sql] of code.matchAll(/["`][^"`\n]*\b(?:ATTACH|VACUUM|OR REPLACE)\b[^"`\n]*["`]/g)
+      const [sql] of code.matchAll(
+        /["`][^"`\n]*\b(?:ATTACH|VACUUM|(?<!CREATE )OR REPLACE)\b[^"`\n]*["`]/g,
+      )
     ) {
       found.push(`${path.slice(SOURCES.length)}: ${sql}`);
     }
@@ -85,10 +87,10 @@ Deno.test("S93 S96 tables that a publish writes have their key and no other inde
     assert.deepEqual(rowsOf(file, "SELECT channel FROM latest_values"), [[RETAINED]]);
   }));
 
-Deno.test("S179 pages are of 4 KiB in a file made here, and of the file's own size in one made elsewhere", () =>
+Deno.test("S179 pages are of 1 KiB in a file made here, and of the file's own size in one made elsewhere", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, () => Promise.resolve());
-    assert.deepEqual(rowsOf(file, "PRAGMA page_size"), [[4096]]);
+    assert.deepEqual(rowsOf(file, "PRAGMA page_size"), [[1024]]);
     const other = file + ".other";
     const database = openDatabase(other);
     database.exec("PRAGMA page_size=8192");

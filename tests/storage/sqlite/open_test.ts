@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BROADCAST_LOG, StorageFailure, type StoreSpec } from "../../../src/storage/contract.ts";
-import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../../../src/storage/sqlite/workers/schema.ts";
+import { BOUNDED_PAGE_SIZE, EMPTY_FILE_BYTES } from "../../../src/storage/sqlite/page_size.ts";
 import {
   appendRow,
   inTempDir,
@@ -76,13 +76,13 @@ Deno.test("S88 S91 a new file has its tables, all STRICT, at user_version 22", (
 
 Deno.test("S92 an empty file has the pages that the configuration's check of max_bytes is told, and one for each later table and index", () =>
   inTempDir(async (file) => {
-    await withProvider(file, [], () => Promise.resolve());
+    await withProvider(file, [], () => Promise.resolve(), { maxBytes: 1_000_000 });
     const [{ later }] = query(
       file,
       "SELECT count(*) AS later FROM dbstat WHERE name LIKE '%saguin_%' OR name = 'sqlite_schema' AND pageno > 1",
     );
-    assert.equal(Deno.statSync(file).size, (EMPTY_FILE_PAGES + Number(later)) * PAGE_SIZE);
-    assert.equal(query(file, "PRAGMA page_size")[0].page_size, PAGE_SIZE);
+    assert.equal(Deno.statSync(file).size, EMPTY_FILE_BYTES + Number(later) * BOUNDED_PAGE_SIZE);
+    assert.equal(query(file, "PRAGMA page_size")[0].page_size, BOUNDED_PAGE_SIZE);
   }));
 
 Deno.test("S145 database and lock are their owner's alone", () =>

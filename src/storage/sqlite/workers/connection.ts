@@ -3,7 +3,7 @@ import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log.ts";
 import { isReadOnly, sqliteCode } from "../../lock.ts";
 import type { Failure } from "../../database/messages.ts";
-import { PAGE_SIZE } from "./schema.ts";
+import { PAGE_SIZE } from "../page_size.ts";
 
 /** How long a statement waits when another program holds the write lock. */
 export const BUSY_TIMEOUT_MS = 5000;

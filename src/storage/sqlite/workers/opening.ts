@@ -3,6 +3,7 @@ import { removeIfThere } from "../../../platform/files.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import { createPrivate, sqliteCode } from "../../lock.ts";
 import { type Message, recordSize } from "../../record.ts";
+import { BOUNDED_PAGE_SIZE, PAGE_SIZE } from "../page_size.ts";
 import { isFull, openForWriting, pragma, sizeOf } from "./connection.ts";
 import type { Opened, OpenWriter, Say } from "../file_messages.ts";
 import type { AddedStores } from "../../database/messages.ts";
@@ -51,7 +52,8 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
   let database: DatabaseSync | undefined;
   try {
     const isNew = created || inspect(filePath);
-    database = openForWriting(filePath, request.pageSize);
+    const byDefault = request.maxBytes === undefined ? PAGE_SIZE : BOUNDED_PAGE_SIZE;
+    database = openForWriting(filePath, request.pageSize ?? byDefault);
     if (isNew) createSchema(database, request.revision, request.now);
     const pageSize = Number(pragma(database, "page_size").page_size);
     const ceiling = ceilingOf(request, pageSize);

@@ -10,12 +10,6 @@ export const OLDEST_SCHEMA = 20;
 /** The schema version that this broker writes. */
 export const SCHEMA_VERSION = versionAfter(OLDEST_SCHEMA, SCHEMA_STEPS);
 
-/**
- * The default page size in bytes for a new database. An existing database keeps the page size that
- * it has.
- */
-export const PAGE_SIZE = 4096;
-
 /** The columns of a message except its topic, in the order that all statements use. */
 export const MESSAGE_COLUMNS =
   "message_id, timestamp, headers, props, payload, retain, bridge, client, qos";
@@ -143,13 +137,6 @@ export function tableNames(version: number): string[] {
 }
 
 export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);
-
-/**
- * The number of pages in an empty database of the oldest schema version. The number is used to
- * compute the smallest allowed size limit (`max_bytes`). Never increase it, or a configuration that
- * worked before could be rejected.
- */
-export const EMPTY_FILE_PAGES = 17;
 
 /**
  * Creates the tables of a new database and records its creator and schema version. One transaction
