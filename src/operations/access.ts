@@ -88,11 +88,11 @@ export async function decide(
   if (token !== undefined && carriesToken(single(head, "authorization"), token)) {
     return { served: true, operator: LINK_USER, caller: LINK_CALLER };
   }
-  // A browser does not send the link's token with its request for the page, which has no data.
-  if (token !== undefined && operators !== undefined && path === "/") return SERVED;
   if (operators !== undefined && head.fields.has("authorization")) {
     return await byPassword(head, path, operators, checker);
   }
+  // A browser does not send the link's token with its request for the page, which has no data.
+  if (token !== undefined && operators !== undefined && path === "/") return SERVED;
   const principals = head.fields.get("x-saguin-principal") ?? [];
   if (peer.kind === "unix" && principals.length > 1) {
     return refused(400, "X-Saguin-Principal stands there more than once", undefined);

@@ -45,13 +45,17 @@ Deno.test("without a file, the broker keeps sessions over a kill and a reload, w
 
   await using second = await ShellBroker.start(command, shell);
   assert.match(second.output, /Recovered +1 session, 0 queued messages, 1 retained message\n/);
-  const get = (login) =>
-    fetch(`http://127.0.0.1:${page}/v1/operations/config`, {
-      headers: { authorization: `Basic ${btoa(login)}` },
+  const get = (login, path = "/v1/operations/config") =>
+    fetch(`http://127.0.0.1:${page}${path}`, {
+      headers: login ? { authorization: `Basic ${btoa(login)}` } : {},
     })
       .then(async (response) => `${response.status} ${await response.text()}`);
   assert.match(await get("anna:wrong"), /^401/);
   assert.match(await get("anna:hunter2"), /^200 (?![^]*hunter2)/);
+  // The page opens without a password, so that the link with the token works.
+  assert.match(await get(undefined, "/"), /^200/);
+  assert.match(await get("anna:wrong", "/"), /^401/);
+  assert.match(await get(undefined), /^401/);
 
   Deno.writeTextFileSync(`${place.directory}/secret`, "changed");
   second.signal("SIGHUP");
