@@ -525,6 +525,8 @@ export class WriteQueue {
       this.#running--;
       if (death !== undefined) this.#closed ??= this.#deathOf(death);
       answered(death === undefined ? answer : undefined);
+      // `drain` may be waiting for this request, and no later request would wake it.
+      if (death !== undefined && this.#onceIdle !== undefined) this.#pumpSoon();
     });
   }
 

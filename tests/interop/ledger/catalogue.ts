@@ -5,6 +5,7 @@ import { kill } from "./faults/kill.ts";
 import { maxBytes } from "./faults/max_bytes.ts";
 import { memoryLimit } from "./faults/memory_limit.ts";
 import { migration } from "./faults/migration.ts";
+import { pair } from "./faults/pair.ts";
 import { reload } from "./faults/reload.ts";
 import { sessionQueueBytes } from "./faults/session_queue_bytes.ts";
 import { snapshots } from "./faults/snapshots.ts";
@@ -20,7 +21,7 @@ import { mixed } from "./features/mixed.ts";
 import { queue } from "./features/queue.ts";
 import { retained } from "./features/retained.ts";
 import { topics } from "./features/topics.ts";
-import { drawPlan, type Fault, type Feature, type Plan } from "./plan.ts";
+import { drawPlan, type Fault, type Feature, type Plan, randomFor } from "./plan.ts";
 
 export const FEATURES: readonly Feature[] = [
   topics,
@@ -49,6 +50,12 @@ export const FAULTS: readonly Fault[] = [
   memoryLimit,
 ];
 
+const PAIR_CHANCE = 0.3;
+
 export function planOf(seed: number): Plan {
-  return drawPlan(seed, FEATURES, FAULTS);
+  const plan = drawPlan(seed, FEATURES, FAULTS);
+  // Only a PostgreSQL provider has a lease, so the faults of a pair come last and by their own draw.
+  const last = plan.faults.reduce((on, fault) => fault.leavesOn?.(on) ?? on, plan.provider);
+  if (last !== "postgresql" || !randomFor(seed, pair.name).chance(PAIR_CHANCE)) return plan;
+  return { ...plan, faults: [...plan.faults, pair] };
 }

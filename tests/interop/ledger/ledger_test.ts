@@ -45,6 +45,7 @@ async function playSeed(seed: number): Promise<void> {
 Deno.test("the fixed seeds bring every fault together with every feature and both databases", () => {
   const met = new Set(SEEDS.map(planOf).flatMap(pairsOf));
   assert.deepEqual(allPairs().filter((pair) => !met.has(pair)), [], "add a seed that has these");
+  assert.ok(met.has("postgresql and takeover"), "add a seed that has the faults of a pair");
 });
 
 const asked = Deno.env.get("SAGUIN_SEED")?.split(",").map((text) => numberIn("SAGUIN_SEED", text));

@@ -5,7 +5,7 @@ import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { hasHistory, releasedCommand } from "../../compat/release.ts";
-import { STORES } from "../../storage/conformance/subject.ts";
+import { enqueued, message, STORES, submit } from "../../storage/conformance/subject.ts";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { published, subscribed, taken } from "../../support/clients.ts";
 import { until, within } from "../../support/wait.ts";
@@ -168,4 +168,25 @@ Deno.test("Q12 a waiting standby finds what would fail its takeover, and keeps c
   await standby.open(STORES);
   assert.deepEqual(await sessions(), before);
   await standby.close();
+});
+
+Deno.test("Q4 a replaced owner can stop while the outcome of a write is unknown", async () => {
+  using cable = new Cable(server);
+  const replaced = Promise.withResolvers<void>();
+  await using opened = await openProvider(server, {
+    url: targetOf(urlOf(cable)).url,
+    onFatal: () => replaced.resolve(),
+  });
+  const { provider } = opened;
+  await submit(provider, [enqueued(provider.queue("jobs"), message("t", "x"))]);
+  // The write's attempts to reconnect sleep, so the heartbeat finds the takeover first.
+  cable.dead = true;
+  const write = provider.queue("jobs")
+    .deadLetter(1, undefined, message("t", "x"), provider.append("jobs__dlq"));
+  const failed = assert.rejects(write);
+  await opened.sql("UPDATE saguin_owner SET owner = owner + 1");
+  cable.reset();
+  await replaced.promise;
+  await within("the provider to close", provider.close());
+  await failed;
 });
