@@ -29,8 +29,9 @@ const MIN_WILL_GRACE_MS = 5_000;
 const MAX_WILL_GRACE_MS = 60_000;
 
 const SESSIONS_A_READ = 500;
-const READ_RECORDS = 512;
-const READ_BYTES = 4 * 1024 * 1024;
+/** The limits of one read of the log. Each read costs a round trip to a PostgreSQL server. */
+const READ_RECORDS = 2_048;
+const READ_BYTES = 2 * 1024 * 1024;
 
 /**
  * The client id to pass to the session store when a write changes only shared subscriptions. No
@@ -165,19 +166,24 @@ export class Restoration {
   async #readLog(): Promise<void> {
     const { broadcastLog } = this.deps;
     const { store } = broadcastLog;
-    for (let from = store.floor(); from < store.next();) {
-      const window = await store.readFrom(from, READ_RECORDS, READ_BYTES);
+    const read = (from: Offset) =>
+      from < store.next() ? store.readFrom(from, READ_RECORDS, READ_BYTES) : undefined;
+    for (let reading = read(store.floor()); reading !== undefined;) {
+      const window = await reading;
       if (window.belowFloor) {
-        from = window.floor;
+        reading = read(window.floor);
         continue;
       }
       if (window.records.length === 0) break;
+      // The database reads the next page while this page is restored. A failure of that read is
+      // thrown when the loop waits for it.
+      reading = read(window.records.at(-1)!.offset + 1);
+      reading?.catch(() => {});
       for (const stored of window.records) {
         const record = isPayloadPart(stored.message)
           ? await broadcastLog.payloads.restore(stored)
           : stored;
         if (record !== undefined) broadcastLog.restore(record.offset, this.#owers(record));
-        from = stored.offset + 1;
       }
       this.#limitGarbage();
     }
