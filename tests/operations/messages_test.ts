@@ -3,8 +3,12 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { digest } from "../../src/broker/publishing/relays.ts";
 import { type PlotPoint, Thinning } from "../../src/operations/topics/thinning.ts";
+import { temporaryPlace } from "../support/broker_process.ts";
+import { Certified } from "../support/certificates.ts";
 import { published, subscribed } from "../support/clients.ts";
 import { ask } from "../support/http.ts";
+import { freePort } from "../support/ports.ts";
+import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { by, Plant } from "./plant.ts";
 import { ShortStart } from "./short_start.ts";
@@ -129,6 +133,34 @@ Deno.test("05 17.21 an operator gets records, publishing and deleting only from 
   assert.deepEqual(await plant.act("publish", message, by("tester")), [200, 1]);
   assert.deepEqual((await plant.read(route, by("historian"))).values, [4]);
   assert.doesNotMatch(plant.broker.lines.join("\n"), /token/);
+});
+
+Deno.test("05 17.7 a failed TLS handshake is listed with its address, and a queue with its host", async () => {
+  const place = temporaryPlace();
+  const { cert, key } = Certified.authority("servers").issue({ commonName: "broker" });
+  Deno.writeTextFileSync(`${place.directory}/tls.pem`, cert + key);
+  const pem = `${place.directory}/tls.pem`;
+  const port = freePort();
+  try {
+    const tls = `tls: {cert_file: ${pem}, key_file: ${pem}}`;
+    await using start = await ShortStart.open(
+      `amqp: {listen: {tcp: {address: "127.0.0.1:${port}", ${tls}}}}`,
+    );
+    using plain = await Deno.connect({ hostname: "127.0.0.1", port });
+    await plain.write(new TextEncoder().encode("AMQP\0\0\x09\x01"));
+    const row = await until("a refusal", async () => (await start.read("refused/list")).rows[0]);
+    assert.equal(row.address, `127.0.0.1:${plain.localAddr.port}`);
+    assert.match(row.detail, /TLS handshake/);
+    for (const path of ["vhosts/shop%2Feu", "queues/shop%2Feu/orders"]) {
+      const headers = { authorization: `Bearer ${start.token}` };
+      await (await fetch(`${start.url}/api/${path}`, { method: "PUT", headers, body: "{}" }))
+        .text();
+    }
+    const [{ vhost, name }] = (await start.read("overview/amqp-queues")).rows;
+    assert.deepEqual([vhost, name], ["shop/eu", "orders"]);
+  } finally {
+    Deno.removeSync(place.directory, { recursive: true });
+  }
 });
 
 Deno.test("05 17.22 a thinned plot keeps the peaks and stays within its size", async () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Plant } from "../../operations/plant.ts";
+import { by, Plant } from "../../operations/plant.ts";
 import { until } from "../../support/wait.ts";
 import { serverOfFile } from "./support/server.ts";
 import { findingsIn } from "./support/subject.ts";
@@ -8,6 +8,12 @@ const server = await serverOfFile();
 
 Deno.test("05 17.3, 05 17.10 actions and the history on PostgreSQL", async () => {
   await using plant = await Plant.open({ url: server.url });
+  for (const payload of ["4", "5"]) {
+    await plant.act("publish", { topic: "plant/press/readings", payload }, by("tester"));
+    await plant.act("publish", { topic: "plant/oven/readings", payload: "9" }, by("tester"));
+  }
+  const plot = "messages/series?topic=plant/press/readings&from=-1h&to=2100-01-01";
+  assert.deepEqual((await plant.read(plot, by("historian"))).values, [4, 5]);
   await plant.failJobs(4);
   await (await plant.rejectMessages(2)).close();
   for (const id of [1, 3]) {
