@@ -32,7 +32,7 @@ const whileFull = {
 Deno.removeSync(filler);
 const after = await put();
 if (after === undefined) stored++;
-const answer = await store.readFrom(1, 1000, 1e7);
+const answer = await store.readFrom(1, 10_000, 1e8);
 const read = answer.belowFloor ? -1 : answer.records.length;
 await stop();
 console.log(JSON.stringify({ whileFull, after: after?.message ?? "stored", stored, read }));
