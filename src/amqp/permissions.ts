@@ -87,6 +87,11 @@ export class AmqpPermissions {
     return this.access.acl !== undefined;
   }
 
+  /** True if the ACL file has a deny rule that can keep a dead letter of this host from a queue. */
+  get deniesSomeReading(): boolean {
+    return this.objects.settings.crossing && (this.access.acl?.amqp.deniesSomeReading ?? false);
+  }
+
   #login(user: string | null) {
     const { acl } = this.access;
     if (acl === undefined || user === null) return undefined;

@@ -13,6 +13,7 @@ import {
   textField,
   textOf,
 } from "../wire/table.ts";
+import { CLIENT_DEATHS_HEADER, clientDeathsField, type Deaths, deathsOf } from "./client_deaths.ts";
 import { furtherKeys } from "./further_keys.ts";
 
 export interface DeadLetter {
@@ -51,9 +52,11 @@ export function deadLetterOf(
   ]);
   const { expiration } = properties;
   if (expiration !== undefined) death.set("original-expiration", { type: "S", value: expiration });
-  const deaths = history(headers.get("x-death"), death);
+  const { byBroker, byClient } = history(deathsOf(headers), death);
+  const deaths = [...byBroker, ...byClient];
   const changes = new Map<string, FieldValue | undefined>();
   changes.set("x-death", { type: "A", value: deaths.map((value) => ({ type: "F", value })) });
+  changes.set(CLIENT_DEATHS_HEADER, clientDeathsField(byClient.length));
   const isFirst = !headers.has("x-first-death-reason");
   for (const part of ["exchange", "queue", "reason"]) {
     if (isFirst) changes.set(`x-first-death-${part}`, death.get(part));
@@ -70,17 +73,16 @@ export function deadLetterOf(
 }
 
 /**
- * Adds `death` to the entries of a message's `x-death` header, and returns all entries, newest
- * first. If an entry with the same queue and reason exists, its count is increased instead.
+ * Adds `death` to the entries of a message's `x-death` header. If an entry with the same queue and
+ * reason exists, its count is increased instead. Of a client's entry, only the count is kept.
  */
-function history(header: FieldValue | undefined, death: FieldTable): FieldTable[] {
-  const before = header?.type === "A"
-    ? header.value.flatMap((item) => item.type === "F" ? [item.value] : [])
-    : [];
-  const same = before.find((each) =>
+function history({ byBroker, byClient }: Deaths, death: FieldTable): Deaths {
+  const same = [...byBroker, ...byClient].find((each) =>
     ["queue", "reason"].every((part) => textOf(each.get(part)) === textOf(death.get(part)))
   );
-  if (same === undefined) return [death, ...before];
+  if (same === undefined) return { byBroker: [death, ...byBroker], byClient };
   const count = integerField((integerOf(same.get("count")) ?? 1) + 1);
-  return [new Map(same).set("count", count), ...before.filter((each) => each !== same)];
+  const newest = new Map(byClient.includes(same) ? death : same).set("count", count);
+  const isOther = (each: FieldTable) => each !== same;
+  return { byBroker: [newest, ...byBroker.filter(isOther)], byClient: byClient.filter(isOther) };
 }

@@ -7,6 +7,7 @@ import { passesTopics, type Topology } from "../exchanges/router.ts";
 import type { AmqpMessage } from "../message.ts";
 import { headersOf, withHeader } from "../wire/headers.ts";
 import { textField, textOf } from "../wire/table.ts";
+import { deathsOf } from "./client_deaths.ts";
 import { furtherKeys } from "./further_keys.ts";
 
 /**
@@ -24,16 +25,14 @@ export function withTopic(message: AmqpMessage, topic: string): AmqpMessage {
 /**
  * Reads from a dead letter's headers how the message was first published, for ACL checks. The
  * `x-death` header gives the exchange and routing keys for each queue that has dead-lettered the
- * message.
+ * message. The entries that a client published are ignored.
  */
 export function originOf(topology: Topology, deadLetter: AmqpMessage): DeadLetterOrigin {
   const headers = headersOf(deadLetter);
-  const deaths = headers.get("x-death");
   const blindKeys = furtherKeys(headers.get("BCC"));
-  const addresses = (deaths?.type === "A" ? deaths.value : []).flatMap((death) => {
-    if (death.type !== "F") return [];
-    const exchange = textOf(death.value.get("exchange")) ?? "";
-    const keys = [...furtherKeys(death.value.get("routing-keys")), ...blindKeys];
+  const addresses = deathsOf(headers).byBroker.flatMap((death) => {
+    const exchange = textOf(death.get("exchange")) ?? "";
+    const keys = [...furtherKeys(death.get("routing-keys")), ...blindKeys];
     return keys.map((key) => ({ exchange, key }));
   });
   return {

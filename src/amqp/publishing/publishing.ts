@@ -10,6 +10,7 @@ import type { VirtualHost } from "../virtual_host.ts";
 import { headersOf } from "../wire/headers.ts";
 import { composeMessage, propertiesOf, type PropertyNotes } from "../wire/properties.ts";
 import { encodeText } from "../wire/text.ts";
+import { withClientDeaths } from "./client_deaths.ts";
 import { furtherKeys, MOST_FURTHER_KEYS } from "./further_keys.ts";
 import { behindSuspendedBindings, isReadersBoundedQueue } from "./missed_copies.ts";
 import { Publication } from "./publication.ts";
@@ -98,6 +99,7 @@ export class Publishing {
       const properties = { ...propertiesOf(message), reply_to: encodeText(sender.replyAddress!) };
       message = composeMessage(message, properties, bodyOf(message));
     }
+    if (this.host.permissions.deniesSomeReading) message = withClientDeaths(message);
     const accepted = { message, notes, keys, user: sender.user };
     return this.#addressRefusal(accepted) ?? accepted;
   }

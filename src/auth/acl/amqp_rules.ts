@@ -46,6 +46,8 @@ export interface RuledHost {
  * The setting `implicit_amqp_rights: refuse` turns off the last two cases.
  */
 export class AmqpRules {
+  /** True if any role has a rule that denies reading a topic. */
+  readonly deniesSomeReading: boolean;
   readonly #silent: boolean;
   /**
    * The `amqp:` rules of each role. They are extracted once for each role, because many users may
@@ -72,6 +74,9 @@ export class AmqpRules {
     const byRole = this.#byRole = new Map(roles.map((role) => [role, rulesOf([role])]));
     this.#rolesWithTopics = new Set(
       roles.filter(({ rules }) => rules.some((rule) => "filters" in rule)),
+    );
+    this.deniesSomeReading = roles.some(({ rules }) =>
+      rules.some((rule) => rule.kind === "topic" && rule.deny && rule.verbs.includes("read"))
     );
     this.#hasAmqpRule = byRole.values().some((rules) => rules.length > 0);
     this.#silent = document.implicitAmqpRights && !this.#hasAmqpRule;

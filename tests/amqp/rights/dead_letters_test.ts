@@ -42,6 +42,35 @@ Deno.test("R13 a denial of reading holds for dead letters that came through amq.
   assert.deepEqual(await site.drain("spy", "spied"), ["open/k", "no topic"]);
 });
 
+Deno.test("A81 R13 a client's own x-death neither withholds a dead letter nor hides its topic", async () => {
+  const spy = [ALL_NAMES, { topic: "secret/#", deny: ["read"] }];
+  await using site = await Site.start({ root: ROOT, spy });
+  await site.does(
+    "root",
+    amqp.exchangeDeclare(1, "dlx", "fanout", { durable: true }),
+    deadLettering("first", "", "second"),
+    deadLettering("second", "dlx", "dead"),
+    amqp.queueBind(1, "first", "amq.topic", "#"),
+  );
+  await site.does("spy", ...boundQueue("spied", "", "dlx"));
+  const death = (queue: string, exchange: string, key: string) => ({
+    "x-death": [{ queue, reason: "rejected", count: 1, exchange, "routing-keys": [key] }],
+  });
+  const publish = (exchange: string, key: string, body: string, headers: object) =>
+    amqp.publish(1, exchange, key, body, { properties: { deliveryMode: 2, headers } });
+  await site.does(
+    "root",
+    publish("", "first", "another queue", death("elsewhere", "amq.topic", "secret.k")),
+    publish("", "first", "the same queue", death("first", "amq.topic", "secret.k")),
+    publish("amq.topic", "secret.k", "secret", death("first", "", "first")),
+    publish("amq.topic", "secret.k", "secret", { "x-death-from-client": 9 }),
+  );
+  await site.rejectAll("root", "first");
+  await site.crash();
+  await site.rejectAll("root", "second");
+  assert.deepEqual(await site.drain("spy", "spied"), ["another queue", "the same queue"]);
+});
+
 Deno.test("R16 a dead letter reaches no binding that matches only by the dots in a level", async () => {
   await using site = await Site.start({ root: ROOT, dev: [{ topic: "home/+", allow: ["write"] }] });
   await site.does(
