@@ -2,10 +2,10 @@ import { type Binding, CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 
 /**
- * Checks all connections, consumers and bindings of a host against the permissions. It runs when the broker starts, and after the ACL file or
- * a stored permission has changed. A connection is closed if its user may no longer open the host.
- * A consumer without permission is cancelled. A binding without permission is only
- * suspended, so that a mistake in the ACL file deletes nothing.
+ * Checks all connections, consumers and bindings of a host against the permissions. It runs when
+ * the broker starts, and after the ACL file or a stored permission has changed. A connection is
+ * closed if its user may no longer open the host. A consumer without permission is cancelled. A
+ * binding without permission is only suspended, so that a mistake in the ACL file deletes nothing.
  */
 export function applyRights(host: VirtualHost): void {
   const { permissions, log } = host;

@@ -278,10 +278,17 @@ export class VirtualHost implements QueueHost {
     return this.definitions.policiesOf(policy.quorum ? "quorum_queues" : "classic_queues", name);
   }
 
-  /** Gives all queues and exchanges the settings of the current policies. */
-  applyPolicies(): void {
-    for (const exchange of this.exchanges.values()) this.#applyToExchange(exchange);
-    const changed = [...this.queues.values()].filter((queue) => this.#applyToQueue(queue));
+  /**
+   * Gives queues and exchanges the settings of the current policies.
+   * @param affects selects the queues and exchanges by name. Each one is tested against all policies.
+   */
+  applyPolicies(affects: (name: string) => boolean = () => true): void {
+    for (const exchange of this.exchanges.values()) {
+      if (affects(exchange.name)) this.#applyToExchange(exchange);
+    }
+    const changed = [...this.queues.values()].filter((queue) =>
+      affects(queue.name) && this.#applyToQueue(queue)
+    );
     // A lower length limit drops messages at once.
     for (const queue of changed) queue.start();
   }

@@ -39,8 +39,9 @@ const TOKEN =
 const QUANTIFIER = /^(?:([*+?])|\{(\d+)(,?)(\d*)\})/;
 
 const isWord = (character = "") => /\w/.test(character);
+const isStart: PositionTest = (_, at) => at === 0;
 const ANCHOR_TESTS = new Map<string, PositionTest>([
-  ["^", (_, at) => at === 0],
+  ["^", isStart],
   ["$", (text, at) => at === text.length],
   ["\\b", (text, at) => isWord(text[at - 1]) !== isWord(text[at])],
   ["\\B", (text, at) => isWord(text[at - 1]) === isWord(text[at])],
@@ -52,11 +53,29 @@ function stateOf(next: State[], reads?: State["reads"], holds?: PositionTest): S
   return { reads, holds, next, reachedIn: 0 };
 }
 
+/** Returns true if every match must pass `^` before it reads a character or ends. */
+function isAnchored(first: State): boolean {
+  // The set grows during the loop.
+  const states = new Set([first]);
+  for (const { reads, holds, next } of states) {
+    if (reads !== undefined || next.length === 0) return false;
+    if (holds !== isStart) next.forEach((state) => states.add(state));
+  }
+  return true;
+}
+
 /**
  * Reads `text` once, and calls `found` with each position at which a match ends. A match may begin
  * anywhere. The function stops and returns true as soon as `found` returns true.
+ * @param anchored true if a match can begin only at the start of the text
  */
-function scan(first: State, text: string, backward: boolean, found: (at: number) => boolean) {
+function scan(
+  first: State,
+  text: string,
+  backward: boolean,
+  found: (at: number) => boolean,
+  anchored = false,
+) {
   let pending: State[] = [];
   for (let read = 0; read <= text.length; read++) {
     const at = backward ? text.length - read : read;
@@ -74,6 +93,7 @@ function scan(first: State, text: string, backward: boolean, found: (at: number)
         for (const next of state.next) pending.push(next);
       }
     }
+    if (anchored && following.length === 0) break;
     pending = following;
   }
   return false;
@@ -181,6 +201,7 @@ export class Automaton {
   /** The approximate size of the expression in memory, in bytes. */
   readonly bytes: number;
   readonly #first: State;
+  readonly #anchored: boolean;
   /** The last text and its result. A publisher tests the same exchange name for every message. */
   #lastText: string | undefined;
   #lastResult = false;
@@ -195,13 +216,14 @@ export class Automaton {
     new RegExp(source, flags);
     const compiler = new Compiler(source, flags);
     this.#first = compiler.alternatives()(stateOf([]), false);
+    this.#anchored = isAnchored(this.#first);
     this.bytes = compiler.size * PART_BYTES;
   }
 
   /** Returns true if the expression matches any part of `text`. */
   test(text: string): boolean {
     if (text !== this.#lastText) {
-      this.#lastResult = scan(this.#first, text, false, () => true);
+      this.#lastResult = scan(this.#first, text, false, () => true, this.#anchored);
       this.#lastText = text;
     }
     return this.#lastResult;

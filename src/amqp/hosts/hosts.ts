@@ -136,8 +136,7 @@ export class VirtualHosts {
     if (table.get(name) === undefined) granted(noRoom(host));
     const definition = { vhost: host.storedName, kind: table.kind, name, value: entry.text };
     await host.save({ change: "define", definition });
-    table.set(entry);
-    putInForce(host, table);
+    putInForce(host, table, name, () => table.set(entry));
   }
 
   /** Deletes one definition of a host. Returns false if the definition does not exist. */
@@ -146,8 +145,7 @@ export class VirtualHosts {
       if (host.deleted || table.get(name) === undefined) return false;
       const definition = { vhost: host.storedName, kind: table.kind, name };
       await host.save({ change: "undefine", definition });
-      table.delete(name);
-      putInForce(host, table);
+      putInForce(host, table, name, () => table.delete(name));
       return true;
     });
   }
@@ -189,10 +187,21 @@ function definedName(name: string): string {
   throw new ApiError(400, "a name must not be empty or contain the character U+0000");
 }
 
-function putInForce(host: VirtualHost, table: DefinitionTable<unknown>): void {
+/** Runs `change`, which sets or deletes the definition `name` in `table`, and applies the result. */
+function putInForce(
+  host: VirtualHost,
+  table: DefinitionTable<unknown>,
+  name: string,
+  change: () => void,
+): void {
   const { policies, operatorPolicies } = host.definitions;
-  if (table === policies || table === operatorPolicies) host.applyPolicies();
-  else applyRights(host);
+  const changed = [policies, operatorPolicies].find((each) => each === table);
+  const before = changed?.get(name);
+  change();
+  if (changed === undefined) return applyRights(host);
+  // A policy affects only the names that its old or its new pattern matches.
+  const versions = [before, changed.get(name)];
+  host.applyPolicies((object) => versions.some((policy) => policy?.pattern.test(object)));
 }
 
 /** Deletes all queues, exchanges and bindings of a host, in memory and in storage. */

@@ -252,6 +252,18 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     using _zoe = await connect("hers", "zoe");
   });
 
+  await t.step("A91 a queue loses the settings of a policy whose pattern changes", async () => {
+    const definition = { "max-length": 0 };
+    await api("PUT vhosts/moved", {});
+    await api("PUT policies/moved/p", { pattern: "^old$", definition });
+    using client = await connect("moved");
+    for (const name of ["old", "new"]) await client.declare(name, { durable: true });
+    await api("PUT policies/moved/p", { pattern: "^new$", definition });
+    await client.send(persistent("new", "dropped"), persistent("old", "kept"));
+    await client.declare("old", { passive: true });
+    assert.deepEqual([await client.drain("old"), await client.drain("new")], [["kept"], []]);
+  });
+
   await t.step("the Location of a new binding leads to the binding", async () => {
     const url = `http://127.0.0.1:${broker.http}/api/bindings/%2F/e/amq.topic/q/rest`;
     const headers = basic("guest", "guest");
@@ -271,6 +283,14 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
       ]);
     }
   });
+});
+
+Deno.test("declare user is refused and stores nothing while a password file is in use", async () => {
+  await using broker = await managedBroker(true, "both");
+  const { status, json } = await broker.api("PUT users/zoe", { password: "zoe's", tags: "" });
+  assert.equal(status, 400);
+  assert.match(json.reason, /saguin --passwd/);
+  assert.deepEqual((await broker.api("GET users")).json, []);
 });
 
 Deno.test("a definitions file is read as Windows saves it, and a broken one is explained", () => {

@@ -6,7 +6,7 @@ import { freePort } from "../../support/ports.ts";
 /** A broker with AMQP and `/api`. Its operators are `guest`, and `watcher` with the scope `/api`. */
 export async function managedBroker(
   actions: boolean,
-  guarded: "operations" | "amqp" | "nothing" = "operations",
+  guarded: "operations" | "amqp" | "both" | "nothing" = "operations",
 ) {
   const [port, http] = [freePort(), freePort()];
   const listen = (port: number, more = "") =>
@@ -15,7 +15,8 @@ export async function managedBroker(
     const file = `${place.directory}/operators`;
     const watcher = guarded === "operations" ? `watcher:${cheapHash("w")}:/api\n` : "";
     Deno.writeTextFileSync(file, `guest:${cheapHash("guest")}\n${watcher}`, { mode: 0o600 });
-    const guard = (listener: string) => listener === guarded ? `, password_file: ${file}` : "";
+    const guard = (listener: string) =>
+      [listener, "both"].includes(guarded) ? `, password_file: ${file}` : "";
     const operations = `operations: {${listen(http)}${guard("operations")}, actions: ${actions}}`;
     const amqp = `amqp: {${listen(port, guard("amqp"))}}`;
     return configurationText(place, { broker: `${amqp}\n${operations}` });
