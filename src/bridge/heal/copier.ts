@@ -3,6 +3,7 @@ import { firstReceivedMs } from "../../broker/publishing/origin_times.ts";
 import type { Refusal } from "../../broker/refusals/reason.ts";
 import { publishedHeaders } from "../../broker/session/delivery.ts";
 import type { CopiedValue } from "../../broker/values/comparison.ts";
+import { leavesValue } from "../../broker/values/values.ts";
 import { fromMilliseconds } from "../../platform/clock.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { type Message, ownedMessage } from "../../storage/record.ts";
@@ -86,7 +87,9 @@ export class ValueCopier {
       this.#values--;
       this.#bytes -= bytes;
     };
-    source.lane.add({ message: addressed, perishable: true, done });
+    const kind = this.broker.values.kindOf(value.topic);
+    const replacedBy = (later: Message) => leavesValue(kind, later);
+    source.lane.add({ message: addressed, perishable: true, done, replacedBy });
   }
 
   /** Publishes a value of the peer on the local `topic`. Returns the refusal, if there is one. */

@@ -28,6 +28,11 @@ export interface Parcel {
   takeBack?(refusal: PeerRefusal | undefined): boolean;
   /** Returns true if a newer value has replaced the message, so that a retry is pointless. */
   outdated?(): boolean;
+  /**
+   * Returns true if a later message of the topic replaces this value. Only the values that healing
+   * sends have this method.
+   */
+  replacedBy?(later: Message): boolean;
   /** The previous message of the same topic. It is set only if the peer is a saguin broker. */
   ahead?: Parcel;
   /**
@@ -150,6 +155,7 @@ export class BridgeLane implements HoldOwner {
       return this.#letOut(line, parcel);
     }
     (line.waiting ??= new Fifo()).push(parcel);
+    if (line.hold !== undefined) this.#makeWay(line);
     this.#advance(line);
   }
 
@@ -205,6 +211,8 @@ export class BridgeLane implements HoldOwner {
   #withdraw(line: TopicWindow): void {
     for (let left = this.ready.length; left > 0; left--) {
       const parcel = this.ready.shift()!;
+      // A finished message is left over from before `clear`, so `line` does not count it.
+      if (parcel.finished) continue;
       if (parcel.message.topic === line.topic) line.open--;
       else this.ready.push(parcel);
     }
@@ -213,6 +221,7 @@ export class BridgeLane implements HoldOwner {
   /** Continues a topic after one of its released messages has left flight. */
   #closed(line: TopicWindow): void {
     if (--line.open === 0 && line.rewinding) this.#rewind(line);
+    if (line.hold !== undefined) this.#makeWay(line);
     this.#advance(line);
     if (line.open === 0 && line.hold === undefined) this.#lines.delete(line.topic);
   }
@@ -260,6 +269,26 @@ export class BridgeLane implements HoldOwner {
         return Promise.resolve(count);
       },
     }, refusal);
+  }
+
+  /**
+   * Keeps a refused value of healing from delaying its rule. The value is dropped if a newer value
+   * waits behind it. Otherwise the messages behind it return to their source, because they would
+   * fill the window that all topics of the source share.
+   */
+  #makeWay(line: TopicWindow): void {
+    const waiting = line.waiting!;
+    const value = waiting.peek();
+    if (line.open > 0 || value?.replacedBy === undefined) return;
+    const behind = Array.from({ length: waiting.length - 1 }, (_, at) => waiting.at(at + 1)!);
+    if (behind.some(({ message }) => value.replacedBy!(message))) {
+      this.deps.unsent.superseded++;
+      return this.#giveUp(line, 1);
+    }
+    if (!behind[0]?.takeBack?.(line.hold!.refusal)) return;
+    waiting.clear();
+    waiting.push(value);
+    for (const parcel of behind.slice(1)) if (!parcel.takeBack?.(undefined)) waiting.push(parcel);
   }
 
   /** Ends the hold of a topic without sending its first `count` messages. */
