@@ -1,6 +1,6 @@
 import type { Broker } from "../../broker/broker.ts";
 import { firstReceivedMs } from "../../broker/publishing/origin_times.ts";
-import type { CopiedValue, TopicVersion } from "../../broker/values/comparison.ts";
+import type { CopiedValue, TopicVersion, ValueVersion } from "../../broker/values/comparison.ts";
 import { leavesValue } from "../../broker/values/values.ts";
 import type { BridgeRule } from "../../config/bridges.ts";
 import type { Message } from "../../storage/record.ts";
@@ -135,8 +135,10 @@ export class RuleComparison {
       await round.room();
       const mine = await this.parts.copier.read(topic);
       if (mine === "changed") round.undecided();
-      else if (this.#takes(theirs, topic, mine, peer)) fetched.push(theirs.topic);
-      else if (mine === undefined || !this.#gives(mine, theirs, peer)) continue;
+      else if (this.#takes(theirs, topic, mine, peer)) {
+        if (this.#discardsOversized(topic, theirs.version!)) continue;
+        fetched.push(theirs.topic);
+      } else if (mine === undefined || !this.#gives(mine, theirs, peer)) continue;
       else if (round.isPending(mine)) round.undecided();
       else this.parts.copier.send(this.outbound!, mine, true);
       differs = true;
@@ -197,9 +199,18 @@ export class RuleComparison {
     }
   }
 
+  /** Counts a value of the peer that is too large to store. Returns false for any other value. */
+  #discardsOversized(topic: string, { bytes = 0 }: ValueVersion): boolean {
+    const { deps, deps: { context: { limits: { maxMessageSize } } } } = this.parts;
+    if (bytes <= maxMessageSize) return false;
+    const reason = `its ${bytes} bytes are more than limits.max_message_size (${maxMessageSize})`;
+    deps.notStored("never_accepted", topic, reason);
+    return true;
+  }
+
   async #store(topic: string, value: CopiedValue, round: HealingRound): Promise<void> {
     const { deps, copier } = this.parts;
-    if (value.payload.length * 3 / 4 - 2 > deps.context.limits.maxMessageSize) return;
+    if (this.#discardsOversized(topic, value.version)) return;
     const refusal = await copier.store(topic, value);
     if (refusal?.storageAway) round.again();
     else if (refusal !== undefined) deps.notStored("never_accepted", topic, refusal.reason);

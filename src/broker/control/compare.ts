@@ -187,8 +187,14 @@ class Comparison {
   }
 
   #versionOf(value: Message): ValueVersion {
+    const { payload } = value;
     const bridged = this.#isOwn(value);
-    return { hash: payloadHash(value.payload), ms: firstReceivedMs(value), bridged };
+    return {
+      hash: payloadHash(payload),
+      ms: firstReceivedMs(value),
+      bridged,
+      bytes: payload.length,
+    };
   }
 
   /** Returns true if the asking client has published `value`, and may still publish its topic. */

@@ -48,6 +48,8 @@ export interface ValueVersion {
   readonly ms: number;
   /** True if the value came over the bridge that compares. */
   readonly bridged: boolean;
+  /** The size of the payload in bytes. Only the answering broker sets the size. */
+  readonly bytes?: number;
 }
 
 export interface TopicVersion {
