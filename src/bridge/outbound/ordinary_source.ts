@@ -78,9 +78,10 @@ export class OrdinarySource implements BridgeSource {
     // A retained QoS 0 message must not overtake the older values of its topic in the buffer.
     const waits = message.qos > 0 || (message.retain && (!deps.connected || this.#buffered));
     const { clock } = deps.context;
-    if (!waits || clock.monotonic() < this.#pausedUntil || !this.room.take(recordSize(message))) {
-      return live.copies(message);
-    }
+    if (!waits || clock.monotonic() < this.#pausedUntil) return live.copies(message);
+    // While the link is up, a message outside the buffer would overtake the buffered messages.
+    const overtakes = deps.connected && this.#buffered;
+    if (!this.room.take(recordSize(message), overtakes)) return live.copies(message);
     return own.optionalCopies(message, () => {
       this.#pausedUntil = clock.monotonic() + PAUSE_MS;
       return live.copies(message);

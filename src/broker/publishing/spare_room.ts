@@ -19,12 +19,20 @@ export class SpareRoom {
     private readonly clock: Clock,
   ) {}
 
-  /** Returns true if the provider stays at most half full with `bytes` more, and counts them. */
-  take(bytes: number): boolean {
+  /**
+   * Returns true if the provider stays at most half full with `bytes` more, and counts them.
+   * @param urgent true to allow the provider to become three quarters full
+   */
+  take(bytes: number, urgent = false): boolean {
     if (this.maxBytes === undefined) return true;
-    if (this.#used() + bytes > this.maxBytes / 2) return false;
+    if (this.#used() + bytes > this.maxBytes * (urgent ? 3 / 4 : 1 / 2)) return false;
     this.#bytes += bytes;
     return true;
+  }
+
+  /** The number of bytes that recorded deletions may take when the provider is over half full. */
+  get reserve(): number {
+    return (this.maxBytes ?? Infinity) / 16;
   }
 
   /** The number of bytes by which the provider is more than three quarters full, or 0. */

@@ -88,28 +88,38 @@ export class RecordedDeletions {
     const message = { ...published, payload: ENTRY, headers, properties: NO_PROPERTIES };
     if (store === undefined) return void this.#keepEarly(message);
     const bytes = recordSize(message);
-    if (!room.take(bytes)) return undefined;
+    const fitting = room.take(bytes) ? Infinity : room.reserve / (bytes + ENTRY_OVERHEAD_BYTES);
+    if (store.size() >= fitting && !this.#trimIsDue) {
+      return void this.#failed("the provider is more than half full; raise its max_bytes");
+    }
+    // The other half of the reserve takes the deletions until the next trim.
+    const most = Math.min(MOST_ENTRIES, Math.ceil(fitting / 2));
     return {
       provider: room.provider,
       rows: [{ kind: "set", store, message, offset: 0 }],
       bytes,
       unstored: () => this.#failed("storage refused the write"),
-      accepted: () => void this.#trim(store).catch((error) => this.#failed(error)),
+      accepted: () => void this.#trim(store, most).catch((error) => this.#failed(error)),
       // The entry of a refused deletion is never used, because the topic still has its value.
       refused: () => {},
     };
   }
 
-  async #trim(store: LatestStore): Promise<void> {
+  get #trimIsDue(): boolean {
+    return this.context.clock.monotonic() - this.#trimmedAt >= TRIM_EVERY_MS;
+  }
+
+  /** Removes the oldest entries, until at most `most` entries are left. */
+  async #trim(store: LatestStore, most: number): Promise<void> {
     const { clock } = this.context;
-    if (clock.monotonic() - this.#trimmedAt < TRIM_EVERY_MS) return;
+    if (!this.#trimIsDue) return;
     this.#trimmedAt = clock.monotonic();
     let ageMs = KEPT_MS;
     do {
       const before = clock.wall() - fromMilliseconds(ageMs);
       if (before > 0n) await store.trim(before, 0n);
       ageMs = Math.floor(ageMs * 3 / 4);
-    } while (store.size() > MOST_ENTRIES && ageMs > 0);
+    } while (store.size() > most && ageMs > 0);
   }
 
   #failed(error: unknown): void {
