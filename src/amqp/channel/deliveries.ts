@@ -8,6 +8,7 @@ import { integerField } from "../wire/table.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
 import { ConsumerTimeout, type TimedChannel, type TimedDelivery } from "./consumer_timeout.ts";
+import type { JobOrder } from "../../broker/channels/held_jobs.ts";
 import type { QueueTurns, TurnTaker } from "./turns.ts";
 
 /**
@@ -85,6 +86,10 @@ export class Consumer implements QueueConsumer, TurnTaker {
 
   get user(): string {
     return this.deliveries.user;
+  }
+
+  get jobOrder(): JobOrder {
+    return this.deliveries.turns.jobOrder;
   }
 
   get hasCapacity(): boolean {

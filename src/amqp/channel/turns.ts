@@ -1,4 +1,5 @@
 import type { Timer, Timers } from "../../platform/timers.ts";
+import { JobOrder } from "../../broker/channels/held_jobs.ts";
 import type { ConsumerSource } from "../queues/source.ts";
 
 /** The longest time that other queues wait while a job queue reads a job from storage. */
@@ -18,6 +19,8 @@ export interface TurnTaker {
  * all capacity that becomes free.
  */
 export class QueueTurns {
+  /** The order in which the job queues have delivered the unfinished jobs of the connection. */
+  readonly jobOrder = new JobOrder();
   /** The queues that have messages and wait for their turn, each with its consumers. */
   readonly #waiting = new Map<ConsumerSource, Set<TurnTaker>>();
   /** The queue that may deliver now. */

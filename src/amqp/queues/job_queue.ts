@@ -1,6 +1,6 @@
 import type { QueueChannel } from "../../broker/channels/queue.ts";
 import type { Worker, WorkerState } from "../../broker/channels/queue_worker.ts";
-import { HeldJobs, type LeasedJob } from "../../broker/channels/held_jobs.ts";
+import { HeldJobs, JobOrder, type LeasedJob } from "../../broker/channels/held_jobs.ts";
 import { withoutAmqpProperties } from "../../broker/channels/queue_delivery.ts";
 import { restoreJobProperties } from "../crossing/job_properties.ts";
 import { utf8Length } from "../../storage/record.ts";
@@ -20,6 +20,7 @@ import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
  */
 class AmqpWorker implements Worker {
   readonly acknowledges = false;
+  readonly prefetches = true;
   /** Always false, because the AMQP channel applies the prefetch limit through `hasRoom`. */
   readonly full = false;
   state: WorkerState = "away";
@@ -133,7 +134,7 @@ export class JobQueue implements ConsumerSource {
   // ---------------------------------------------------------------------------------------- consumers
 
   join(taker: QueueConsumer): void {
-    const worker = new AmqpWorker(this, new HeldJobs(this.channel.terms), taker);
+    const worker = new AmqpWorker(this, new HeldJobs(this.channel.terms, taker.jobOrder), taker);
     this.#workers.set(taker, worker);
     this.channel.enter(worker);
   }
@@ -161,7 +162,8 @@ export class JobQueue implements ConsumerSource {
 
   async take(): Promise<QueueItem | undefined> {
     const { channel } = this;
-    const job = await channel.lend(new AmqpWorker(this, new HeldJobs(channel.terms), undefined));
+    const jobs = new HeldJobs(channel.terms, new JobOrder());
+    const job = await channel.lend(new AmqpWorker(this, jobs, undefined));
     return job && this.item(job);
   }
 

@@ -1,7 +1,7 @@
 import type { AmqpMessage } from "../message.ts";
 import type { AmqpRefusal } from "../reply.ts";
 import type { QueuePolicy } from "./arguments.ts";
-import type { LeasedJob } from "../../broker/channels/held_jobs.ts";
+import type { JobOrder, LeasedJob } from "../../broker/channels/held_jobs.ts";
 import type { QueueChannel } from "../../broker/channels/queue.ts";
 
 /**
@@ -97,6 +97,8 @@ export interface QueueConsumer {
   /** The consumer's authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
   readonly exclusive: boolean;
+  /** The unfinished jobs of the consumer's connection, from all `queue` channels. */
+  readonly jobOrder: JobOrder;
   /**
    * The consumer's `x-priority`. A consumer is served only while no consumer of higher priority has
    * capacity.

@@ -3,7 +3,7 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { Offer } from "../../storage/contract.ts";
 import type { Worker } from "./queue_worker.ts";
 
-/** The jobs that one worker was sent between two of its answers. */
+/** The jobs that one connection was sent between two of its answers. */
 interface JobBatch {
   /** The time of the last answer to a job of the batch, in ms on the monotonic clock. */
   answeredAt: number;
@@ -32,9 +32,17 @@ export class LeasedJob {
   startedAt = Infinity;
   /** The time of the worker's last answer to this job or to a finished job just before it. */
   progressAt = -Infinity;
+  /** The time of the worker's last `extend` for this job. */
+  extendedAt = -Infinity;
+  /** True if the worker's progress on other jobs restarts the timeout of this job. */
+  prefetched = false;
   batch!: JobBatch;
+  /** The neighbours of the job in the worker's `HeldJobs`. */
   older: LeasedJob | undefined;
   newer: LeasedJob | undefined;
+  /** The neighbours of the job in the connection's `JobOrder`. They can be jobs of other queues. */
+  before: LeasedJob | undefined;
+  after: LeasedJob | undefined;
 
   /**
    * @param deliveryId the Correlation Data of this delivery, as text. It is random.
@@ -67,28 +75,74 @@ export interface LeaseTerms {
 }
 
 /**
- * Lists the unfinished jobs of one worker, oldest first, and runs their visibility timeouts.
+ * Lists the unfinished jobs of one connection in the order of sending, and records the connection's
+ * progress. The list covers all queues, because a client with one thread works on one job at a time.
  *
- * A prefetched job waits while the worker does other jobs. The timeout of a job therefore starts
- * again when the worker answers an earlier job, or a job of the same batch. Answers to later jobs
- * do not restart the timeout, so a job that a busy worker has forgotten still times out.
+ * A prefetched job waits while the client does other jobs. The timeout of a job therefore starts
+ * again when the client answers an earlier job, or a job of the same batch. Answers to later jobs
+ * do not restart the timeout, so a job that a busy client has forgotten still times out.
  */
+export class JobOrder {
+  #first: LeasedJob | undefined;
+  #last: LeasedJob | undefined;
+  #batch: JobBatch | undefined;
+
+  add(job: LeasedJob): void {
+    job.batch = this.#batch ??= { answeredAt: -Infinity };
+    job.before = this.#last;
+    if (this.#last === undefined) this.#first = job;
+    else this.#last.after = job;
+    this.#last = job;
+  }
+
+  remove(job: LeasedJob): void {
+    const { before, after } = job;
+    if (before === undefined) this.#first = after;
+    else before.after = after;
+    if (after === undefined) this.#last = before;
+    else {
+      after.before = before;
+      after.progressAt = Math.max(after.progressAt, job.progressAt);
+    }
+    job.before = job.after = undefined;
+  }
+
+  /** Notes that the client has answered `job` or has extended its lease at the time `now`. */
+  progressed(job: LeasedJob, now: number): void {
+    job.extendedAt = job.progressAt = job.batch.answeredAt = now;
+    this.#batch = undefined;
+  }
+
+  /** Yields each job of `held` with the time at which the job's visibility timeout last started. */
+  *timeoutStarts(held: HeldJobs): Iterable<readonly [LeasedJob, number]> {
+    let progressAt = -Infinity;
+    let wanted = held.oldest;
+    for (let job = this.#first; job !== undefined && wanted !== undefined; job = job.after) {
+      progressAt = Math.max(progressAt, job.progressAt, job.batch.answeredAt);
+      if (job !== wanted) continue;
+      wanted = job.newer;
+      yield [job, Math.max(job.startedAt, job.prefetched ? progressAt : job.extendedAt)];
+    }
+  }
+}
+
+/** Lists one worker's unfinished jobs of one queue, oldest first, and runs their visibility timeouts. */
 export class HeldJobs {
   size = 0;
   oldest: LeasedJob | undefined;
   #newest: LeasedJob | undefined;
-  #batch: JobBatch | undefined;
   /** One timer serves all jobs. It may fire early, because deadlines only move to later times. */
   #timer: Timer | undefined;
 
-  constructor(private readonly terms: LeaseTerms) {}
+  constructor(private readonly terms: LeaseTerms, private readonly order: JobOrder) {}
 
   *[Symbol.iterator](): Iterator<LeasedJob> {
     for (let job = this.oldest; job !== undefined; job = job.newer) yield job;
   }
 
   add(job: LeasedJob): void {
-    job.batch = this.#batch ??= { answeredAt: -Infinity };
+    job.prefetched = job.worker.prefetches;
+    this.order.add(job);
     job.older = this.#newest;
     if (this.#newest === undefined) this.oldest = job;
     else this.#newest.newer = job;
@@ -101,10 +155,8 @@ export class HeldJobs {
     if (older === undefined) this.oldest = newer;
     else older.newer = newer;
     if (newer === undefined) this.#newest = older;
-    else {
-      newer.older = older;
-      newer.progressAt = Math.max(newer.progressAt, job.progressAt);
-    }
+    else newer.older = older;
+    this.order.remove(job);
     job.older = job.newer = undefined;
     if (--this.size > 0) return;
     this.#timer?.cancel();
@@ -119,8 +171,7 @@ export class HeldJobs {
 
   /** Notes that the worker has answered `job` or has extended its lease. */
   progressed(job: LeasedJob): void {
-    job.progressAt = job.batch.answeredAt = this.terms.clock.monotonic();
-    this.#batch = undefined;
+    this.order.progressed(job, this.terms.clock.monotonic());
   }
 
   /** Returns the time at which `job` times out, in ms on the monotonic clock. */
@@ -130,10 +181,8 @@ export class HeldJobs {
   }
 
   *#deadlines(): Iterable<readonly [LeasedJob, number]> {
-    let progressAt = -Infinity;
-    for (const job of this) {
-      progressAt = Math.max(progressAt, job.progressAt, job.batch.answeredAt);
-      yield [job, Math.max(job.startedAt, progressAt) + this.terms.timeoutMs];
+    for (const [job, start] of this.order.timeoutStarts(this)) {
+      yield [job, start + this.terms.timeoutMs];
     }
   }
 

@@ -4,7 +4,7 @@ import { Reason } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import type { DeliverySource } from "../session/outbox.ts";
-import { HeldJobs, type LeasedJob, type LeaseTerms } from "./held_jobs.ts";
+import { HeldJobs, JobOrder, type LeasedJob, type LeaseTerms } from "./held_jobs.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { workerFilters } from "../../topics/queue_filter.ts";
 
@@ -22,6 +22,8 @@ export interface Worker {
    */
   subscribed: boolean;
   readonly jobs: HeldJobs;
+  /** True for an AMQP consumer, and for an MQTT worker that has set `saguin-prefetch`. */
+  readonly prefetches: boolean;
   /** True if the worker has as many jobs as it has asked for. */
   readonly full: boolean;
   /**
@@ -80,6 +82,9 @@ export interface WorkerEvents {
  */
 const waitingWorkers = new WeakMap<Session, Set<QueueWorker>>();
 
+/** For each session, the order of its unfinished jobs from all queues. */
+const jobOrders = new WeakMap<Session, JobOrder>();
+
 /**
  * An MQTT session that consumes jobs from one work queue. The worker is in one of these states:
  * - `away`: offline, unsubscribed or not allowed to consume. Any state changes to `away` when the
@@ -109,7 +114,9 @@ export class QueueWorker implements DeliverySource, Worker {
   readonly #waiting: Set<QueueWorker>;
 
   constructor(readonly session: Session, private readonly events: WorkerEvents) {
-    this.jobs = new HeldJobs(events.terms);
+    const order = jobOrders.get(session) ?? new JobOrder();
+    jobOrders.set(session, order);
+    this.jobs = new HeldJobs(events.terms, order);
     this.#waiting = waitingWorkers.get(session) ?? new Set();
     waitingWorkers.set(session, this.#waiting);
   }
@@ -122,6 +129,10 @@ export class QueueWorker implements DeliverySource, Worker {
 
   get acknowledges(): boolean {
     return this.events.policy.doneOn !== "puback";
+  }
+
+  get prefetches(): boolean {
+    return this.subscription?.prefetch !== undefined;
   }
 
   get prefetch(): number {

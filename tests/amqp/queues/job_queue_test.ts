@@ -313,3 +313,23 @@ Deno.test("D14.34 a transaction that acknowledges a timed-out job fails and publ
   using other = await house.client();
   assert.deepEqual([await other.drain("results"), await other.drain("jobs")], [[], ["job 1"]]);
 });
+
+Deno.test("D14.30 progress in one queue keeps the connection's prefetched jobs of another", async () => {
+  await using house = await AmqpHouse.open({ channels: JOBS });
+  await put(house, 2);
+  using client = await consuming(house, 2);
+  const first = await client.deliveries(2);
+  await client.send(amqp.publish(1, "", "one", "waiting"));
+  await client.call(amqp.consume(1, "one", { tag: "d" }), "consume-ok");
+  await client.deliveries(1);
+  const one = house.house.broker.routes.channel("one");
+  for (let tag = 1; tag <= first.length; tag++) {
+    await house.time.pass(20_000);
+    await client.send(amqp.ack(1, tag));
+    await until("the job to be done", () => depth(house) === first.length - tag);
+  }
+  await house.time.pass(29_000);
+  assert.equal(one.statistics.delivered, 1);
+  await house.time.pass(1_000);
+  await until("the forgotten job to be sent again", () => one.statistics.delivered === 2);
+});

@@ -76,6 +76,35 @@ Deno.test("D14.30 progress keeps prefetched jobs, and a forgotten job still time
   assert.equal(history(await taken(worker)), "c 2");
 });
 
+Deno.test("D14.30 progress in one queue keeps the prefetched jobs of another", async () => {
+  for (const prefetch of [true, false]) {
+    await using house = await House.open({
+      channels: "jobs: {type: queue}\nother: {type: queue, visibility_timeout: 10s}",
+    });
+    await written(house, "jobs/x", "a", "b");
+    await written(house, "other/x", "c");
+    using worker = await house.client({ keepAlive: 0 });
+    await askFor(worker, "2");
+    const [a, b] = await jobsOf(worker, 2);
+    await worker.subscribe({
+      subscriptions: [{ filter: "$saguin/queue/other", qos: 1 }],
+      properties: prefetch ? { userProperties: [["saguin-prefetch", "2"]] } : {},
+    });
+    await worker.expectSuback(1, [1]);
+    await jobsOf(worker, 1);
+    await pass(house, 9_000);
+    await answer(worker, a, "ack");
+    if (prefetch) {
+      await pass(house, 9_000);
+      await answer(worker, b, "ack");
+      await pass(house, 9_000);
+    }
+    await nothingMore(worker);
+    await pass(house, 1_000);
+    assert.equal(history(await taken(worker)), "c 2");
+  }
+});
+
 overBoth("D14.31 a crash costs only the oldest job an attempt", QUEUES, async (house) => {
   await written(house, "jobs/x", "poison", "good");
   const rounds = [["good 1", "poison 1"], ["good 1 true", "poison 2 true"]];
