@@ -90,6 +90,11 @@ export class JobQueue implements ConsumerSource {
   readonly deleted = false;
   readonly shared: AmqpRefusal;
   readonly #workers = new Map<QueueConsumer, AmqpWorker>();
+  /**
+   * The offset of the first job that was published after the broker started. A worker may have
+   * received an older job before the restart, so each older job is marked as redelivered.
+   */
+  readonly #firstNewOffset: number;
 
   constructor(
     private readonly channel: QueueChannel,
@@ -100,6 +105,7 @@ export class JobQueue implements ConsumerSource {
       readonly settings: { readonly requeueCountsAttempt: boolean };
     },
   ) {
+    this.#firstNewOffset = channel.store.next();
     this.shared = refuse(
       Reply.AccessRefused,
       `'${channel.name}' is a queue channel, whose jobs MQTT workers take too: no consumer can have ` +
@@ -230,7 +236,7 @@ export class JobQueue implements ConsumerSource {
     return {
       source: this,
       message: composeMessage(address, properties, payload),
-      redelivered: attempt > 1 || redelivered === true,
+      redelivered: attempt > 1 || redelivered === true || offset < this.#firstNewOffset,
       durable: true,
       lease: { job, channel: this.channel },
     };

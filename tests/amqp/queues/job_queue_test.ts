@@ -333,3 +333,15 @@ Deno.test("D14.30 progress in one queue keeps the connection's prefetched jobs o
   await house.time.pass(1_000);
   await until("the forgotten job to be sent again", () => one.statistics.delivered === 2);
 });
+
+Deno.test("A58 a job from before a crash is marked redelivered, and a new job is not", async () => {
+  await using house = await AmqpHouse.open({ channels: JOBS });
+  await put(house, 1);
+  using client = await house.client();
+  assert.equal((await client.get("jobs")).redelivered, false);
+  await using after = await house.killed();
+  await put(after, 1);
+  using other = await after.client();
+  const jobs = [await other.get("jobs"), await other.get("jobs")];
+  assert.deepEqual(jobs.map((job) => job.redelivered), [true, false]);
+});
