@@ -32,21 +32,47 @@ Deno.test("N14 the payloads of real devices give the right columns or a named mi
 Deno.test("N14 SQLite and the broker compute the same cells from any value", async () => {
   const [table] = tablesOf([EVERY_KIND]);
   using database = new DatabaseSync(":memory:");
-  createIngestTables(database, [table]);
+  // An indexed column has another expression, so the test has each kind of number column twice.
+  const indexed = { ...table, name: "t1", index: ["c0", "c1", "c2", "c3"] };
+  createIngestTables(database, [table, indexed]);
   const columns = columnsOf(table);
-  const insert = database.prepare(
-    "INSERT INTO t0 (_topic, _received_at, doc) VALUES ('d', 0, ?) RETURNING *",
+  const inserts = ["t0", "t1"].map((name) =>
+    database.prepare(
+      `INSERT INTO ${name} (_topic, _received_at, doc) VALUES ('d', 0, ?) RETURNING *`,
+    )
   );
-  insert.setReadBigInts(true);
+  for (const insert of inserts) insert.setReadBigInts(true);
   const agree = fc.property(jsonValue, (value) => {
     const doc = `{"x": ${value} }`;
-    const [stored, row] = [insert.get(doc)!, new RowValues("d", doc)];
-    for (const column of columns) {
-      const cell = stored[column.name];
-      assert.ok(row.cell(column) == (typeof cell === "bigint" ? Number(cell) : cell), column.name);
+    const row = new RowValues("d", doc);
+    for (const stored of inserts.map((insert) => insert.get(doc)!)) {
+      for (const column of columns) {
+        const cell = stored[column.name];
+        assert.ok(
+          row.cell(column) == (typeof cell === "bigint" ? Number(cell) : cell),
+          column.name,
+        );
+      }
     }
   });
-  await fc.assert(agree, { seed: 1, numRuns: 3000 });
+  const rare = ['"\\t-5"', '" -05.5"', '"-.5"', '"-5.e1"', "0.0001000000000000000055511151e5"];
+  await fc.assert(agree, { seed: 1, numRuns: 3000, examples: rare.map((value) => [value]) });
+  const ended = '{"x":"21.5\\u0000"}';
+  assert.equal(inserts[0].get(ended)!.c1, 21.5);
+  assert.equal(new RowValues("d", ended).cell(columns[1]), 21.5);
+});
+
+Deno.test("N14 a column keeps its values and its views when it gains and loses an index", () => {
+  const [table] = tablesOf(["n: REAL, s: TEXT"]);
+  using database = new DatabaseSync(":memory:");
+  createIngestTables(database, [table]);
+  database.exec(`CREATE VIEW mine AS SELECT n, hex(s) AS s FROM t0;
+    INSERT INTO t0 (_topic, _received_at, doc) VALUES ('d', 0, '{"n":"-2.5","s":"a\\u0000b"}')`);
+  for (const index of [[], ["n", "s"], []]) {
+    createIngestTables(database, [{ ...table, index }]);
+    assert.deepEqual({ ...database.prepare("SELECT * FROM mine").get() }, { n: -2.5, s: "610062" });
+    assert.equal(database.prepare("PRAGMA integrity_check").get()!.integrity_check, "ok");
+  }
 });
 
 Deno.test("N14 a time without an offset is read in the column's zone", () => {

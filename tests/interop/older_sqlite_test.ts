@@ -20,6 +20,15 @@ Deno.test("N14 the system's sqlite3 computes the same index entries as the broke
   for (const text of ["51.686083", "+64.690334", "048.855518", "51,144482", " 421.3238487774926"]) {
     insert.run(`{"x":"${text}"}`);
   }
+  // SQLite 3.40 reads more digits of a number than later versions, and ends a string at a NUL.
+  const long = [
+    "24.793587398400758208",
+    "41721373948394164226",
+    "501.77291170767989877977856315E-27",
+  ];
+  const texts = [...long, "-057.436083", "-.79163327", "ab\\u0000\\u0000", "\\\\u0000\\u0000é"];
+  texts.push("4039710829945162763\\u0000");
+  for (const value of [...long, ...texts.map((text) => `"${text}"`)]) insert.run(`{"x":${value}}`);
   database.exec("COMMIT");
   const said = execFileSync("sqlite3", [path, "PRAGMA integrity_check"], { encoding: "utf8" });
   assert.equal(said, "ok\n");

@@ -7,7 +7,8 @@ import { REPAIRED_PAYLOAD } from "./document.ts";
 import { Spellings } from "./spellings.ts";
 import { timeOfNumber, timeOfText } from "./times.ts";
 
-const NUMBER = /^[ \t-\r]*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?[ \t-\r]*$/i;
+/** Matches a numeric text. SQLite ends such a text at a NUL character, as a C program does. */
+const NUMBER = /^[ \t-\r]*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?[ \t-\r]*(\0|$)/i;
 
 /** Reads the values of one row from its topic and its JSON document. */
 export class RowValues {
@@ -78,5 +79,6 @@ function valueAt(document: unknown, path: DocumentPath): unknown {
 /** Converts a number, a boolean or a numeric text to a finite number. Returns null for the rest. */
 export function numberOf(found: unknown): number | null {
   const numeric = typeof found === "string" ? NUMBER.test(found) : typeof found !== "object";
-  return numeric && Number.isFinite(Number(found)) ? Number(found) : null;
+  const number = typeof found === "string" ? parseFloat(found) : Number(numeric && found);
+  return numeric && Number.isFinite(number) ? number : null;
 }

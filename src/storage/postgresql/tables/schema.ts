@@ -288,7 +288,7 @@ function changesOfColumns(
  */
 function defines(definition: string, column: Column): boolean {
   return definition === storedForm(column) || definition === storedForm(column, true) ||
-    definition.includes(sqliteDefinition(column));
+    [false, true].some((indexed) => definition.includes(sqliteDefinition(column, indexed)));
 }
 
 /** Returns true if an earlier release computed the column's values, by its older rules. */

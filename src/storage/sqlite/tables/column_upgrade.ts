@@ -13,14 +13,15 @@ import {
   type IngestTable,
 } from "../../../config/ingest_table.ts";
 import { rewriteTables } from "./appended_columns.ts";
-import { definitionOf, storedDefinition } from "./column_sql.ts";
+import { definitionOf, indexedColumns, storedDefinition } from "./column_sql.ts";
 import { dropScaffolds } from "./index_building.ts";
 import { indexOn } from "./index_list.ts";
 import { releasedDefinition } from "./released_columns.ts";
 
 /**
- * Upgrades the columns that an earlier release created, and the TIMESTAMP columns whose settings or
- * time zone rules have changed. The caller manages the transaction.
+ * Upgrades the columns that an earlier release created, the columns that get their first index, and
+ * the TIMESTAMP columns whose settings or time zone rules have changed. The caller manages the
+ * transaction.
  */
 export function upgradeColumns(database: DatabaseSync, tables: readonly IngestTable[]): void {
   const stored = database.prepare(
@@ -29,8 +30,10 @@ export function upgradeColumns(database: DatabaseSync, tables: readonly IngestTa
   const upgrades = tables.flatMap((table) => {
     let sql = stored.get(table.name)?.sql as string | undefined ?? "";
     const changed: string[] = [];
+    const indexed = indexedColumns(table);
     for (const column of columnsOf(table)) {
-      const [old, wanted] = [storedDefinition(column.name, sql), definitionOf(column)];
+      const old = storedDefinition(column.name, sql);
+      const wanted = definitionOf(column, indexed.has(column.name));
       if (old === undefined || old === wanted || !isUpgrade(column, old)) continue;
       sql = sql.replace(old, () => wanted);
       changed.push(column.name);
@@ -43,7 +46,7 @@ export function upgradeColumns(database: DatabaseSync, tables: readonly IngestTa
 }
 
 function isUpgrade(column: Column, old: string): boolean {
-  return old === releasedDefinition(column) ||
+  return old === releasedDefinition(column) || old === definitionOf(column) ||
     column.type === "TIMESTAMP" && old.startsWith(`${quoted(column.name)} INTEGER `);
 }
 

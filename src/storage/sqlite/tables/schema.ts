@@ -8,7 +8,7 @@ import {
   type TableIndex,
 } from "../../../config/ingest_table.ts";
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
-import { definitionOf, isMadeHere } from "./column_sql.ts";
+import { definitionOf, indexedColumns, isMadeHere } from "./column_sql.ts";
 import { upgradeColumns } from "./column_upgrade.ts";
 import { dropScaffolds } from "./index_building.ts";
 import { indexOn, isInSchema, Mismatch, storedIndexes } from "./index_list.ts";
@@ -91,7 +91,10 @@ class TableMaker {
 
   constructor(private readonly database: DatabaseSync, readonly table: IngestTable) {
     this.#name = table.name;
-    this.#columns = new Map(columnsOf(table).map((column) => [column.name, definitionOf(column)]));
+    const indexed = indexedColumns(table);
+    this.#columns = new Map(
+      columnsOf(table).map((each) => [each.name, definitionOf(each, indexed.has(each.name))]),
+    );
     this.#indexes = indexesOf(table);
   }
 
@@ -114,6 +117,7 @@ class TableMaker {
       .all();
     this.#index(topicIndex(name), `${quoted(topicIndex(name))} ON ${table}(_topic,_received_at)`);
     this.#index(timeIndex(name), `${quoted(timeIndex(name))} ON ${table}(_received_at)`);
+    this.#keepIndexedDefinitions();
     this.#keepWhatOthersUse();
     this.#dropIndexes();
     this.#dropColumns();
@@ -166,6 +170,15 @@ class TableMaker {
     ).get(name) as { sql: string };
     if (sql !== `CREATE INDEX ${statement}`) {
       throw new Mismatch(`an index ${name} is there that is somebody else's`);
+    }
+  }
+
+  /** Lets a column keep its definition when the configuration no longer has an index on it. */
+  #keepIndexedDefinitions(): void {
+    const sql = this.#tableSql();
+    for (const column of columnsOf(this.table)) {
+      const definition = definitionOf(column, true);
+      if (sql.includes(definition)) this.#columns.set(column.name, definition);
     }
   }
 
