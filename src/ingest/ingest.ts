@@ -67,10 +67,11 @@ export class Ingest implements Copying {
     { routes }: IngestConfiguration,
   ): Promise<SubscriptionTree<OrderedRoute, number>> {
     const tree = new SubscriptionTree<OrderedRoute, number>();
+    const byTable = Map.groupBy(routes, ({ table }) => table);
     for (const [order, route] of routes.entries()) {
       const { filter, receivedAt, table: name } = route;
       const table = this.store.tables.findIndex((each) => each.name === name);
-      const decoder = await this.#decoders.of(route, table);
+      const decoder = await this.#decoders.of(route, table, byTable.get(name)!);
       tree.add(filter, order, { order, table, decoder, originTime: receivedAt === "origin" });
     }
     return tree;

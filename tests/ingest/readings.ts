@@ -16,6 +16,8 @@ function recipe(page: string, table: string): string {
 
 const ROUTES = "routes:\n" + ["tags", "senml", "air"].map((name) => recipe("sql", name)).join("") +
   recipe("devices", "sparkplug") +
+  "- {filter: spBv1.0/+/DCMD/#, table: orders, payload: sparkplug, columns: {timestamp: TIMESTAMP, " +
+  `wanted: {type: REAL, from: 'metrics["Oven/Temperature"]'}}}\n` +
   "- {filter: batch, table: batch, each: v, columns: {ts: TIMESTAMP, payload: REAL}, unique: [ts]}\n";
 
 export async function assertReadings(url?: string): Promise<void> {
@@ -103,6 +105,7 @@ export async function assertReadings(url?: string): Promise<void> {
     "30 n null null",
     "0 old -1 null",
   ]);
+  assert.deepEqual(await cells("orders", "values=wanted"), ["30 500"]);
   const last = await plant.ask("last?by=node,device&values=temperature,freezer", "sparkplug");
   assert.deepEqual(last.rows.map((row) => Object.values(row).slice(1)), [
     ["n", "d", 99, -19],

@@ -36,11 +36,18 @@ export class Decoders {
 
   constructor(private readonly provider: Provider, private readonly log: Log) {}
 
-  /** Returns the decoder of a route, or undefined if the route stores each JSON payload unchanged. */
-  async of({ payload, each }: IngestRoute, table: number): Promise<PayloadDecoder | undefined> {
+  /**
+   * Returns the decoder of a route, or undefined if the route stores each JSON payload unchanged.
+   * @param ofTable all routes that write to the route's table
+   */
+  async of(
+    { payload, each }: IngestRoute,
+    table: number,
+    ofTable: readonly IngestRoute[],
+  ): Promise<PayloadDecoder | undefined> {
     if (payload === undefined && each === undefined) return undefined;
     const keys = uniqueKeysOf(this.provider.ingest().tables[table]);
-    const decoder = await this.#ofFormat(payload, table);
+    const decoder = await this.#ofFormat(payload, table, ofTable);
     const whole = keys.length === 0 ? decoder.decode : withoutRepeats(decoder.decode);
     if (each === undefined) return { ...decoder, decode: whole };
     const { splitEach } = await import("./each.ts");
@@ -50,7 +57,11 @@ export class Decoders {
     return { ...decoder, decode };
   }
 
-  async #ofFormat(format: IngestRoute["payload"], table: number): Promise<PayloadDecoder> {
+  async #ofFormat(
+    format: IngestRoute["payload"],
+    table: number,
+    ofTable: readonly IngestRoute[],
+  ): Promise<PayloadDecoder> {
     switch (format) {
       case undefined: {
         const { jsonDocument } = await import("./json.ts");
@@ -79,7 +90,10 @@ export class Decoders {
         const { Births } = await import("./sparkplug_births.ts");
         const births = this.births ??= await Births.open(this.provider, this.log);
         await births.recall(this.provider.ingest(), table);
-        const decode = bounded((payload, topic) => decodeSparkplug(payload, topic, births));
+        const onlyCommands = ofTable.every(({ filter }) => /\/[ND]CMD\//.test(filter));
+        const decode = bounded((payload, topic) =>
+          decodeSparkplug(payload, topic, births, onlyCommands)
+        );
         return { decode, births };
       }
     }

@@ -45,6 +45,9 @@ interface MetricSample {
   details?: object;
 }
 
+/** The keys of a document below which the values of a message are stored. */
+type ValueKeys = readonly ("metrics" | "commands")[];
+
 /** The samples that share one table row. */
 interface SampleRow {
   readonly timestamp: string | undefined;
@@ -53,12 +56,15 @@ interface SampleRow {
 
 /**
  * Decodes a Sparkplug B payload. If it is a birth message, `births` remembers it.
+ * @param onlyCommands true if the table gets only commands. A command then fills `metrics` too,
+ *   because nobody can take its values for readings.
  * @throws Error if the payload is not Sparkplug B
  */
 export function decodeSparkplug(
   bytes: Uint8Array,
   topic: string,
   births: Pick<Births, "remember" | "of">,
+  onlyCommands = false,
 ): Decoded {
   // The STATE message of a host application is already JSON.
   if (/(^|\/)spBv1\.0\/STATE\/[^/]+$/.test(topic)) {
@@ -76,12 +82,14 @@ export function decodeSparkplug(
   for (const metric of metrics) reader.read(metric, birth, timestamp);
   const { samples } = reader;
   const faults = [...reader.faults.values()];
-  const whole = () => documentOf(payload, { timestamp, samples }, true, kind === "CMD");
+  const commandKeys: ValueKeys = onlyCommands ? ["metrics", "commands"] : ["commands"];
+  const whole = () =>
+    documentOf(payload, { timestamp, samples }, true, kind === "CMD" ? commandKeys : ["metrics"]);
   if (kind === "CMD") return { docs: [], others: [whole()] };
   const rows = rowsOf(samples, timestamp);
   if (rows === undefined) return { docs: [whole()], faults };
   try {
-    const docs = rows.values().map((row, i) => documentOf(payload, row, i === 0, false));
+    const docs = rows.values().map((row, i) => documentOf(payload, row, i === 0, ["metrics"]));
     return { docs: withinLimits(docs, topic), faults };
   } catch (error) {
     if (!(error instanceof TooManyRows)) throw error;
@@ -208,13 +216,12 @@ function rowsOf(
 /**
  * Returns the JSON document of one row.
  * @param isFirst true for the first row of a message, which also gets the message's `body`
- * @param isCommand true if the values are to be written to a device, so they are no readings
  */
 function documentOf(
   payload: Payload,
   row: SampleRow,
   isFirst: boolean,
-  isCommand: boolean,
+  keys: ValueKeys,
 ): string {
   const values = new Map<string, unknown>();
   for (const { path, value } of row.samples) {
@@ -230,8 +237,8 @@ function documentOf(
     seq: payload.seq && BigInt(payload.seq),
     uuid: payload.uuid,
     body: isFirst ? payload.body : undefined,
-    metrics: isCommand ? {} : values,
-    commands: isCommand ? values : undefined,
+    metrics: keys.includes("metrics") ? values : {},
+    commands: keys.includes("commands") ? values : undefined,
     details: row.samples.flatMap(({ details }) => details ?? []),
   });
 }
