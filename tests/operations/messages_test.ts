@@ -133,6 +133,29 @@ Deno.test("05 17.21 an operator gets records, publishing and deleting only from 
   assert.deepEqual(await plant.act("publish", message, by("tester")), [200, 1]);
   assert.deepEqual((await plant.read(route, by("historian"))).values, [4]);
   assert.doesNotMatch(plant.broker.lines.join("\n"), /token/);
+
+  // The address of a refused client needs the scope that shows the addresses of sessions.
+  using client = await Deno.connect({ hostname: "127.0.0.1", port: plant.port });
+  const connectOfVersion9 = [
+    0x10,
+    13,
+    0,
+    4,
+    ...new TextEncoder().encode("MQTT"),
+    9,
+    2,
+    0,
+    0,
+    0,
+    1,
+    97,
+  ];
+  await client.write(new Uint8Array(connectOfVersion9));
+  await plant.has("refused/list", 1);
+  const addressFor = async (user: "reader" | "guard") =>
+    (await plant.read("refused/list", by(user))).rows[0].address;
+  assert.equal(await addressFor("reader"), `127.0.0.1:${client.localAddr.port}`);
+  assert.equal(await addressFor("guard"), "");
 });
 
 Deno.test("05 17.7 a failed TLS handshake is listed with its address, and a queue with its host", async () => {

@@ -26,6 +26,7 @@ const SCOPES = {
   historian: ":/v1/operations/messages",
   tester: ":/v1/actions/publish",
   runner: ":/v1,/v1/actions",
+  guard: ":/v1/operations/refused",
   porter: ":/v1/operations/sessions,/v1/actions/disconnect",
 };
 

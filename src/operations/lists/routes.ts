@@ -144,6 +144,12 @@ function amqpQueueRows(amqp: AmqpView): Iterable<object> {
   });
 }
 
+/** Empties the addresses of refusals, unless the operator may see the addresses of sessions. */
+function refusalsFor(caller: Caller | undefined, rows: readonly object[]): readonly object[] {
+  if (scopesReach(caller?.scopes, "/v1/operations/sessions")) return rows;
+  return rows.map((row) => ({ ...row, address: "" }));
+}
+
 function memoryUse() {
   const status = memory.status();
   return status && { state: status.state, resident: status.resident, limit: status.limit };
@@ -236,10 +242,16 @@ function lists(dashboard: Dashboard): PageHandlers {
       figures: ["records_missed", "count", "reported", "last_seen"],
       order: ["-records_missed"],
     }),
-    "refused/list": of(() => refusalRows(counters.recentRefusals), {
-      texts: ["client_id", "user", "address", "what", "topic", "reason", "detail"],
-      figures: ["count", "last_seen"],
-      order: [],
-    }),
+    "refused/list": ({ query }, _rest, _operator, caller) =>
+      list(
+        query,
+        {
+          texts: ["client_id", "user", "address", "what", "topic", "reason", "detail"],
+          figures: ["count", "last_seen"],
+          order: [],
+        },
+        clock,
+        () => refusalsFor(caller, refusalRows(counters.recentRefusals)),
+      ),
   };
 }
