@@ -127,8 +127,13 @@ export class Broker {
       retained,
       providerOf: (store) => homes.get(store.channel)!,
     }, new Relays(configuration));
-    const roomIn = (home: Provider) =>
-      new SpareRoom(home, configuration.storage.providers.get(home.name)?.maxBytes, context.clock);
+    const { maxMessageSize, maxHeaderBytes } = configuration.limits;
+    const roomIn = (home: Provider) => {
+      const maxBytes = configuration.storage.providers.get(home.name)?.maxBytes;
+      // A provider refuses publishes when only the room for one largest message is left.
+      const usable = maxBytes && Math.max(1, maxBytes - maxMessageSize - maxHeaderBytes);
+      return new SpareRoom(home, usable, context.clock);
+    };
     this.spareRoom = roomIn(this.#sessionProvider);
     const deletions = new RecordedDeletions(roomIn(retainedProvider), context);
     this.values = new TopicValues(this.routes, retained, deletions, context);

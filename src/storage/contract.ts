@@ -632,6 +632,8 @@ export interface ProviderStatistics {
    * storage, it is the size that counts against `max_bytes`.
    */
   readonly bytes: number;
+  /** The part of `bytes` that holds no data. A SQLite file does not shrink when data is deleted. */
+  readonly freeBytes?: number;
   /**
    * The estimated memory use in bytes: the stored data plus the overhead of the message objects.
    * Only in-memory storage sets it.

@@ -44,7 +44,7 @@ export class SpareRoom {
     const now = this.clock.monotonic();
     if (now - this.#measuredAt < MEASURED_FOR_MS) return this.#bytes;
     this.#measuredAt = now;
-    const { bytes, waitingBytes } = this.provider.statistics();
-    return this.#bytes = bytes + waitingBytes;
+    const { bytes, freeBytes = 0, waitingBytes } = this.provider.statistics();
+    return this.#bytes = bytes - freeBytes + waitingBytes;
   }
 }

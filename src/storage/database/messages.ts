@@ -413,6 +413,8 @@ export interface OpenedContents {
 /** The sizes of the database file and its write-ahead log. Only some replies include them. */
 export interface Sizes {
   readonly pages: number;
+  /** The number of pages in the file that hold no data. New data uses these pages first. */
+  readonly freePages: number;
   /** The number of frames in the write-ahead log, including those already checkpointed. */
   readonly logFrames: number;
 }

@@ -45,6 +45,7 @@ export interface OpenDatabase extends StoreDependencies {
 /** The statistics that SQLite and PostgreSQL each measure in their own way. */
 export type Measured = Pick<FileStatistics, "unflushedMs" | "flushFailing" | "workers"> & {
   readonly bytes: number;
+  readonly freeBytes?: number;
 };
 
 /** Creates the store of each channel in `states`, and adds it to `stores`. */
@@ -167,9 +168,10 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   statistics(): ProviderStatistics {
     const { publishCommits, publishRecords, publishMost, waiting, commits, entries } =
       this.opened().writes;
-    const { bytes, ...measured } = this.measure();
+    const { bytes, freeBytes = 0, ...measured } = this.measure();
     return {
       bytes,
+      freeBytes,
       errors: this.errors,
       file: { publishCommits: { ...publishCommits }, publishRecords, publishMost, ...measured },
       waitingEntries: waiting.entries,

@@ -100,6 +100,7 @@ export type CheckpointerRequest = OpenReader | Checkpoint | Close;
 export interface Opened extends OpenedContents {
   readonly pageSize: number;
   readonly pages: number;
+  readonly freePages: number;
   /**
    * The database's size limits in pages, derived from the setting `max_bytes`, or undefined if
    * there is no limit. Publishes are refused when the database reaches `publish` pages. Other

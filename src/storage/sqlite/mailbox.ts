@@ -20,6 +20,9 @@ const MAILBOX_BYTES = 64 * 1024;
  */
 const AWAITED_ROWS = 32;
 
+/** The number of sizes at the beginning of a reply. */
+const SIZE_NUMBERS = 3;
+
 /**
  * Passes batches of publishes from the main thread to the writer thread through shared memory, and
  * passes quick replies back. This avoids `postMessage`, which costs more than a small commit. The
@@ -37,8 +40,8 @@ export class Mailbox {
   readonly #body: Buffer;
   /**
    * The shared memory viewed as numbers, for the writer thread's reply. A reply holds the
-   * database's page count, the WAL frame count, the offsets of the stored messages, and the channel
-   * counters.
+   * database's page count, the WAL frame count, the free page count, the offsets of the stored
+   * messages, and the channel counters.
    */
   readonly #numbers: Float64Array;
 
@@ -78,13 +81,13 @@ export class Mailbox {
     Atomics.store(head, REPLY, OPEN);
     if (Atomics.load(head, STATE) !== OPEN) this.#forAnswer.while(head, REPLY, OPEN);
     if (Atomics.exchange(head, REPLY, CLOSED) !== FILLED) return undefined;
-    const end = 2 + head[ROWS];
+    const end = SIZE_NUMBERS + head[ROWS];
     const counters: number[] = [];
     for (let i = 0; i < head[COUNTERS]; i++) counters.push(numbers[end + i]);
     const sizes = numbers[0] === NO_SIZES
       ? undefined
-      : { pages: numbers[0], logFrames: numbers[1] };
-    return { offsets: numbers.slice(2, end), counters, sizes };
+      : { pages: numbers[0], logFrames: numbers[1], freePages: numbers[2] };
+    return { offsets: numbers.slice(SIZE_NUMBERS, end), counters, sizes };
   }
 
   /**
@@ -112,12 +115,13 @@ export class Mailbox {
   reply({ offsets, failures, counters, sizes, evicted }: PublishAnswer): boolean {
     if (offsets === undefined || failures !== undefined || evicted !== undefined) return false;
     const numbers = this.#numbers;
-    const fits = 2 + offsets.length + counters.length <= numbers.length;
+    const fits = SIZE_NUMBERS + offsets.length + counters.length <= numbers.length;
     if (!fits || Atomics.load(this.#head, REPLY) !== OPEN) return false;
     numbers[0] = sizes?.pages ?? NO_SIZES;
     numbers[1] = sizes?.logFrames ?? NO_SIZES;
-    numbers.set(offsets, 2);
-    numbers.set(counters, 2 + offsets.length);
+    numbers[2] = sizes?.freePages ?? NO_SIZES;
+    numbers.set(offsets, SIZE_NUMBERS);
+    numbers.set(counters, SIZE_NUMBERS + offsets.length);
     this.#head[COUNTERS] = counters.length;
     return Atomics.compareExchange(this.#head, REPLY, OPEN, FILLED) === OPEN;
   }

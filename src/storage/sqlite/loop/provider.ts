@@ -122,6 +122,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";
   #awaitedLock: ProviderLock | undefined;
   #pages = 0;
+  #freePages = 0;
   #pageSize = 0;
   #closing: Promise<StorageFailure | undefined> | undefined;
   readonly #threads: Threads;
@@ -222,6 +223,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     applyCounters(states, opened.counters);
     this.#pageSize = opened.pageSize;
     this.#pages = opened.pages;
+    this.#freePages = opened.freePages;
     const reading = {
       place: filePath,
       another: () => this.#threads.another("reader", this.#channels),
@@ -308,6 +310,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         : undefined,
       looked: (sizes) => {
         this.#pages = sizes.pages;
+        this.#freePages = sizes.freePages;
         checkpoints.measured(sizes);
       },
       thrown: (error) => this.untold(error),
@@ -368,6 +371,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     const { flusher, watch } = this.opened();
     return {
       bytes: this.#pages * this.#pageSize,
+      freeBytes: this.#freePages * this.#pageSize,
       unflushedMs: flusher.unflushedMs,
       flushFailing: flusher.failing || watch.missing,
       workers: this.#threads.count,

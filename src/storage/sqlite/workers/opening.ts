@@ -65,6 +65,7 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
       unclaimed: unclaimedIn(database, request.stores),
       pageSize,
       pages: Number(pragma(database, "page_count").page_count),
+      freePages: Number(pragma(database, "freelist_count").freelist_count),
       ceiling,
     };
     return { database, channels, opened };

@@ -68,6 +68,9 @@ const RESET_TIMEOUT_MS = 50;
  */
 const TRANSACTIONS_PER_MEASURE = 16;
 
+/** The writes that can delete many records at once. */
+const FREEING_WRITES = new Set(["trimRecords", "removeRecords", "eraseRecords", "trimIngested"]);
+
 /**
  * A batch of publishes below this size fits in SQLite's page cache, so nothing is written to disk
  * before the COMMIT. If such a batch gets a "full" error before the COMMIT, the write of its pages
@@ -131,6 +134,8 @@ export class SqliteWriter {
    */
   #evicted: number[] = [];
   #untilMeasure = 0;
+  /** True if the provider has `max_bytes`. */
+  #bounded = false;
 
   /** @param now returns a monotonic time in milliseconds */
   constructor(
@@ -214,6 +219,7 @@ export class SqliteWriter {
     }
     // The page limit applies only from here on, because a file at `max_bytes` must still be able to
     // upgrade.
+    this.#bounded = opened.ceiling !== undefined;
     this.#transactions = new SqliteTransactions(
       database,
       opened.ceiling,
@@ -397,6 +403,8 @@ export class SqliteWriter {
   #write({ writes, yields }: WriteGroup): WriteAnswer {
     const touched = new Set<StoredChannel>();
     const outcomes = this.#together(writes, yields, true, touched);
+    // The broker must learn at once about freed space, because no further write may follow.
+    if (this.#bounded && writes.some(({ op }) => FREEING_WRITES.has(op))) this.#untilMeasure = 0;
     return { outcomes, counters: countersOf(touched), sizes: this.#sizesIfDue() };
   }
 
@@ -480,6 +488,7 @@ export class SqliteWriter {
   #sizes(): Sizes {
     return {
       pages: Number(pragma(this.#database, "page_count").page_count),
+      freePages: Number(pragma(this.#database, "freelist_count").freelist_count),
       logFrames: Number(pragma(this.#database, "wal_checkpoint(NOOP)").log),
     };
   }
