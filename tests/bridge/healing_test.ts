@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { deflateRawSync } from "node:zlib";
 import { replaces } from "../../src/bridge/heal/versions.ts";
 import { published } from "../support/clients.ts";
+import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { backUp, healed, restore, retained, storedAt } from "./disks.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
@@ -94,6 +95,32 @@ Deno.test("D18.21 another broker that lost the session gets the values, and repe
   await healed(site);
   assert.deepEqual(peer.all("publish").slice(before).map(lineOf).sort(), values.sort());
   assert.deepEqual(await storedAt(site, "orders"), ["orders/a=once", "orders/a=next"]);
+});
+
+Deno.test("D18.20 a restored gateway gets its own newer values back from another broker", async () => {
+  using peer = new ScriptedPeer();
+  await using site = await Site.start({ bridges: { up: to(peer, each("both", "kept/#")) } });
+  await healed(site);
+  await publish(site, ...["kept/a=1", "kept/b=1", "kept/c=1", "kept/b=2", "kept/c="].map(retained));
+  await healed(site);
+  const backup = await backUp(site);
+  await healed(site);
+  await publish(site, ...["kept/a=2", "kept/d=1"].map(retained));
+  await peer.upTo(["kept/a=2", "kept/d=1"]);
+  await healed(site);
+  peer.open = false;
+  await restore(site, backup);
+  const subscribes = peer.all("subscribe").length;
+  peer.connack = { sessionPresent: false };
+  peer.open = true;
+  await peer.got("subscribe", subscribes + 1);
+  ["kept/a=2", "kept/b=1", "kept/c=1", "kept/d=1"].forEach((line, n) => {
+    const { topic, payload, properties } = peer.all("publish").find((p) => lineOf(p) === line)!;
+    const { userProperties } = properties!;
+    peer.deliver(n + 1, topic, String(payload), { retain: true, properties: { userProperties } });
+  });
+  await peer.got("puback", 4);
+  assert.deepEqual((await storedAt(site, "kept")).sort(), ["kept/a=2", "kept/b=2", "kept/d=1"]);
 });
 
 Deno.test("D18.20 a conflict with another broker ends with one value on both sides", async () => {
@@ -217,4 +244,30 @@ Deno.test("D18.9 the default outage buffer never makes the broker refuse a publi
   const { lag_records, unsent } = await site.bridge(() => true);
   assert.ok(lag_records > 10);
   assert.equal(lag_records + unsent.broadcast_refused, 60);
+});
+
+Deno.test("D18.9 the default outage buffer uses freed space again, and leaves room for channels", async () => {
+  using peer = new ScriptedPeer();
+  peer.open = false;
+  // Publishes can use only 5 MiB, because the provider reserves the room for one largest message.
+  await using site = await Site.start({
+    providerKeys: "max_bytes: 9MiB",
+    limits: "max_message_size: 4MiB",
+    bridges: { up: to(peer, [rule("out", "plain/#")]) },
+  });
+  using client = await WireClient.connected(site.port, { clientId: "plant" });
+  const payload = "x".repeat(100_000);
+  const fill = async () => {
+    await site.bridge(({ state }) => state === "down");
+    for (let n = 0; n < 45; n++) await published(client, `plain/${n}`, payload);
+    return (await site.bridge(() => true)).lag_records;
+  };
+  assert.ok(await fill() > 10);
+  peer.open = true;
+  await healed(site);
+  peer.open = false;
+  peer.cut();
+  // The bridge deletes the delivered messages a moment later.
+  await until("the buffer to fill again", async () => await fill() > 10);
+  for (let n = 0; n < 15; n++) await published(client, "log/a", payload);
 });

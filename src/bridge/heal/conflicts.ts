@@ -200,6 +200,18 @@ export class Conflicts {
     return false;
   }
 
+  /**
+   * Returns true if `request`, a value that this broker once sent to the peer, must be stored here
+   * again. The broker then has no value for the topic or an older one, as after a restore.
+   */
+  hasForgotten(request: PublishRequest, mine: Message | undefined): boolean {
+    const { topic } = request;
+    if (!this.#isValue(request) || !this.rules.some((rule) => rule.carries(topic))) return false;
+    if (mine === undefined) return true;
+    const heldMs = originMsOf(mine) ?? toMilliseconds(mine.timestamp);
+    return (timeOf(request) ?? -Infinity) > heldMs;
+  }
+
   /** Returns `doubts`. If it is true, asks for a round that makes the values of `topic` equal. */
   #doubted(topic: string, doubts: boolean): boolean {
     if (!doubts) return false;

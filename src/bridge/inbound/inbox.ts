@@ -246,13 +246,15 @@ export class Inbox {
     const { name, receiveMaximum } = deps.settings;
     const drop = (cause: keyof BridgeContext["unstored"], reason: string) =>
       void deps.notStored(cause, packet.topic, reason);
-    const arrival = arrivalOf(packet, name)!;
+    let arrival = arrivalOf(packet, name)!;
     const remembered = receiveMaximum + this.lag;
     if (this.#redeliveries.repeats(packet, arrival.id, remembered)) return undefined;
     if (this.screening.isReplayed(packet)) return undefined;
-    if (publisher.relays.returned(arrival.mark) || this.#echoes.swallows(packet)) {
-      return void deps.loopsSkipped++;
-    }
+    if (publisher.relays.returned(arrival.mark)) {
+      if (!this.screening.mayRefill(packet)) return void deps.loopsSkipped++;
+      // The list of brokers is emptied, because the publisher would drop the message as a loop.
+      arrival = { ...arrival, mark: `${name}@` };
+    } else if (this.#echoes.swallows(packet)) return void deps.loopsSkipped++;
     if (packet.topic === "") return drop("unmappable", "it has no topic");
     const rule = this.#rule(packet.topic);
     if (rule === undefined) return drop("no_rule", "no inbound rule matches it");

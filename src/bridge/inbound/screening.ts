@@ -22,6 +22,8 @@ const MOST_NOTES = 100_000;
 export class Screening {
   /** True if the peer is a saguin that says where it has stored each message. */
   placed = false;
+  /** The inbound retained messages that this broker itself once sent to the peer. */
+  readonly #returned = new WeakSet<Incoming>();
 
   constructor(
     private readonly deps: BridgeContext,
@@ -35,6 +37,16 @@ export class Screening {
   isReplayed(packet: Incoming): boolean {
     const place = this.#placeOf(packet);
     return typeof place === "object" && this.healer.memory.hasHandled(place);
+  }
+
+  /**
+   * Returns true if a message that has passed through this broker before may refill a lost value.
+   * `refuses` then compares the message with the local value.
+   */
+  mayRefill(packet: Incoming): boolean {
+    if (this.placed || !this.#maySnapshot(packet)) return false;
+    this.#returned.add(packet);
+    return true;
   }
 
   /** Called for each inbound message in the order of arrival, after it was stored or dropped. */
@@ -65,14 +77,18 @@ export class Screening {
 
   /** Returns true if `refuses` must be asked before the message is stored. */
   concerns(packet: Incoming, request: PublishRequest): boolean {
-    return this.#maySnapshot(packet) || this.healer.conflicts.concerns(request);
+    return this.#returned.has(packet) || this.#maySnapshot(packet) ||
+      this.healer.conflicts.concerns(request);
   }
 
-  /** Returns true if the message must not be stored. If storage fails, the message is stored. */
+  /**
+   * Returns true if the message must not be stored. If storage fails, the message is stored unless
+   * it has passed through this broker before.
+   */
   refuses(packet: Incoming, request: PublishRequest): Promise<boolean> {
     return this.#refuses(packet, request).catch((error) => {
       this.#failed(error);
-      return false;
+      return this.#returned.has(packet);
     });
   }
 
@@ -81,13 +97,17 @@ export class Screening {
     const snapshot = this.#maySnapshot(packet);
     if (snapshot) subscriptions.sawRetained(packet.topic);
     const hash = payloadHash(packet.payload);
+    const mine = await values.get(request.topic);
+    if (this.#returned.has(packet) && !conflicts.hasForgotten(request, mine)) {
+      this.deps.loopsSkipped++;
+      return true;
+    }
     if (values.kindOf(request.topic) === "none") {
       if (!snapshot) return false;
       const before = await this.#noteOf(packet).read();
       // The session existed before this broker's data, so its retained jobs were delivered then.
       return before === undefined ? subscriptions.inherited : before === hash;
     }
-    const mine = await values.get(request.topic);
     if (await conflicts.keepsLocal(request, mine)) return true;
     return snapshot && mine !== undefined && payloadHash(mine.payload) === hash;
   }
