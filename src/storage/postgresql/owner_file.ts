@@ -14,6 +14,7 @@ const IN_HOLDER = new RegExp(`, file (${PREFIX}[0-9a-f-]{36})$`);
 
 /** Two readings of the machine's start time differ by up to this many seconds. */
 const BOOT_TOLERANCE_S = 2;
+const MOST_CONTENT_BYTES = 1_024;
 
 /** The file that this process keeps locked while it owns a schema. */
 export class OwnerFile {
@@ -29,7 +30,8 @@ export class OwnerFile {
       made = new OwnerFile(name, pathOf(name));
       made.#file = Deno.openSync(made.path, { createNew: true, write: true, mode: 0o600 });
       if (made.#file.tryLockSync(true)) {
-        made.#file.writeSync(new TextEncoder().encode(JSON.stringify(thisMachine())));
+        const content = { ...thisMachine(), identity: identityOf(name, made.#file) };
+        made.#file.writeSync(new TextEncoder().encode(JSON.stringify(content)));
         return made;
       }
     } catch {
@@ -62,10 +64,16 @@ export function hasEnded(holder: string): boolean {
   if (name === undefined) return false;
   try {
     const path = pathOf(name);
+    // Opening a named pipe would block.
+    if (!Deno.lstatSync(path).isFile) return false;
     using file = Deno.openSync(path);
     if (file.statSync().uid !== Deno.uid()) return false;
+    const content = new Uint8Array(MOST_CONTENT_BYTES);
+    const there = JSON.parse(new TextDecoder().decode(content.slice(0, file.readSync(content)!)));
+    // A copy of the file is unlocked while the owner runs, and so is a link to an older file.
+    if (there.identity !== identityOf(name, file)) return false;
     // A copied disk or a shared folder can show the file of another machine without its lock.
-    const [there, here] = [JSON.parse(Deno.readTextFileSync(path)), thisMachine()];
+    const here = thisMachine();
     return there.host === here.host && Math.abs(there.boot - here.boot) <= BOOT_TOLERANCE_S &&
       file.tryLockSync(false);
   } catch {
@@ -83,6 +91,12 @@ export function removeFileOf(holder: string): void {
 /** Returns the description of a lease's holder for a message, without the name of its file. */
 export function holderText(holder: string): string {
   return holder.replace(IN_HOLDER, "");
+}
+
+/** Returns a text that differs between a file and every copy of the file on this machine. */
+function identityOf(name: string, file: Deno.FsFile): string {
+  const { dev, ino } = file.statSync();
+  return `${name} ${dev} ${ino}`;
 }
 
 function thisMachine(): { host: string; boot: number } {
