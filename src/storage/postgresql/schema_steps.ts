@@ -64,6 +64,18 @@ const GENERATIONS = [
     PRIMARY KEY (name, generation)) WITH (${REWRITTEN})`,
 ];
 
+/**
+ * Indexes a hash of each AMQP binding's arguments, because the arguments can exceed an index entry.
+ * A primary key cannot contain a hash, so logical replication identifies a binding by its whole row.
+ */
+const LONG_BINDINGS = [
+  ["amqp_bind", "saguin_queue_bindings", "queue_id, exchange"],
+  ["saguin_amqp_exchange_bind", "saguin_exchange_bindings", "exchange, destination"],
+].flatMap(([table, index, ends]) => [
+  `ALTER TABLE ${table} DROP CONSTRAINT ${table}_pkey, REPLICA IDENTITY FULL`,
+  `CREATE UNIQUE INDEX ${index} ON ${table} (${ends}, rkey, sha256(args))`,
+]);
+
 export const POSTGRESQL_STEPS: readonly PostgresqlStep[] = [{
   to: 2,
   tables: {
@@ -74,5 +86,5 @@ export const POSTGRESQL_STEPS: readonly PostgresqlStep[] = [{
       FLOWING,
     ],
   },
-  statements: [...OLDER_BROKERS, ...SHARED_BODIES, ...GENERATIONS],
+  statements: [...OLDER_BROKERS, ...SHARED_BODIES, ...GENERATIONS, ...LONG_BINDINGS],
 }];

@@ -45,6 +45,22 @@ Deno.test("Q2 a dead letter that cannot be stored holds up no other", async () =
   await plant.has("amqp-messages?queue=kept", 4);
 });
 
+Deno.test("Q1 bindings whose arguments exceed an index entry are stored and removed", async () => {
+  await using opened = await openProvider(server, EXTENSIONS);
+  const store = opened.provider.amqp();
+  const queue = { id: 1, name: "q", autoDelete: false, args: Uint8Array.of(), declaredBy: null };
+  await store.change({ change: "declare-queue", queue });
+  const start = randomBytes(20_000);
+  for (const [destination, table] of [[1, "amqp_bind"], ["y", "saguin_amqp_exchange_bind"]]) {
+    for (const [change, last] of [["bind", 1], ["bind", 2], ["bind", 2], ["unbind", 1]] as const) {
+      const args = Uint8Array.of(...start, last);
+      const binding = { exchange: "x", destination, routingKey: "", args, boundBy: null };
+      await store.change({ change, binding });
+    }
+    assert.deepEqual(await opened.sql(`SELECT get_byte(args, 20000) FROM ${table}`), [[2]]);
+  }
+});
+
 Deno.test("Q10 the view of documents takes a NUL and half a surrogate pair", async () => {
   await using opened = await openProvider(server, EXTENSIONS);
   const texts = ["21.5\0", '"\\uD800 \\udc00"', '"\\ud83d\\ude00"', "\\u0000\\\0"];

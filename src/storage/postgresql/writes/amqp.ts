@@ -162,7 +162,8 @@ export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement
         : ["saguin_amqp_exchange_bind", "destination", "VALUES ($1, $2, $3, $4, $5)"];
       const key = [exchange, destination, routingKey, args];
       const unbind: Statement = [
-        `DELETE FROM ${table} WHERE (exchange, ${column}, rkey, args) = ($1, $2, $3, $4)`,
+        `DELETE FROM ${table}
+        WHERE (exchange, ${column}, rkey, sha256(args)) = ($1, $2, $3, sha256($4))`,
         ...key,
       ];
       if (write.change === "unbind") return plan(unbind);
