@@ -13,6 +13,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { Findings, plain } from "../config/finding.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { anonymousBeyondLoopback } from "../config/checks/listeners.ts";
+import { wideTableWarnings } from "../config/checks/postgresql.ts";
 import { NO_FILE, variablesOf } from "../config/overrides.ts";
 import { configures } from "../config/prepare.ts";
 import { unknownKeyVariables } from "../config/variables.ts";
@@ -290,6 +291,7 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
   for (const sentence of certificateWarnings(configuration, on.options.readFile)) {
     on.stderr(`warning: ${plain(sentence)}\n`);
   }
+  for (const sentence of wideTableWarnings(configuration)) on.stderr(`warning: ${sentence}\n`);
   for (const sentence of bindingWarnings(configuration, credentials.acl)) {
     on.stderr(`warning: ${plain(sentence)}\n`);
   }
@@ -310,6 +312,9 @@ async function run(file: string, readyFile: string | undefined, on: Dependencies
   let error = loaded.findings.trim().replace(/\n */g, " ");
   if ("configuration" in loaded && loaded.findings === "") {
     if (loaded.harmless !== undefined) on.stderr(`warning: starting though the ${loaded.harmless}`);
+    for (const sentence of wideTableWarnings(loaded.configuration)) {
+      on.stderr(`warning: ${sentence}\n`);
+    }
     if (file === NO_FILE && isReadable(CONFIGURATION_FILE, on)) {
       on.stderr(
         `warning: ${CONFIGURATION_FILE} is not read; to use it, add -c ${CONFIGURATION_FILE}\n`,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { writeOut } from "../../src/config/output.ts";
 import { type PostgresqlUrl, readUrl, serverText } from "../../src/config/postgresql_url.ts";
-import { type BrokerOptions, configurationText } from "../support/broker_process.ts";
+import { type BrokerOptions, configurationText, runToEnd } from "../support/broker_process.ts";
 import { load } from "./support.ts";
 
 const URL = "postgresql://u@db.example/plant";
@@ -88,10 +88,19 @@ Deno.test("Q11 what PostgreSQL cannot honour is refused by name", () => {
       /"xmin" is a name of PostgreSQL's own/,
     ],
     [table(1_596, "REAL"), /"t" needs more than the 1600 columns/],
-    [table(400, "TEXT"), /"t" has rows of up to 9778 bytes/],
     [table(33, "REAL", true), /"t" needs an index of more than the 32 columns/],
     [{ acknowledge: "replicated" }, /needs a provider of type postgresql/],
   ];
   for (const [config, says] of refusals) assert.match(printed(config), says);
   assert.match(printed({ url: URL }), /acknowledge: synced/);
+});
+
+Deno.test("Q11 --check-config accepts a table whose full row is too large, with a warning", async () => {
+  const directory = Deno.makeTempDirSync();
+  using _ = { [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }) };
+  const [file, place] = [`${directory}/saguin.yaml`, { directory, port: 1883, database: "" }];
+  Deno.writeTextFileSync(file, configurationText(place, table(400, "TEXT")));
+  const { code, stderr } = await runToEnd(["--check-config", file]);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /warning: ingest table "t" has rows of up to 9778 bytes/);
 });

@@ -121,16 +121,21 @@ export function checkPostgresqlNames(
     `needs an index of more than the ${MOST_INDEX_COLUMNS} columns that PostgreSQL allows; ` +
       "name fewer columns in index, unique or by",
   );
-  for (const table of ingest.tables.filter((table) => widestRow(table) > MOST_ROW_BYTES)) {
-    // Messages that leave enough columns empty are stored, so the broker still starts.
-    findings.addHarmless(
-      settings.blocks.get("ingest")!.place,
-      "ingest.routes",
-      `has rows of up to ${widestRow(table)} bytes, and PostgreSQL refuses a row of more than ` +
-        `${MOST_ROW_BYTES}; remove columns, because \`doc\` keeps every value`,
-      table.name,
-    );
+}
+
+/**
+ * Returns a warning for each ingest table whose full row is too large for PostgreSQL. Such a table
+ * is no error, because PostgreSQL stores every message that leaves enough columns empty.
+ */
+export function wideTableWarnings({ ingest, storage }: Configuration): string[] {
+  if (ingest === undefined || storage.providers.get(ingest.storage)?.type !== "postgresql") {
+    return [];
   }
+  return ingest.tables.filter((table) => widestRow(table) > MOST_ROW_BYTES).map((table) =>
+    `ingest table ${quoted(table.name)} has rows of up to ${widestRow(table)} bytes, and ` +
+    `PostgreSQL refuses a row of more than ${MOST_ROW_BYTES}; remove columns, because \`doc\` ` +
+    "keeps every value"
+  );
 }
 
 /** Returns the most bytes that a row takes in its page. PostgreSQL stores longer texts elsewhere. */
