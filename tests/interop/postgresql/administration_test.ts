@@ -159,6 +159,8 @@ Deno.test("Q15 the manual's commands back up a running broker and restore it", a
       await server.run(program, ...args);
     }
   };
+  // The restored broker waits for the lease in the backup, so that lease is shortened.
+  await opened.sql("UPDATE saguin_lease SET lease_ms = 1000");
   await follow("Backup");
   await server.sql("public", "CREATE DATABASE restored OWNER saguin");
   await follow("Restore");

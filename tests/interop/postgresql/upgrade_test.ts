@@ -12,6 +12,8 @@ for (const schema of RELEASED_SCHEMAS.slice(1)) {
     await using server = await Server.start();
     const file = `../../../fixtures/stored/schema-${schema}/postgresql.sql.gz`;
     await restore(server, gunzipSync(Deno.readFileSync(new URL(file, import.meta.url))));
+    // The migration and the broker both wait for the killed broker's lease, so it is shortened.
+    await server.sql("saguin", "UPDATE saguin_lease SET lease_ms = 1000");
     // A check and a migration read the old schema as it is.
     for (
       const args of [["--check-storage", server.url], [
