@@ -2,9 +2,11 @@
 import type { StoreSpec } from "../contract.ts";
 import type { IngestTable } from "../ingest.ts";
 import { type ConnectionOptions, PostgresqlConnection, type Target } from "./connection.ts";
+import { GatheringRunner } from "./gathering.ts";
 import { checkKinds } from "./opening.ts";
 import { TABLES, THIS_SCHEMA } from "./schema.ts";
 import { Raised, rowsOf, type Runner } from "./statement.ts";
+import { isLockTimeout, LIMIT_LOCK_WAITS } from "./tables/locks.ts";
 import { changesOf } from "./tables/schema.ts";
 
 /** A takeover needs one connection for writing and one for reading. */
@@ -18,6 +20,9 @@ const RIGHTS = `SELECT saguin_raise('${Raised.Refused}', format(
 /**
  * Checks that the configured channels and ingest tables fit the stored ones. The check writes
  * nothing, so it can run while another broker owns the schema.
+ *
+ * The check ends early if a table is locked, because the standby must keep watching the lease. The
+ * standby repeats the check later.
  * @throws Error with the sentence that the takeover would fail with
  */
 export async function checkAhead(
@@ -25,14 +30,21 @@ export async function checkAhead(
   specs: readonly StoreSpec[],
   tables: readonly IngestTable[],
 ): Promise<void> {
-  // One snapshot hides the changes that the owner makes to its tables meanwhile.
-  await session.run([
-    ["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"],
-    [RIGHTS, [...Object.keys(TABLES), "saguin_owner", "saguin_lease"]],
-    checkKinds(specs),
-  ]);
-  for (const table of tables) await changesOf(session, table);
-  await rowsOf(session, "COMMIT");
+  // The reads of one table share a request, so a failed read hides no earlier error.
+  const reads = new GatheringRunner(session);
+  try {
+    await session.run([
+      // One snapshot hides the changes that the owner makes to its tables meanwhile.
+      ["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"],
+      LIMIT_LOCK_WAITS,
+      [RIGHTS, [...Object.keys(TABLES), "saguin_owner", "saguin_lease"]],
+      checkKinds(specs),
+    ]);
+    for (const table of tables) await changesOf(reads, table);
+  } catch (error) {
+    if (!isLockTimeout(error)) throw error;
+  }
+  await rowsOf(session, "ROLLBACK");
 }
 
 /** The connections that a standby opens ahead of its takeover. */

@@ -14,7 +14,7 @@ import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Cable } from "./support/cable.ts";
 import { PASSWORD, serverOfFile, targetOf, urlOf, versions } from "./support/server.ts";
-import { findingsIn, openProvider } from "./support/subject.ts";
+import { findingsIn, openProvider, unopenedProvider } from "./support/subject.ts";
 import { TripCounter } from "./support/trip_counter.ts";
 
 const server = await serverOfFile(versions(CAMPAIGN).at(-1));
@@ -73,6 +73,20 @@ Deno.test("Q13 a publish to a locked table is refused at a stop, and the table i
   await opened.provider.close();
   assert.match(`${await waiting}`, /another session has locked table two/);
   assert.deepEqual(await opened.sql("SELECT topic FROM records"), [["to/0"]]);
+});
+
+Deno.test("Q13 a standby does not wait for a lock on an ingest table", async () => {
+  await using owner = await openProvider(server, TABLES);
+  await using _lock = await holding(owner.schema, "BEGIN", "LOCK one");
+  const { url } = targetOf(`${server.url}?application_name=${owner.schema}`);
+  const standby = unopenedProvider(server, { ...TABLES, schema: owner.schema, url });
+  const waiting = standby.standBy(new AbortController().signal, []);
+  // The standby opens its spare connections after it has checked its tables.
+  const spares = "SELECT FROM pg_stat_activity WHERE application_name = $1 AND query = 'SELECT 1'";
+  await until("the check", async () => (await owner.sql(spares, owner.schema)).length > 0);
+  await owner.provider.close();
+  await waiting;
+  await standby.close();
 });
 
 Deno.test("Q14 under an open snapshot, a commit visits no more pages as the commits add up", async () => {

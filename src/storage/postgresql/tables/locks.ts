@@ -8,12 +8,15 @@ import type { Plan } from "../writes/plan.ts";
 const LOCK_TIMEOUT_MS = 25;
 const LOCK_NOT_AVAILABLE = "55P03";
 
-const LIMIT: Statement = [`SELECT set_config('lock_timeout', '${LOCK_TIMEOUT_MS}', true)`];
+/** Makes the later statements of a transaction fail if they have to wait for a lock. */
+export const LIMIT_LOCK_WAITS: Statement = [
+  `SELECT set_config('lock_timeout', '${LOCK_TIMEOUT_MS}', true)`,
+];
 const NO_LIMIT: Statement = ["SELECT set_config('lock_timeout', NULL, true)"];
 
 /** Surrounds `statements` with two more, so that they fail if they have to wait for a lock. */
 export function withoutWaiting(statements: readonly Statement[]): Statement[] {
-  return statements.length === 0 ? [] : [LIMIT, ...statements, NO_LIMIT];
+  return statements.length === 0 ? [] : [LIMIT_LOCK_WAITS, ...statements, NO_LIMIT];
 }
 
 /** Returns a runner whose statements fail if they have to wait for a lock. */
