@@ -62,6 +62,17 @@ Deno.test("the suggested route fits the shape of a device's payloads", () => {
   assert.deepEqual(suggested("a", "21.5", "22"), { columns: { payload: "REAL" } });
 });
 
+Deno.test("one failed reading does not change the suggested route", () => {
+  for (const word of ["NaN", "-nan", "inf", '"nan"']) {
+    assert.deepEqual(suggested("a", '{"c":21}', `{"c":${word}}`), { columns: { c: "REAL" } });
+    assert.deepEqual(suggested("a", `{"c":${word}}`), { columns: { c: "REAL" } });
+    assert.deepEqual(suggested("a", `[{"kw":${word}}]`), { each: "$", columns: { kw: "REAL" } });
+  }
+  assert.deepEqual(suggested("a", "21.5", "nan"), { columns: { payload: "REAL" } });
+  assert.deepEqual(suggested("a", '{"payload":2}\0'), { columns: { payload: "REAL" } });
+  assert.deepEqual(suggested("a", "info", "nan"), { columns: { payload: "TEXT" } });
+});
+
 Deno.test("the configuration accepts the suggested route for any JSON payload and topic", async () => {
   const key = fc.oneof(
     fc.string({ unit: "binary", maxLength: 6 }),

@@ -3,6 +3,7 @@ import { stringify } from "yaml";
 import { pathOf } from "../../config/ingest_items.ts";
 import { columnName, FIXED_COLUMNS } from "../../config/ingest_names.ts";
 import type { DocumentPath } from "../../config/ingest_table.ts";
+import { documentOf, REPAIRED_PAYLOAD } from "../../storage/tables/document.ts";
 import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
 import {
   DEEPEST,
@@ -21,6 +22,10 @@ const MOST_ITEMS = 8;
 
 const PLAIN_PATH = /^[A-Za-z]\w*(\.[A-Za-z]\w*)?$/;
 const TIME_NAME = /(^|[._])(t|ts|tst|time|timestamp)$/i;
+
+/** Matches a word that firmware prints in place of a number when a reading has failed. */
+const FAILED_READING = /^[+-]?(nan(\(ind\))?|inf(inity)?|ovf)$/i;
+
 const SENML_COLUMNS = {
   t: "TIMESTAMP",
   n: "TEXT",
@@ -47,6 +52,15 @@ function hasOneOf(item: PayloadObject, ...keys: string[]): boolean {
   return keys.some((key) => key in item);
 }
 
+/** Returns the document of a payload, without the copy of the original that a repair adds. */
+function ownValues(payload: Uint8Array): PayloadObject {
+  const document = (parsedPayload(payload) ?? {}) as PayloadObject;
+  const isRepaired = Object.keys(document).length > 1 && documentOf(payload).text === undefined;
+  if (!isRepaired) return document;
+  const { payload: _text, payload_b64: _bytes, [REPAIRED_PAYLOAD]: own, ...others } = document;
+  return own === undefined ? others : { ...others, payload: own };
+}
+
 /** Recognizes the format of a topic's payloads by the topic and by the newest payload. */
 function layoutOf(topic: string, payloads: readonly Uint8Array[]): PayloadLayout {
   const [namespace, group] = topic.split("/");
@@ -54,7 +68,7 @@ function layoutOf(topic: string, payloads: readonly Uint8Array[]): PayloadLayout
     // The filter includes the birth messages, which give the metrics their names.
     return { keys: { filter: `spBv1.0/${group ?? "+"}/#`, payload: "sparkplug" }, documents: [] };
   }
-  const documents = payloads.map((payload) => (parsedPayload(payload) ?? {}) as PayloadObject);
+  const documents = payloads.map(ownValues);
   const lines = payloads.map((payload, i) =>
     influxLines(payload, documents[i])?.slice(0, MOST_ITEMS)
   );
@@ -110,8 +124,10 @@ function fieldsOf(documents: readonly unknown[]) {
 /** Returns the type of a column, and the time zone if its times have none. */
 function typeOf(
   name: string,
-  values: readonly PayloadValue[],
+  found: readonly PayloadValue[],
 ): { type: string; time_zone?: string } {
+  const values = found.filter((value) => !FAILED_READING.test(String(value)));
+  if (values.length === 0) return { type: "REAL" };
   const isTime = (timeZone?: string) => (value: PayloadValue) =>
     typeof value === "number"
       ? TIME_NAME.test(name) && timeOfNumber(value, undefined) !== null
