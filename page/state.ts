@@ -137,14 +137,17 @@ export async function fetchBody(route: string, options: RequestInit = {}): Promi
   throw new RouteError(reason, status, told?.done);
 }
 
+/** Replaces a value while `JSON.parse` reads it. Older browsers pass no `context`. */
+export type Reviver = (key: string, value: unknown, context?: { source?: string }) => unknown;
+
 /**
  * Fetches a route and returns its JSON body.
  * @throws RouteError
  */
-export async function ask<T>(route: string, options?: RequestInit): Promise<T> {
+export async function ask<T>(route: string, options?: RequestInit, reviver?: Reviver): Promise<T> {
   const body = await fetchBody(route, options);
   if (body.type !== "application/json") throw new RouteError("The broker does not answer");
-  return JSON.parse(await body.text());
+  return JSON.parse(await body.text(), reviver);
 }
 
 /** The latest answer of a route that the page polls. */
@@ -157,6 +160,7 @@ export interface Feed<T> {
 }
 
 interface Polling extends Feed<{ readonly loading?: boolean; readonly took_ms?: number }> {
+  reviver?: Reviver;
   route: string;
   everyMs: number;
   patienceMs: number;
@@ -175,9 +179,15 @@ const feeds = new Map<string, Polling>();
 export function feed<T>(
   key: string,
   route: string,
-  { everyMs = EVERY_MS, patienceMs = 30_000 } = {},
+  { everyMs = EVERY_MS, patienceMs = 30_000, reviver = undefined as Reviver | undefined } = {},
 ): Feed<T> {
-  const polling = Object.assign(feeds.get(key) ?? {}, { route, everyMs, patienceMs, drawn: true });
+  const polling = Object.assign(feeds.get(key) ?? {}, {
+    route,
+    everyMs,
+    patienceMs,
+    reviver,
+    drawn: true,
+  });
   feeds.set(key, polling);
   return polling as Feed<T>;
 }
@@ -206,7 +216,7 @@ async function read(each: Polling): Promise<void> {
   Object.assign(each, { busy: true, asked: each.route });
   try {
     const signal = AbortSignal.timeout(each.patienceMs);
-    const body = await ask<NonNullable<Polling["body"]>>(each.route, { signal });
+    const body = await ask<NonNullable<Polling["body"]>>(each.route, { signal }, each.reviver);
     Object.assign(each, { before: each.body, body, error: undefined, heardAt: Date.now() });
     each.dueAt = performance.now() +
       Math.max(each.everyMs, body.loading ? 0 : restAfter(body.took_ms));

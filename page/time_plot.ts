@@ -4,7 +4,7 @@ import { type Content, type FieldEvent, h } from "./dom.ts";
 import { fullTime, measured } from "./figures.ts";
 import { change, place, setQuery, state } from "./state.ts";
 
-const HOUR_MS = 3_600_000;
+export const HOUR_MS = 3_600_000;
 
 /** The time ranges that have a button. Each is a value of the query parameter `from`. */
 const RANGES: readonly (readonly [from: string, label: string, ms: number])[] = [

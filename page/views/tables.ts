@@ -3,7 +3,17 @@ import { curveFor } from "../chart.ts";
 import { exportButton, showDetails, snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { exact, fullTime, measured, some } from "../figures.ts";
-import { type Feed, feed, phone, place, type Query, setQuery, withQuery } from "../state.ts";
+import {
+  type Feed,
+  feed,
+  phone,
+  place,
+  type Query,
+  type Reviver,
+  setQuery,
+  state,
+  withQuery,
+} from "../state.ts";
 import {
   ago,
   badge,
@@ -22,6 +32,7 @@ import {
   chosenRange,
   chosenTimes,
   fieldChoice,
+  HOUR_MS,
   rangeControls,
   shownRange,
   timePlot,
@@ -139,6 +150,16 @@ function openTable({ table, columns }: TableRow): OpenTable {
   return { table, route, columns, by, selection, last };
 }
 
+/**
+ * Returns the time range of the plot. A range such as "7 d" ends about one day from now, so that a
+ * row from the far future does not stretch the time axis. The end changes only once an hour.
+ */
+function plottedRange(): Query {
+  const { from, to } = chosenRange();
+  const tomorrow = (Math.ceil(state.me.now_ms / HOUR_MS) + 24) * HOUR_MS;
+  return { from, to: to ?? (from === undefined ? undefined : tomorrow) };
+}
+
 /** The first time that a series had, by the query that asked for it. */
 let firstTime: { key: string; ms: number } | undefined;
 
@@ -154,7 +175,7 @@ function seriesSection({ table, columns, route, selection }: OpenTable): Content
   const chosen = Object.values(selection).filter((value) => value !== undefined).join(", ");
   const query = {
     ...selection,
-    ...chosenRange(),
+    ...plottedRange(),
     values: field,
     every,
     figures: "count,avg,min,max",
@@ -238,6 +259,7 @@ function lastValues({ columns, by, last: answer }: OpenTable, menu: Content): Co
     return h("button.plain.name", { onclick }, row._topic, is !== undefined && ` · ${is}`);
   };
   const cell = (value: Cells[string]) => typeof value === "number" ? measured(value) : value ?? "–";
+  const age = (ms: number) => ms > state.me.now_ms + 60_000 ? fullTime(ms) : ago(ms);
   // The answer has the table's time column under the name `time`.
   const shown = columns.filter(({ name }) => name !== by && name in (body?.rows[0] ?? {}));
   const hidden = (body?.rows.length ?? 0) - LAST_VALUES_SHOWN;
@@ -252,7 +274,7 @@ function lastValues({ columns, by, last: answer }: OpenTable, menu: Content): Co
         ? waiting(answer)
         : plainTable(body.rows.slice(0, LAST_VALUES_SHOWN), "The table has no row yet.", [
           ["Topic", "words", choose],
-          ["Time", "words", (row) => ago(timeOf(row))],
+          ["Time", "words", (row) => age(timeOf(row))],
           ...shown.map((column): PlainColumn<Cells> => [
             column.name,
             isNumber(column) ? "number" : "words",
@@ -270,6 +292,13 @@ function lastValues({ columns, by, last: answer }: OpenTable, menu: Content): Co
   );
 }
 
+/** Keeps the digits of numbers such as `2024.10` for `JSON.stringify`, if the browser can do so. */
+const keepDigits: Reviver = (_key, value, { source } = {}) => {
+  const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
+  const isChanged = typeof value === "number" && source !== undefined && source !== String(value);
+  return isChanged && rawJSON ? rawJSON(source) : value;
+};
+
 function storedRows({ table, route, selection }: OpenTable): Content {
   const { topic } = selection;
   const before = place().query.get("before") ?? undefined;
@@ -278,7 +307,7 @@ function storedRows({ table, route, selection }: OpenTable): Content {
   const answer = feed<{ rows: StoredRow[]; next: string | null }>(
     `rows ${route}`,
     withQuery(route, { ...selection, topic: one, ...chosenRange(), before, limit: 10 }),
-    { everyMs: 5_000 },
+    { everyMs: 5_000, reviver: keepDigits },
   );
   const { body } = answer;
   const open = (row: StoredRow) =>

@@ -16,7 +16,10 @@ Deno.test("05 17.12 from a fresh start to plots, tables and traces, with the pri
   await using start = await ShortStart.open(
     `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`,
     `channels: {events: {type: append, filter: iot/#}}
-ingest: {routes: [{filter: iot/#, table: readings, columns: {celsius: REAL, note: TEXT}}]}`,
+ingest:
+  routes:
+    - {filter: iot/#, table: readings, columns: {celsius: REAL, note: TEXT}}
+    - {filter: meter/#, table: meters, columns: {ts: TIMESTAMP, kw: REAL}}`,
   );
   const { port, link } = start;
   await using browser = Browser.start();
@@ -76,6 +79,17 @@ ingest: {routes: [{filter: iot/#, table: readings, columns: {celsius: REAL, note
     await act("Delete retained", "was deleted");
     assert.equal((await start.read("messages/last?topic=home/lamp")).has_retained, false);
     await published(device, "home/lamp", "22", { retain: true });
+  });
+
+  await t.step("a table keeps the digits of its rows, and 2099 is no part of a week", async () => {
+    await published(device, "meter/a", `{"ts":${Date.now()},"kw":1.50,"sim":89490200001234567891}`);
+    await published(device, "meter/b", '{"ts":"2099-06-01T00:00:00Z","kw":9}');
+    await go("tables", { table: "meters" });
+    await browser.until("#rows-list", '"kw":1.50,"sim":89490200001234567891');
+    await browser.until("#plot .figures", "max 1.5values 1");
+    await browser.until("#last-list", "meter/b.*2099");
+    await browser.click("#plot button:text-is('All')");
+    await browser.until("#plot .figures", "max 9values 2");
   });
 
   await t.step("every new view fits a screen and a phone, and markup stays text", async () => {
