@@ -7,7 +7,7 @@ import { checkKinds } from "./opening.ts";
 import { TABLES, THIS_SCHEMA } from "./schema.ts";
 import { Raised, rowsOf, type Runner } from "./statement.ts";
 import { isLockTimeout, LIMIT_LOCK_WAITS } from "./tables/locks.ts";
-import { changesOf } from "./tables/schema.ts";
+import { changesOf, columnsToDrop } from "./tables/schema.ts";
 
 /** A takeover needs one connection for writing and one for reading. */
 const SPARES = 2;
@@ -16,6 +16,18 @@ const RIGHTS = `SELECT saguin_raise('${Raised.Refused}', format(
     'permission denied for table %s; the user needs every right on the schema and its tables', relname))
   FROM pg_class, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS needed
   WHERE relnamespace = ${THIS_SCHEMA} AND relname = ANY($1) AND NOT has_table_privilege(oid, needed)`;
+
+/**
+ * Fails if an object, such as a view, prevents the removal of the columns `$2` from the table `$1`.
+ * PostgreSQL drops some objects together with their column, and the query ignores these objects.
+ */
+const DEPENDENTS = `SELECT saguin_raise('${Raised.Refused}', format(
+    'a takeover could not drop or change column %s of table %s: %s depends on the column; drop that object, and create it again after the takeover',
+    attname, attrelid::regclass, replace(pg_describe_object(classid, objid, objsubid), 'rule _RETURN on ', '')))
+  FROM pg_attribute JOIN pg_depend
+    ON refclassid = 'pg_class'::regclass AND refobjid = attrelid AND refobjsubid = attnum
+  WHERE attrelid = to_regclass(quote_ident($1)) AND attname = ANY($2)
+  GROUP BY attrelid, attname, classid, objid, objsubid HAVING every(deptype = 'n')`;
 
 /**
  * Checks that the configured channels and ingest tables fit the stored ones. The check writes
@@ -40,7 +52,10 @@ export async function checkAhead(
       [RIGHTS, [...Object.keys(TABLES), "saguin_owner", "saguin_lease"]],
       checkKinds(specs),
     ]);
-    for (const table of tables) await changesOf(reads, table);
+    for (const table of tables) {
+      const [, dropped] = await Promise.all([changesOf(reads, table), columnsToDrop(reads, table)]);
+      if (dropped.length > 0) await rowsOf(reads, DEPENDENTS, table.name, dropped);
+    }
   } catch (error) {
     if (!isLockTimeout(error)) throw error;
   }

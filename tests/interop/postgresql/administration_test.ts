@@ -10,7 +10,7 @@ import { BrokerProcess, configurationText } from "../../support/broker_process.t
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { published, takenAll } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
-import { until } from "../../support/wait.ts";
+import { until, within } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Cable } from "./support/cable.ts";
 import { PASSWORD, serverOfFile, targetOf, urlOf, versions } from "./support/server.ts";
@@ -147,6 +147,17 @@ Deno.test("Q15 a granted DELETE and TRUNCATE are counted, also in a renamed sche
 Deno.test("Q15 a view that blocks a start is named, and lagging sequences are corrected", async () => {
   await using opened = await openProvider(server, TABLES);
   await opened.sql("CREATE VIEW report AS SELECT * FROM one");
+  // PostgreSQL drops a constraint or an index together with its column, so neither blocks a start.
+  await opened.sql("ALTER TABLE two ADD CHECK (value > -1), ADD UNIQUE (value)");
+  const stop = new AbortController();
+  const standby = unopenedProvider(server, {
+    schema: opened.schema,
+    ingest: [table("two", "level"), table("one", "level")],
+  });
+  await assert.rejects(
+    within("the standby's check", standby.standBy(stop.signal, [])).finally(() => stop.abort()),
+    /column value of table one.*: view report depends on/,
+  );
   await assert.rejects(
     opened.restart({ ingest: [table("one", "level")] }),
     /view report depends on/,
