@@ -10,6 +10,7 @@ import { atOnce, type Steps } from "../platform/steps.ts";
 import { DocumentReader, TOO_DEEP } from "./document_reader.ts";
 import type { Findings, Place } from "./finding.ts";
 import { mosquittoFault } from "./mosquitto_format.ts";
+import { packed } from "./packed_nodes.ts";
 
 /** The maximum size of a YAML file. A file with 100,000 channels is about half this size. */
 export const LARGEST_FILE_BYTES = 16 * 1024 * 1024;
@@ -77,6 +78,21 @@ export function readDocument(
   return atOnce(readingDocument(bytes, file, findings));
 }
 
+/** Returns whether the broker has the memory to go on reading a file. If not, adds an error. */
+export function hasRoomToRead(file: string, findings: Findings): boolean {
+  if (memory.hasRoom(ROOM_FOR_A_STEP)) return true;
+  const says = "needs more memory than the broker has free; " +
+    "make the file smaller, or raise broker.limits.memory";
+  findings.add({ file, line: 1, column: 1 }, undefined, says);
+  return false;
+}
+
+interface ReadingOptions {
+  readonly charactersAStep?: number;
+  /** True to keep the children of large collections packed, as `packed_nodes.ts` describes. */
+  readonly packs?: boolean;
+}
+
 /**
  * Does the work of `readDocument` in short steps, so that a running broker can serve clients in
  * between. A file that does not fit into memory is reported as an error.
@@ -85,7 +101,7 @@ export function* readingDocument(
   bytes: Uint8Array,
   file: string,
   findings: Findings,
-  charactersAStep = CHARACTERS_A_STEP,
+  { charactersAStep = CHARACTERS_A_STEP, packs = false }: ReadingOptions = {},
 ): Steps<DocumentNode | undefined> {
   const top: Place = { file, line: 1, column: 1 };
   if (bytes.length > LARGEST_FILE_BYTES) {
@@ -105,15 +121,10 @@ export function* readingDocument(
     return undefined;
   }
   findings.read(file, text);
-  const reader = new DocumentReader(file, text);
+  const reader = new DocumentReader(file, text, packs ? packed : undefined);
   try {
     while (reader.advance(charactersAStep)) {
-      if (!memory.hasRoom(ROOM_FOR_A_STEP)) {
-        const says = "needs more memory than the broker has free; " +
-          "make the file smaller, or raise broker.limits.memory";
-        findings.add(top, undefined, says);
-        return undefined;
-      }
+      if (!hasRoomToRead(file, findings)) return undefined;
       yield;
     }
     return reader.finish(findings);

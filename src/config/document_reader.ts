@@ -32,6 +32,9 @@ const MOST_FAULTS = 10_000;
 /** The number of different short texts that nodes share. Most keys and many values repeat. */
 const SHARED_TEXTS = 1_024;
 
+/** A list or mapping is large if it has at least this number of children. */
+const MANY_CHILDREN = 16;
+
 /** The converted children of a list or mapping. */
 interface Children {
   readonly place: Place;
@@ -71,7 +74,12 @@ export class DocumentReader {
   readonly #texts = new Map<string, string>();
   #wasCut = false;
 
-  constructor(private readonly file: string, text: string) {
+  /** @param keep returns the node to keep for each finished child of a large list or mapping */
+  constructor(
+    private readonly file: string,
+    text: string,
+    private readonly keep = (node: DocumentNode) => node,
+  ) {
     this.#parser = new PiecewiseParser(text, this.lines.addNewLine);
   }
 
@@ -124,7 +132,16 @@ export class DocumentReader {
     if (this.#syntaxErrors.length > 0) return;
     const children = this.#begun.get(collection) ?? noChildren(this.place(offset));
     this.#begun.set(collection, children);
+    const { items, entries } = children;
+    const [firstItem, firstEntry] = [items.length, entries.length];
     this.#addChildren(piece.node as YAMLMap | YAMLSeq, children, path, depth);
+    // The reader cuts a small collection only if a step ends inside it.
+    if (items.length + entries.length < MANY_CHILDREN) return;
+    for (let i = firstItem; i < items.length; i++) items[i] = this.keep(items[i]);
+    for (let i = firstEntry; i < entries.length; i++) {
+      const { key, place, value } = entries[i];
+      entries[i] = { key, place, value: this.keep(value) };
+    }
   }
 
   /** Returns the key path of the item that the parser is reading in an open collection. */

@@ -4,13 +4,14 @@ import * as fc from "fast-check";
 import { stringify } from "yaml";
 import { readingDocument } from "../../src/config/document.ts";
 import { Findings } from "../../src/config/finding.ts";
+import { packed } from "../../src/config/packed_nodes.ts";
 import { memory } from "../../src/platform/memory/account.ts";
 import { atOnce } from "../../src/platform/steps.ts";
 
 function read(text: string, charactersAStep?: number) {
   const findings = new Findings();
   const bytes = new TextEncoder().encode(text);
-  const root = atOnce(readingDocument(bytes, "a.yaml", findings, charactersAStep));
+  const root = atOnce(readingDocument(bytes, "a.yaml", findings, { charactersAStep }));
   const found = findings.all.map(({ place, key, message }) => `${place.line} ${key} ${message}`);
   return { root, found };
 }
@@ -62,6 +63,17 @@ Deno.test("YAML in pieces gives the same nodes and errors as YAML in one piece",
     assert.equal(pieces.found.length > 0, whole.found.length > 0);
   });
   await fc.assert(property, { seed: 1, numRuns: 150 });
+});
+
+Deno.test("a packed node has the same content and places as the original node", async () => {
+  const property = fc.property(texts, (text) => {
+    const { root } = read(text);
+    const small = packed(root);
+    assert.notEqual(small, root);
+    const children = root.form === "map" ? "entries" : "items";
+    assert.deepEqual({ form: small.form, place: small.place, [children]: small[children] }, root);
+  });
+  await fc.assert(property, { seed: 1, numRuns: 50 });
 });
 
 Deno.test("an error far into a large file has its line and its key", () => {

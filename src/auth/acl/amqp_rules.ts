@@ -81,10 +81,16 @@ export class AmqpRules {
     this.#hasAmqpRule = byRole.values().some((rules) => rules.length > 0);
     this.#silent = document.implicitAmqpRights && !this.#hasAmqpRule;
     const claimed = new Map<string, readonly [names: string, vhost: string | undefined]>();
+    // After the first user of a role, only the rules with `%u` can claim more names.
+    const personal = new Map<readonly AmqpRule[], readonly AmqpRule[]>();
     for (const { roles, pattern: { text } } of document.entries) {
-      for (const rule of roles.flatMap((role) => byRole.get(role)!)) {
-        const claim = [amqpNames(rule, text), amqpHosts(rule, text)] as const;
-        claimed.set(claim.join("\0"), claim);
+      for (const all of roles.map((role) => byRole.get(role)!)) {
+        if (all.length === 0) continue;
+        for (const rule of personal.get(all) ?? all) {
+          const claim = [amqpNames(rule, text), amqpHosts(rule, text)] as const;
+          claimed.set(claim.join("\0"), claim);
+        }
+        if (!personal.has(all)) personal.set(all, all.filter(namesTheUser));
       }
     }
     this.#claimed = [...claimed.values()].map(([names, vhost]) => ({
@@ -276,12 +282,17 @@ export function amqpNames({ written }: AmqpRule, user: string): string {
   return written.replaceAll("%u", () => user);
 }
 
+/** Returns whether an `amqp:` rule contains `%u`, the placeholder for the user name. */
+function namesTheUser({ written, vhost = "" }: AmqpRule): boolean {
+  return written.includes("%u") || vhost.includes("%u");
+}
+
 /**
  * Whether an `amqp:` rule must be ignored for this user, because the user name cannot safely
  * replace `%u`. An empty name, or a name with `*`, would make the rule match too much.
  */
-export function amqpRuleWithheld({ written, vhost = "" }: AmqpRule, user: string): boolean {
-  return (written.includes("%u") || vhost.includes("%u")) && (user === "" || user.includes("*"));
+export function amqpRuleWithheld(rule: AmqpRule, user: string): boolean {
+  return namesTheUser(rule) && (user === "" || user.includes("*"));
 }
 
 /** Returns the rule's pattern for virtual hosts, with `%u` replaced by `user`. */

@@ -42,6 +42,15 @@ export function entriesOf(
   return undefined;
 }
 
+/**
+ * Yields the children of a list or mapping, and removes each child from its parent. The nodes of a
+ * large file are then freed while the rules are built. The parent must not be read again.
+ */
+export function* drained<T>(children: readonly T[]): Generator<T> {
+  const left = (children as T[]).reverse();
+  while (left.length > 0) yield left.pop()!;
+}
+
 /** Returns the entries whose keys are in `known`, and reports an error for each other key. */
 export function fieldsOf(
   entries: readonly MapEntry[],

@@ -127,6 +127,7 @@ const MOST_RIVALS = 64;
  * earlier pattern.
  */
 export function* ties(patterns: readonly Pattern[]): Steps<Tie[]> {
+  if (patterns.every(({ exact }) => exact)) return [];
   const order = new Map(patterns.map((pattern, i) => [pattern, i]));
   const found = new Map<Pattern, Pattern>();
   const note = (a: Pattern, b: Pattern) => {

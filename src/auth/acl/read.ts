@@ -1,6 +1,11 @@
 /** Parses and validates an ACL file, and reports all its errors in one run. */
 import type { Configuration } from "../../config/configuration.ts";
-import { type DocumentNode, type MapEntry, readingDocument } from "../../config/document.ts";
+import {
+  type DocumentNode,
+  hasRoomToRead,
+  type MapEntry,
+  readingDocument,
+} from "../../config/document.ts";
 import { at, type Findings, quoted } from "../../config/finding.ts";
 import { read as readValue } from "../../config/kinds.ts";
 import type { Key } from "../../config/table/key.ts";
@@ -8,7 +13,16 @@ import { count, size } from "../../config/table/kinds.ts";
 import { hasControlCharacter } from "../password_lines.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import type { AclDocument, Assignments, Role, Rule, UserEntry } from "./document.ts";
-import { below, entriesOf, fieldsOf, refuseForm, suggestion, textOf, textsOf } from "./nodes.ts";
+import {
+  below,
+  drained,
+  entriesOf,
+  fieldsOf,
+  refuseForm,
+  suggestion,
+  textOf,
+  textsOf,
+} from "./nodes.ts";
 import { LONGEST_PATTERN, Pattern, ties } from "./pattern.ts";
 import { RuleReader } from "./read_rule.ts";
 import { atOnce, type Steps } from "../../platform/steps.ts";
@@ -41,6 +55,9 @@ const LIMIT_KEYS = {
  * same typo.
  */
 const COMPARED_ROLES = 200;
+
+/** The number of rules and users that are read between two checks of the free memory. */
+const STEPS_A_MEMORY_CHECK = 1_000;
 
 const ASSIGNMENT_KEYS = ["users", "anonymous"];
 const KEYS = [
@@ -82,8 +99,16 @@ export function* readingAcl(
   aclContext: AclContext,
   findings: Findings,
 ): Steps<AclDocument> {
-  const root = yield* readingDocument(bytes, file, findings);
-  return yield* new AclReader(file, aclContext, findings).read(root);
+  const root = yield* readingDocument(bytes, file, findings, { packs: true });
+  const reading = new AclReader(file, aclContext, findings).read(root);
+  for (let steps = 1;; steps++) {
+    const step = reading.next();
+    if (step.done) return step.value;
+    if (steps % STEPS_A_MEMORY_CHECK === 0 && !hasRoomToRead(file, findings)) {
+      return yield* new AclReader(file, aclContext, findings).read(undefined);
+    }
+    yield;
+  }
 }
 
 class AclReader {
@@ -194,13 +219,14 @@ class AclReader {
 
   *#readRoles(roles: MapEntry): Steps<void> {
     const entries = entriesOf(roles.value, "roles", "role names and their rules", this.findings);
-    for (const { key: name, place, value } of entries ?? []) {
+    for (const { key: name, place, value } of drained(entries ?? [])) {
       const path = `roles.${name}`;
       if (name === "" || hasControlCharacter(name)) {
         const says = "is no role name; write one without control characters";
         this.findings.add(place, path, says);
       }
       this.#roles.set(name, { name, rules: yield* this.#readRules(value, path) });
+      yield;
     }
   }
 
@@ -210,12 +236,14 @@ class AclReader {
       return [];
     }
     const rules: Rule[] = [];
-    for (const [i, item] of node.items.entries()) {
-      const rule = this.#rules.read(item, `${path}[${i + 1}]`);
+    let number = 0;
+    for (const item of drained(node.items)) {
+      const rule = this.#rules.read(item, `${path}[${++number}]`);
       if (rule !== undefined) rules.push(rule);
       yield;
     }
-    return rules;
+    // A copy of an array has no spare capacity.
+    return rules.slice();
   }
 
   // ---------------------------------------------------------------------------------------- users
@@ -224,14 +252,16 @@ class AclReader {
     const wanted = "user names or patterns and their roles";
     const entries = entriesOf(users.value, path, wanted, this.findings) ?? [];
     const read: UserEntry[] = [];
-    for (const entry of entries) {
+    for (const entry of drained(entries)) {
       const fault = patternFault(entry.key, "user name");
       if (fault !== undefined) this.findings.add(entry.place, below(path, entry.key), fault);
       else read.push(this.#readUser(entry, path));
       yield;
     }
+    const tied = yield* ties(read.map(({ pattern }) => pattern));
+    if (tied.length === 0) return read;
     const places = new Map(read.map(({ pattern, place }) => [pattern, place]));
-    for (const { first, second } of yield* ties(read.map(({ pattern }) => pattern))) {
+    for (const { first, second } of tied) {
       const says = `can match a name that ${quoted(first.text)} at ${at(places.get(first)!)} ` +
         "matches too, and has as many literal characters, so that neither would be in force; " +
         "make one of them longer";
@@ -279,7 +309,7 @@ class AclReader {
         this.findings.add(place, path, says, text);
       }
     }
-    return roles;
+    return roles.slice();
   }
 
   #readClientIds(node: DocumentNode, path: string): readonly string[] | undefined {

@@ -54,6 +54,8 @@ export class RuleReader {
   readonly #holders: TopicHolders<ChannelConfiguration>;
   readonly #maxTopicLevels: number;
   readonly #systemTopics: boolean;
+  /** The lists of actions that were read so far. Rules with the same actions share one list. */
+  readonly #verbLists = new Map<string, readonly Verb[]>();
 
   constructor(aclContext: RuleContext, private readonly findings: Findings) {
     this.#systemTopics = aclContext.systemTopics;
@@ -108,7 +110,7 @@ export class RuleReader {
     const words = this.#words(fields, path, "allow", AMQP_VERBS, "a queue or an exchange") ?? [];
     const written = this.#namePattern(fields, "amqp", path, "queues and exchanges");
     if (written === undefined) return undefined;
-    const verbs = AMQP_VERBS.filter((verb) => words.some(({ text }) => text === verb));
+    const verbs = AMQP_VERBS.filter((verb) => words.some(({ text }) => text === verb)).slice();
     if (!fields.has("vhost")) return { kind: "amqp", place, written, verbs };
     const vhost = this.#namePattern(fields, "vhost", path, "virtual hosts");
     return vhost === undefined ? undefined : { kind: "amqp", place, written, vhost, verbs };
@@ -312,7 +314,8 @@ export class RuleReader {
         );
       }
     }
-    return expanded;
+    // A copy of an array has no spare capacity.
+    return expanded.slice();
   }
 
   #verbs(
@@ -334,7 +337,10 @@ export class RuleReader {
           ? "is not granted on a queue, which cannot be watched; how much it holds is in its metrics"
           : undefined,
     ) ?? [];
-    return valid.filter((verb) => texts.some(({ text }) => text === verb));
+    const verbs = valid.filter((verb) => texts.some(({ text }) => text === verb));
+    const name = verbs.join();
+    if (!this.#verbLists.has(name)) this.#verbLists.set(name, verbs);
+    return this.#verbLists.get(name)!;
   }
 
   /**
