@@ -63,7 +63,11 @@ export class LatestScan {
   /**
    * The filters that have been scanned completely. Values that match them were already returned.
    */
-  #walkedFilters: SubscriptionTree<ScanFilter, ScanFilter> | undefined;
+  readonly #walkedFilters: ScanFilter[] = [];
+  /** An index of `#walkedFilters`. It is built when a value must be compared with them. */
+  #walkedTree: SubscriptionTree<ScanFilter, ScanFilter> | undefined;
+  /** True if the caller has taken a value of the current filter. */
+  #stepped = false;
   #begun = false;
   /**
    * All values of the next filters, which one read has returned together. They are older than any
@@ -140,7 +144,21 @@ export class LatestScan {
     this.#page = [];
     this.#pageAt = 0;
     this.#pageIsLast = false;
+    this.#stepped = false;
     if (this.#ahead.size === 0) this.#holds?.(0);
+  }
+
+  /**
+   * Frees the values that the scan can read again later. The scan keeps its page if the caller has
+   * already taken a value of the current filter. Do not call this method during a read.
+   */
+  shrink(): void {
+    this.#walkedTree = undefined;
+    this.#ahead.clear();
+    if (this.#stepped) return;
+    const current = this.#current;
+    this.#endStoreScan();
+    this.#current = current;
   }
 
   /**
@@ -158,6 +176,7 @@ export class LatestScan {
 
   /** Advances the scan to the next value. */
   step(): void {
+    this.#stepped = true;
     this.#pageAt++;
   }
 
@@ -168,8 +187,13 @@ export class LatestScan {
     if (deletion && owedDeletions !== undefined) {
       if (offset < owedDeletions.from || offset >= owedDeletions.below) return false;
     }
+    if (this.#walkedFilters.length === 0) return true;
+    if (this.#walkedTree === undefined) {
+      this.#walkedTree = new SubscriptionTree();
+      for (const walked of this.#walkedFilters) this.#walkedTree.add(walked.filter, walked, walked);
+    }
     let served = false;
-    this.#walkedFilters?.match(message.topic, (walked) => {
+    this.#walkedTree.match(message.topic, (walked) => {
       served ||= offset >= walked.from && (!deletion || walked.deletions);
     });
     return !served;
@@ -244,7 +268,8 @@ export class LatestScan {
 
   #walked(current: ScanFilter): void {
     this.#left.delete(current.filter);
-    (this.#walkedFilters ??= new SubscriptionTree()).add(current.filter, current, current);
+    this.#walkedFilters.push(current);
+    this.#walkedTree?.add(current.filter, current, current);
     this.#endStoreScan();
   }
 }

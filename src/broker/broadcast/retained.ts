@@ -18,6 +18,7 @@ import type { WindowEntry } from "../session/window.ts";
 import { type Mark, openLiveQueue } from "./live_queue.ts";
 import type { BroadcastLog, Debt } from "./log.ts";
 import { logReaders } from "./log_reader.ts";
+import { type OfflineSearch, searchInTurn } from "./offline_searches.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
 import { SHARED_FROM_BYTES, type SharedPayload } from "./shared_payloads.ts";
 
@@ -84,7 +85,7 @@ export function serveRetained(
  * messages. For a persistent session, retained QoS 1 and 2 messages are first copied to its stored
  * queue.
  */
-class RetainedValues implements DeliverySource {
+class RetainedValues implements DeliverySource, OfflineSearch {
   readonly #requests = new Fifo<Request>();
   /**
    * The retained messages that wait to be copied to the session's stored queue. They are written in
@@ -93,6 +94,8 @@ class RetainedValues implements DeliverySource {
   #copies: StoredRecord[] = [];
   #copiedBytes = 0;
   #writing = false;
+  /** True while `searchOffline` waits for its turn. */
+  #awaitsSearch = false;
   /**
    * True after copying retained messages to the session's stored queue has failed. From then on
    * they are sent from memory, as for a non-persistent session.
@@ -126,8 +129,56 @@ class RetainedValues implements DeliverySource {
     this.#requests.push(request);
     order.subscribe(session, store.next(), (wasRetained) => {
       request.wasRetained = wasRetained;
-      session.outbox.wake(this);
+      this.#wake();
     });
+  }
+
+  detached(): void {
+    this.#wake();
+  }
+
+  #wake(): void {
+    if (this.session.link !== undefined) return this.session.outbox.wake(this);
+    if (this.#awaitsSearch || this.session.ended) return;
+    this.#awaitsSearch = true;
+    searchInTurn(this.deps.store, this);
+  }
+
+  /**
+   * Continues the scans of an offline session until they find a retained message, which then waits
+   * for the next connection. Most scans find nothing, and the session then frees their memory.
+   */
+  async searchOffline(): Promise<void> {
+    this.#awaitsSearch = false;
+    const { session } = this;
+    while (session.link === undefined && !session.ended && serving.of(session) === this) {
+      const request = this.#requests.peek();
+      if (request === undefined) return this.#endOffline();
+      const { scan, wasRetained } = request;
+      if (wasRetained === undefined || scan.reading) return;
+      const record = scan.value;
+      if (record !== undefined) {
+        if (wasRetained(record)) return scan.shrink();
+        scan.step();
+      } else if (scan.filter === undefined) this.#requests.shift();
+      else await this.#read(scan);
+    }
+    session.outbox.wake(this);
+  }
+
+  /** Frees the sender of an offline session, unless retained messages still wait to be sent. */
+  #endOffline(): void {
+    if (this.#writing || this.#copies.length > 0 || this.#unlogged.length > 0) return;
+    if (logReaders.of(this.session)?.hasSentCopies === false) return;
+    const live = openLiveQueue(this.session, this.context);
+    live.holdAt(undefined);
+    live.free();
+    this.#end();
+  }
+
+  #end(): void {
+    serving.set(this.session, undefined);
+    this.session.outbox.removeSource(this);
   }
 
   pump(): void {
@@ -142,10 +193,7 @@ class RetainedValues implements DeliverySource {
       this.#walk(request.scan, request.wasRetained);
     } else if (this.#copies.length > 0) this.#write();
     else if (request !== undefined) session.outbox.park(this);
-    else {
-      serving.set(session, undefined);
-      session.outbox.removeSource(this);
-    }
+    else this.#end();
   }
 
   #sendUnlogged(): void {
@@ -164,7 +212,7 @@ class RetainedValues implements DeliverySource {
     for (let sent = 0; sent < QUANTUM && outbox.canSend(); sent++) {
       const record = scan.value;
       if (record === undefined) {
-        if (scan.filter !== undefined) return void this.#read(scan);
+        if (scan.filter !== undefined) return void this.#read(scan).then(() => this.#wake());
         this.#requests.shift();
         break;
       }
@@ -272,7 +320,7 @@ class RetainedValues implements DeliverySource {
         this.#unlogged.push(copy);
       }
     }
-    this.session.outbox.wake(this);
+    this.#wake();
   }
 
   async #read(scan: LatestScan): Promise<void> {
@@ -282,7 +330,6 @@ class RetainedValues implements DeliverySource {
       this.#failed(error);
       scan.drop(scan.filter!);
     }
-    this.session.outbox.wake(this);
   }
 
   #failed(error: unknown): void {

@@ -22,6 +22,28 @@ rules("retained and live", {}, {
       await nothingMore(reader);
     },
 
+  "D17.13 a session that leaves before its retained values gets them before newer messages": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d writer" });
+    const { client: leaver } = await durable(house, "d", { properties: { receiveMaximum: 1 } });
+    for (const topic of ["d/a/1", "d/b/1"]) await published(writer, topic, "old", { retain: true });
+    await subscribed(leaver, "d/first");
+    for (const value of ["1", "2"]) await published(writer, "d/first", value);
+    // The window stays full, so the retained values must wait until the client has left.
+    await leaver.expectPublish("d/first");
+    const filters = ["d/none", "d/a/#", "d/nothing", "d/+/1"];
+    await leaver.subscribe({ subscriptions: filters.map((filter) => ({ filter, qos: 1 })) });
+    await leaver.expect("suback");
+    await leaver.disconnect();
+    await published(writer, "d/a/1", "new");
+    using reader = (await durable(house, "d")).client;
+    for (const value of ["1", "2"]) await taken(reader, "d/first", value);
+    for (const topic of ["d/a/1", "d/b/1"]) await taken(reader, topic, "old");
+    await taken(reader, "d/a/1", "new");
+    await nothingMore(reader);
+  },
+
   "D17.13 a client that unsubscribes and subscribes between two writes ends on the second": async (
     house,
   ) => {
