@@ -28,6 +28,12 @@ const RELEASE_BATCH = 500;
 const BUSY_RELEASE_MS = 3_000;
 
 /**
+ * A deletion is not delayed after the log has grown by this many bytes. A full provider evicts its
+ * oldest messages, so delivered messages must not take the room of messages that still wait.
+ */
+const BUSY_RELEASE_BYTES = 64 * 1024;
+
+/**
  * A recipient for which messages are stored until it has received them: a persistent session or a
  * shared subscription.
  */
@@ -56,6 +62,7 @@ export class BroadcastLog implements Flushable {
   /** The end of the log when `flush` was last called. */
   #endAtFlush = 0;
   #deletedAt = -Infinity;
+  #bytesSinceDeletion = 0;
   #noRoom = { messages: 0, deliveries: 0, warnedAt: -Infinity };
 
   constructor(
@@ -108,6 +115,7 @@ export class BroadcastLog implements Flushable {
   }
 
   #committed(offset: Offset, message: Message): void {
+    this.#bytesSinceDeletion += recordSize(message);
     // The cache would copy a shared payload, and no recipient looks for the payload there.
     this.tail.push(
       offset,
@@ -190,13 +198,14 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Deletes the messages that have no recipient left. A routine flush of a growing log leaves them
-   * for a later flush.
+   * Deletes the messages that have no recipient left. A routine flush of a slowly growing log
+   * leaves them for a later flush.
    */
   async flush(priority?: Priority): Promise<void> {
     const growing = this.#endAtFlush !== this.end;
     this.#endAtFlush = this.end;
-    const recently = this.context.clock.monotonic() - this.#deletedAt < BUSY_RELEASE_MS;
+    const recently = this.context.clock.monotonic() - this.#deletedAt < BUSY_RELEASE_MS &&
+      this.#bytesSinceDeletion < BUSY_RELEASE_BYTES;
     if (!(priority === "connected" && growing && recently)) await this.#delete();
   }
 
@@ -204,6 +213,7 @@ export class BroadcastLog implements Flushable {
   async #delete(): Promise<void> {
     if (this.#released.length === 0) return;
     this.#deletedAt = this.context.clock.monotonic();
+    this.#bytesSinceDeletion = 0;
     const offsets = this.#released.sort((a, b) => a - b);
     this.#released = [];
     try {
