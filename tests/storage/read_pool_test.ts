@@ -44,3 +44,17 @@ Deno.test("the write connection goes on reading if no read worker can start", as
   const { read } = pool(() => Promise.reject(new Error("too many open files")));
   for (let i = 0; i < 300; i++) assert.equal(await read(), "writer");
 });
+
+Deno.test("a read worker that failed to start is tried again while the write connection is stalled", async () => {
+  let fails = true;
+  const { timers, writer, read } = pool(() =>
+    fails ? Promise.reject(new Error("no file")) : Promise.resolve(new Connection("reader"))
+  );
+  writer.stalled = true;
+  const answers: string[] = [];
+  void read().then((answer) => answers.push(answer));
+  await timers.pass(100);
+  fails = false;
+  await timers.pass(10_000);
+  assert.deepEqual(answers, ["reader"]);
+});

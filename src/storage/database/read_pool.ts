@@ -7,6 +7,8 @@ import type { Link, Read, ReadRequest, WorkerReply } from "./messages.ts";
 const MOST_WRITER_READS = 200;
 /** The first read worker also starts when the write connection takes this long for one read. */
 const SLOW_READ_MS = 100;
+/** If the first read worker fails to start, the next attempt waits this long. */
+const START_AGAIN_MS = 10_000;
 
 interface QueuedRead {
   readonly read: Read;
@@ -167,15 +169,25 @@ export class ReadPool {
       this.#onWriter = undefined;
       this.#next();
     }, (error) => {
-      // If a worker or the write connection serves the reads, no further worker is started.
       if (this.#closed === undefined) this.options.notStarted?.(error);
-      if (this.#started > 0 || this.options.writerFirst !== undefined) return;
+      // If a worker is already running, it serves all reads and no further worker is started.
+      if (this.#started > 0) return;
+      const { writerFirst } = this.options;
+      if (writerFirst !== undefined) return this.#startLater(writerFirst.timers);
       this.#starting = false;
       const failure = new StorageFailure(
         "failed",
         `storage ${this.options.place}: no read worker starts`,
       );
       while (this.#waiting.length > 0) this.#waiting.shift()!.reject(failure);
+    });
+  }
+
+  /** Allows another attempt to start the first worker. The write connection reads until then. */
+  #startLater(timers: Timers): void {
+    timers.after(START_AGAIN_MS, () => {
+      this.#starting = false;
+      if (this.#onWriter !== undefined) this.#startAnother();
     });
   }
 

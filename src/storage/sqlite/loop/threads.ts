@@ -15,9 +15,10 @@ interface ThreadsOptions {
 /** Starts and stops the worker threads of one SQLite database. */
 export class Threads {
   /** The message channels to all worker threads. The first entry belongs to the writer thread. */
-  readonly #links: WorkerLink<unknown>[] = [];
-  readonly #readers: WorkerLink<ReaderRequest>[] = [];
+  #links: WorkerLink<unknown>[] = [];
+  #readers: WorkerLink<ReaderRequest>[] = [];
   #checkpointer: Promise<WorkerLink<CheckpointerRequest>> | undefined;
+  #closing = false;
 
   constructor(
     private readonly options: ThreadsOptions,
@@ -58,8 +59,22 @@ export class Threads {
     // Opening a missing file would create a new, empty database.
     if (this.fileIsMissing()) throw new Error(`there is no file at ${filePath} any more`);
     const link = this.start<ReaderRequest | CheckpointerRequest>(role);
-    await this.ask(link, { ask: "open", filePath, channels });
+    try {
+      await this.ask(link, { ask: "open", filePath, channels });
+    } catch (error) {
+      this.#discard(link);
+      throw error;
+    }
     return link;
+  }
+
+  /** Ends a thread that could not open the database. Otherwise each attempt would leave a thread. */
+  #discard(link: WorkerLink<ReaderRequest | CheckpointerRequest>): void {
+    // A running `close` waits for an answer of the thread, and `terminate` ends the thread later.
+    if (this.#closing) return;
+    this.#links = this.#links.filter((each) => each !== link);
+    this.#readers = this.#readers.filter((each) => each !== link);
+    link.terminate();
   }
 
   /**
@@ -96,6 +111,7 @@ export class Threads {
    * true if the write-ahead log was fully checkpointed.
    */
   async close(): Promise<boolean> {
+    this.#closing = true;
     const [writer, ...beside] = this.#links;
     for (const link of beside) await this.ask(link, { ask: "close" });
     return await this.ask(writer, { ask: "close" }) === true;
