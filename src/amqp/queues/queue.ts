@@ -239,7 +239,9 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     if (full) return "broker.amqp.max_ready_bytes";
     // A dead letter only moves between queues, so it needs no new memory.
     if (slack > 1 || this.#passesOn) return undefined;
-    return memory.admits(AMQP_MESSAGES, AMQP_BYTES.entry, "queue", this.uniqueName)
+    // Queues share a body, so its size only decides whether the message is small enough for full memory.
+    const needed = AMQP_BYTES.entry + (memory.full ? more : 0);
+    return memory.admits(AMQP_MESSAGES, needed, "queue", this.uniqueName)
       ? undefined
       : "broker.limits.memory";
   }
