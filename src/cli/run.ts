@@ -1,11 +1,13 @@
 import { EMPTY_FILE_BYTES } from "../storage/sqlite/page_size.ts";
+import { withDescriptorCheck } from "../platform/threads.ts";
 import { main, realDependencies } from "./main.ts";
 import { startBroker } from "../server/start.ts";
 
 /**
- * Runs a command line in this process and returns the exit code. `spawn` starts the worker threads.
+ * Runs a command line in this process and returns the exit code. `start` starts the worker threads.
  */
-export function run(argv: readonly string[], spawn: (name: string) => Worker): Promise<number> {
+export function run(argv: readonly string[], start: (name: string) => Worker): Promise<number> {
+  const spawn = withDescriptorCheck(start);
   return main(
     argv,
     {

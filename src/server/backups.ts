@@ -128,16 +128,18 @@ class BackupSchedule {
     const { name, filePath, backupDir, backupKeep, backupIntervalMs } = this.provider;
     const began = clock.monotonic();
     const reading = Promise.withResolvers<void>();
-    const worker = this.spawn(BACKUP_WORKER);
+    let worker: Worker;
+    try {
+      worker = this.spawn(BACKUP_WORKER);
+    } catch (error) {
+      return this.#retry(errorText(error));
+    }
     this.#reading = reading.promise;
     const hear = (news: BackupNews) => {
       reading.resolve();
       if ("copied" in news) return;
       worker.terminate();
-      if ("error" in news) {
-        this.#failed(news.error);
-        return this.#plan(Math.min(RETRY_MS, backupIntervalMs));
-      }
+      if ("error" in news) return this.#retry(news.error);
       const ms = Math.round(clock.monotonic() - began);
       this.#goodAt = began;
       this.failing = false;
@@ -160,6 +162,11 @@ class BackupSchedule {
         cancelled: this.#cancelled,
       } satisfies BackupRequest,
     );
+  }
+
+  #retry(error: string): void {
+    this.#failed(error);
+    this.#plan(Math.min(RETRY_MS, this.provider.backupIntervalMs));
   }
 
   #failed(error: string): void {

@@ -1,4 +1,5 @@
 import { errorText, type Log } from "../platform/log.ts";
+import { isOutOfDescriptors } from "../platform/threads.ts";
 
 /**
  * The number of file descriptors that the broker needs in addition to one per client connection.
@@ -33,7 +34,7 @@ export async function warnOfFewDescriptors(
       held.push(Deno.openSync("/dev/null"));
     }
   } catch (error) {
-    if (!/os error 2[34]\b/.test(String(error))) {
+    if (!isOutOfDescriptors(error)) {
       return log.info("cannot tell how many files may be open", { error: errorText(error) });
     }
     log.warn(

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText, executable } from "../support/broker_process.ts";
+import { published } from "../support/clients.ts";
+import { WireClient } from "../support/wire.ts";
 
 for (const [connections, warned] of [[1_000, true], [100, false]]) {
   Deno.test(`F10 512 descriptors for ${connections} connections: ${warned ? "a" : "no"} warning`, async () => {
@@ -13,3 +15,27 @@ for (const [connections, warned] of [[1_000, true], [100, false]]) {
     assert.equal(broker.lines.some((line) => warning.test(line)), warned);
   });
 }
+
+Deno.test("a broker that needs a thread while connections hold every descriptor goes on serving", async () => {
+  await using broker = await BrokerProcess.start(
+    (place) => configurationText(place, { limits: "connect_timeout: 60s\nmax_connect_rate: none", channels: "maps: {type: append}" }),
+    undefined,
+    () => ["sh", "-c", 'ulimit -n 200; exec "$@"', "sh", executable()],
+  );
+  await broker.line(/too few file descriptors/);
+  using client = await WireClient.connected(broker.port);
+  using sockets = new DisposableStack();
+  for (let i = 0; i < 200; i++) sockets.use(await Deno.connect({ port: broker.port }));
+  await broker.line(/cannot accept a connection/);
+
+  // The records fill the write-ahead log until a checkpoint needs its thread.
+  const payload = "x".repeat(1_000_000);
+  const refused = () => broker.lines.some((line) => /too few file descriptors are free/.test(line));
+  for (let sent = 0; !refused(); sent++) {
+    assert.ok(sent < 100, "the broker has not tried to start a thread");
+    await published(client, "maps/a", payload);
+  }
+  await published(client, "hall", "20.5");
+  sockets.dispose();
+  assert.equal((await broker.stop()).code, 0);
+});
