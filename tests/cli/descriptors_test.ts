@@ -18,7 +18,11 @@ for (const [connections, warned] of [[1_000, true], [100, false]]) {
 
 Deno.test("a broker that needs a thread while connections hold every descriptor goes on serving", async () => {
   await using broker = await BrokerProcess.start(
-    (place) => configurationText(place, { limits: "connect_timeout: 60s\nmax_connect_rate: none", channels: "maps: {type: append}" }),
+    (place) =>
+      configurationText(place, {
+        limits: "connect_timeout: 60s\nmax_connect_rate: none",
+        channels: "maps: {type: append}",
+      }),
     undefined,
     () => ["sh", "-c", 'ulimit -n 200; exec "$@"', "sh", executable()],
   );
