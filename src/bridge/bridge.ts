@@ -231,10 +231,11 @@ export class Bridge implements ConnectionEvents {
   #connect(
     level = this.deps.settings.level ?? 5,
     greeting = this.deps.settings.connectUserProperties,
+    asBridge = level === 4 && this.deps.settings.tryPrivate,
   ): void {
     const { settings, context } = this.deps;
     context.log.debug("a bridge tries to connect", { bridge: settings.name, mqtt_level: level });
-    this.#connection = new PeerConnection(settings, level, this, context, greeting);
+    this.#connection = new PeerConnection(settings, level, this, context, greeting, asBridge);
     void this.#connection.run();
   }
 
@@ -249,6 +250,9 @@ export class Bridge implements ConnectionEvents {
     const fields = { bridge: settings.name, peer: settings.peer.text, protocol: this.protocol };
     if (deps.whyDown === undefined) context.log.info("bridge link up", fields);
     else deps.warn("bridge link up again", { ...fields, down_ms: downMs });
+    if (settings.tryPrivate && connection.level === 4 && !connection.asBridge) {
+      deps.warn("the peer of a bridge refuses try_private");
+    }
     deps.whyDown = undefined;
     this.connections++;
     this.#peerIsSaguin = terms.relays;
@@ -302,6 +306,7 @@ export class Bridge implements ConnectionEvents {
     if (kind === "version" && settings.level === undefined && this.#connection!.level === 5) {
       return this.#connect(4);
     }
+    if (kind === "version" && this.#connection!.asBridge) return this.#connect(4, false, false);
     // Every later attempt sends the User Properties again, because the refusal may have had another
     // cause, and two saguin brokers need the properties to detect duplicates.
     const { level, greeting } = this.#connection!;

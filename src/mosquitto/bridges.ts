@@ -101,6 +101,7 @@ function translate(section: Section, broker: Section, name: string, move: Mosqui
   // Azure IoT Hub speaks only MQTT 3.1.1, which is also mosquitto's default.
   const isIotHub = /\.azure-devices\./.test(link.peer) ||
     topics.some(({ filter, topic }) => (topic ?? filter).startsWith("$iothub/"));
+  const tryPrivate = section.flag("try_private") ?? true;
   const retry = section.bound("restart_timeout", DAY_SECONDS);
   const longest = parseInt(section.get("restart_timeout")?.value.split(/\s+/)[1] ?? "") || 0;
   const exactlyOnce = section.all("topic").some(({ value }) => / (in|out|both)\s+2\b/i.test(value));
@@ -110,6 +111,7 @@ function translate(section: Section, broker: Section, name: string, move: Mosqui
     user,
     password_file: user && password && move.write(`bridge-${name}.password`, password),
     protocol_version: version === "mqttv50" ? "5" : version || isIotHub ? "3.1.1" : undefined,
+    try_private: tryPrivate && version !== "mqttv50" ? true : undefined,
     max_qos: exactlyOnce ? 2 : 1,
     keep_alive: seconds(section.bound("keepalive_interval", 65_535)),
     retry_min: seconds(retry),

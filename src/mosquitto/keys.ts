@@ -128,7 +128,7 @@ const ADVICE: readonly (readonly [names: string, advice: string, unless?: string
     "false",
   ],
   [
-    "try_private bridge_attempt_unsubscribe bridge_reload_type bridge_max_topic_alias",
+    "bridge_attempt_unsubscribe bridge_reload_type bridge_max_topic_alias",
     NEEDLESS,
   ],
   [

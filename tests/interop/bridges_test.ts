@@ -1,10 +1,12 @@
 /** Bridges to Debian's mosquitto, its own bridge to this broker, and a bridge in a browser. */
 import assert from "node:assert/strict";
+import type { Socket } from "node:net";
 import { mosquitto, mosquittoWith } from "../../bench/support/brokers.ts";
 import { crosses } from "../bridge/cargo.ts";
-import { ScriptedPeer } from "../bridge/peers.ts";
+import { BadLink, ScriptedPeer } from "../bridge/peers.ts";
 import { Ear, publish, rule, Site, to } from "../bridge/sites.ts";
 import { freePort } from "../support/ports.ts";
+import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 
 for (const protocol_version of ["5", "3.1.1"]) {
@@ -26,6 +28,78 @@ for (const protocol_version of ["5", "3.1.1"]) {
     assert.match(new TextDecoder().decode((await version.next()).payload), /^mosquitto/);
   });
 }
+
+/** A link that refuses a CONNECT with the protocol level of `try_private`, as a strict broker does. */
+class StrictLink extends BadLink {
+  readonly levels: number[] = [];
+
+  protected override serve(near: Socket): void {
+    near.once("data", (connect: Uint8Array) => {
+      this.levels.push(connect[8]);
+      if (connect[8] !== 4) return void near.end(Uint8Array.of(0x20, 2, 0, 1));
+      super.serve(near);
+      near.unshift(connect);
+    });
+  }
+}
+
+/** Returns the retained messages below `badge/`, as `topic=payload`. */
+async function badges(site: Site): Promise<string[]> {
+  using ear = await Ear.at(site, "badge/#");
+  await publish(site, "badge/end=x");
+  return (await ear.upTo(["badge/end=x"])).slice(0, -1).sort();
+}
+
+const badge = (name: string, payload: string) => ({
+  topic: `badge/${name}`,
+  payload,
+  retain: true,
+});
+
+Deno.test("try_private brings live retained changes from mosquitto, also in an old session", async () => {
+  await using far = await mosquitto.start();
+  const plan = (more: object) => {
+    const rules = [rule("in", "badge/#"), rule("both", "gate/#")];
+    return { bridges: { up: to(far, rules, { protocol_version: "3.1.1", ...more }) } };
+  };
+  using remote = await Ear.at(far);
+  await publish(far, badge("a", "valid"), badge("b", "valid"));
+  await using site = await Site.start(plan({}));
+  await site.bridge();
+  {
+    using ear = await Ear.at(site, "badge/#");
+    await ear.upTo(["badge/a=valid", "badge/b=valid"]);
+    await publish(far, badge("b", "visitor"));
+    await ear.upTo(["badge/b=visitor"]);
+    assert.deepEqual(await badges(site), ["badge/a=valid", "badge/b=valid"], "off by default");
+  }
+
+  await site.reload(plan({ try_private: true }));
+  await until("the missed change", async () => (await badges(site)).includes("badge/b=visitor"));
+  using ear = await Ear.at(site);
+  await publish(far, badge("a", ""), badge("b", "staff"));
+  await ear.upTo(["badge/a=", "badge/b=staff"]);
+  assert.deepEqual(await badges(site), ["badge/b=staff"]);
+
+  // The bridge's own message does not return, and an equal message of a remote client arrives.
+  await publish(site, "gate/1=open");
+  await remote.upTo(["gate/1=open"]);
+  await publish(far, "gate/1=open", "gate/end=x");
+  const heard = (await ear.upTo(["gate/end=x"])).filter((line) => line.startsWith("gate/1"));
+  assert.equal(heard.length, 2);
+});
+
+Deno.test("a bridge connects without try_private if the peer refuses it", async () => {
+  await using far = await mosquitto.start();
+  using link = new StrictLink(far);
+  const up = to(link, [rule("both", "#")], { try_private: true });
+  await using site = await Site.start({ bridges: { up } });
+  await site.bridge();
+  await crosses(site, far, "live/up", false);
+  await crosses(far, site, "live/down", false);
+  assert.deepEqual(link.levels, [5, 0x84, 4]);
+  assert.equal(await site.said(/refuses try_private/), 1);
+});
 
 for (const setting of ["", "bridge_protocol_version mqttv50"]) {
   Deno.test(`mosquitto's own bridge works with ${setting || "its defaults"}`, async () => {

@@ -136,6 +136,7 @@ topic /devices/# out 0
 connection meter
 address localhost
 notifications false
+try_private false
 topic /devices/meter/+ in 1`,
   );
   await installed.move();
@@ -150,6 +151,7 @@ topic /devices/meter/+ in 1`,
     ["x-amzn-mqtt-ca", false, 20, "365d", undefined],
   );
   assert.deepEqual([up.notification_topic, meter.notification_topic], ["link", "none"]);
+  assert.deepEqual([up.try_private, meter.try_private], [true, undefined]);
   assert.deepEqual([up.send_existing_values, meter.send_existing_values], [true, true]);
 });
 

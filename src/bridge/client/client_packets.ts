@@ -5,6 +5,7 @@
 import { featuresHeader } from "../../broker/publishing/features.ts";
 import { BRIDGE_GREETING } from "../../broker/publishing/relays.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
+import { BRIDGE_MARK } from "../../mqtt/codec/decode.ts";
 import { PropertyId } from "../../mqtt/codec/properties.ts";
 import { PacketType } from "../../mqtt/packet.ts";
 
@@ -24,18 +25,20 @@ export const DISCONNECT = packet(PacketType.Disconnect << 4, []);
  * packet sets no Maximum Packet Size, because the remote broker would silently drop messages above
  * that size.
  * @param greeting whether to send the User Properties by which two saguin brokers recognise each other
+ * @param asBridge whether to set the bit of the protocol level that marks the client as a bridge
  */
 export function connectPacket(
   bridge: BridgeConfiguration,
   level: 4 | 5,
   password: Uint8Array | undefined,
   greeting = true,
+  asBridge = false,
 ): Uint8Array {
   const { statusTopic, user } = bridge;
   const expiry = bridge.sessionExpiryMs / 1_000;
   return packet(PacketType.Connect << 4, [
     ...field("MQTT"),
-    level,
+    asBridge ? level | BRIDGE_MARK : level,
     (statusTopic ? RETAINED_WILL_AT_QOS_1 : 0) | (user ? HAS_USER : 0) |
     (password ? HAS_PASSWORD : 0),
     ...twoBytes(bridge.keepAliveMs / 1_000),

@@ -139,6 +139,8 @@ export class PeerConnection {
     private readonly context: Context,
     /** Whether the CONNECT has the User Properties by which saguin brokers recognise each other. */
     readonly greeting = true,
+    /** Whether the MQTT 3.1.1 CONNECT marks the client as a bridge, as `try_private` asks. */
+    readonly asBridge = false,
   ) {
     this.packets.level = level;
     this.#input = new ServerPackets(level, context.limits.maxMessageSize);
@@ -165,11 +167,12 @@ export class PeerConnection {
         writeFailed: this.#failed,
       });
       this.#suspicion = ownCertificateFault(secrets, toMilliseconds(this.context.clock.wall()));
-      this.send(connectPacket(bridge, this.level, secrets.password, this.greeting));
+      this.send(connectPacket(bridge, this.level, secrets.password, this.greeting, this.asBridge));
       await this.#read(link);
       const unanswered = " without answering CONNECT; if that lasts, check the scheme, " +
         "cert_file and protocol_version" +
-        (this.level === 5 && this.greeting ? ", or set connect_user_properties: false" : "");
+        (this.level === 5 && this.greeting ? ", or set connect_user_properties: false" : "") +
+        (this.asBridge ? ", or set try_private: false" : "");
       this.end({ reason: `the peer closed the connection${this.#open ? "" : unanswered}` });
     } catch (error) {
       this.#failed(error);

@@ -154,10 +154,12 @@ export class Inbox {
 
   /**
    * Records that the bridge sent `message` to the peer, so that the message is dropped if the peer
-   * sends it back.
+   * sends it back. A peer sends nothing back over MQTT 5, or after it has accepted `try_private`.
    */
   sent(message: Message): void {
-    if (this.#connection?.level === 4 && this.#rule(message.topic)) this.#echoes.expect(message);
+    const connection = this.#connection;
+    if (connection?.level !== 4 || connection.asBridge) return;
+    if (this.#rule(message.topic)) this.#echoes.expect(message);
   }
 
   take(packet: Incoming): void {

@@ -31,7 +31,11 @@ export class PeerSubscriptions {
   readonly #filters: readonly string[];
   readonly #note: Note<string[]>;
   #held = new Set<string>();
-  #noted = "[]";
+  /** The filters to which the bridge subscribed while the peer had accepted `try_private`. */
+  #heldAsBridge = new Set<string>();
+  readonly #asBridgeNote: Note<string[]>;
+  /** The JSON text of the list that each note has stored. */
+  readonly #noted = new Map<Note<string[]>, string>();
   /**
    * The topic filters for which the bridge has already sent a SUBSCRIBE to the remote broker, so
    * that it does not send another one.
@@ -64,6 +68,7 @@ export class PeerSubscriptions {
     const inbound = rules.filter(({ direction }) => direction !== "out");
     this.#filters = [...new Set(inbound.map(({ filter }) => filter))];
     this.#note = new Note(home, name, peer.text, clientId);
+    this.#asBridgeNote = new Note(home, name, `try_private ${peer.text}`, clientId);
     this.retry = new Retry(deps.settings, deps.context.timers, () => {
       for (const filter of this.refused.keys()) this.#settled.delete(filter);
       this.#ask();
@@ -76,7 +81,9 @@ export class PeerSubscriptions {
    */
   async load(): Promise<void> {
     this.#held = new Set(await this.#note.read());
-    this.#noted = JSON.stringify([...this.#held]);
+    this.#heldAsBridge = new Set(await this.#asBridgeNote.read());
+    this.#noted.set(this.#note, JSON.stringify([...this.#held]));
+    this.#noted.set(this.#asBridgeNote, JSON.stringify([...this.#heldAsBridge]));
   }
 
   /** True while a SUBSCRIBE or UNSUBSCRIBE is unanswered. */
@@ -92,8 +99,18 @@ export class PeerSubscriptions {
     }
     this.#foundSession = sessionPresent && (this.#foundSession || this.#held.size === 0);
     this.#link = { connection, qos: relays ? 1 : maxQos, relays };
-    this.#settled = new Set(connection.level === 4 ? this.#held : []);
+    const held = connection.level === 4 ? [...this.#held] : [];
+    this.#settled = new Set(held.filter((filter) => !this.#needsReplacing(filter)));
     this.#ask();
+  }
+
+  /**
+   * Returns true if `try_private` was switched on or off since the bridge subscribed to `filter`.
+   * mosquitto keeps the options of a subscription until the client unsubscribes.
+   */
+  #needsReplacing(filter: string): boolean {
+    const { level, asBridge } = this.#link!.connection;
+    return level === 4 && this.#held.has(filter) && this.#heldAsBridge.has(filter) !== asBridge;
   }
 
   lost(): void {
@@ -176,6 +193,8 @@ export class PeerSubscriptions {
     if (answer.type === PacketType.Unsuback) this.#held.delete(filter);
     else if (answer.code < 0x80) {
       this.#held.add(filter);
+      if (this.#link!.connection.asBridge) this.#heldAsBridge.add(filter);
+      else this.#heldAsBridge.delete(filter);
       if (this.refused.delete(filter)) this.deps.warn("a bridge rule goes on", { filter });
       if (this.refused.size === 0) this.retry.reset();
     } else {
@@ -218,26 +237,37 @@ export class PeerSubscriptions {
       ? [missing]
       : (missing.length > 0 ? missing : stale).map((filter) => [filter]);
     for (const filters of packets) {
-      if (++packetId > 0xffff) break;
-      this.#asked.set(packetId, filters);
+      const replaces = missing.length > 0 && this.#needsReplacing(filters[0]);
+      if (packetId + (replaces ? 2 : 1) > 0xffff) break;
+      if (replaces) {
+        this.#asked.set(++packetId, filters);
+        connection.send(unsubscribePacket(level, packetId, filters[0]));
+      }
+      this.#asked.set(++packetId, filters);
       if (missing.length === 0) {
         connection.send(unsubscribePacket(level, packetId, filters[0]));
         continue;
       }
       for (const filter of filters) {
         this.#settled.add(filter);
-        if (!this.#held.has(filter)) this.#await(filter);
+        if (replaces || !this.#held.has(filter)) this.#await(filter);
       }
       connection.send(subscribePacket(level, packetId, filters, qos));
     }
   }
 
   #save(): void {
-    const held = [...this.#held];
-    if (JSON.stringify(held) === this.#noted || this.deps.stopped) return;
-    this.#noted = JSON.stringify(held);
-    this.#note.write(held).catch((error) => {
-      this.#noted = "";
+    this.#heldAsBridge = this.#heldAsBridge.intersection(this.#held);
+    this.#store(this.#note, [...this.#held]);
+    this.#store(this.#asBridgeNote, [...this.#heldAsBridge]);
+  }
+
+  #store(note: Note<string[]>, filters: string[]): void {
+    const text = JSON.stringify(filters);
+    if (text === this.#noted.get(note) || this.deps.stopped) return;
+    this.#noted.set(note, text);
+    note.write(filters).catch((error) => {
+      this.#noted.delete(note);
       this.deps.warn("a bridge cannot store what it is subscribed to", {
         error: errorText(error),
       });

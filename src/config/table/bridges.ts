@@ -106,6 +106,14 @@ export const BRIDGE_KEYS = [
       "if the remote broker does not support MQTT 5.",
   },
   {
+    path: "bridges.*.try_private",
+    kind: flag,
+    default: "false",
+    doc: "Whether a bridge over MQTT 3.1.1 tells the remote broker that it is a bridge. " +
+      "mosquitto and saguin then keep the RETAIN flag of live messages, and do not send the " +
+      "bridge's own messages back. The key has no effect over MQTT 5.",
+  },
+  {
     path: "bridges.*.max_qos",
     field: false,
     kind: count(1, 2),

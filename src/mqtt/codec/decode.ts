@@ -203,7 +203,7 @@ export function checkConnectHeaderFlags(
  * The bit in the protocol level of a CONNECT that marks the client as a bridge (mosquitto's
  * `try_private`). It is valid only below MQTT 5.
  */
-const BRIDGE_MARK = 0x80;
+export const BRIDGE_MARK = 0x80;
 
 /**
  * Reads the protocol name and protocol level (the MQTT version) of a CONNECT. Stores the level in
