@@ -16,6 +16,7 @@ import type {
 import { BUCKET, figureColumns, type Figures, readFigures } from "../storage/tables/figures.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
 import { KeyReader } from "./document_keys.ts";
+import { FutureRows } from "./future_rows.ts";
 import { notesOnRetention } from "./gaps.ts";
 import {
   type AnswerRow,
@@ -132,18 +133,26 @@ class Inquiry {
         present: skipsNull ? some[0] : undefined,
       };
       let anyAhead = false;
+      const future = new FutureRows(horizon);
       const add = (row: ScannedRow) => {
         const isAhead = row[1] >= horizon;
         anyAhead ||= isAhead;
-        memory.collector.add(this.#groupOf(row), isAhead ? scans.length + index : index, row);
+        const group = this.#groupOf(row);
+        future.add(group, row);
+        memory.collector.add(group, isAhead ? scans.length + index : index, row);
       };
       await this.#read(scan, add);
-      if (anyAhead) await this.#read({ ...scan, to: horizon }, add);
+      if (!anyAhead) continue;
+      await this.#read({ ...scan, to: horizon }, add);
+      for await (const [group, id] of future.laterArrivals(scan, by, (s) => this.#pieces(s))) {
+        memory.collector.add(group, 2 * scans.length + index, [id, id, ...group]);
+      }
     }
     return await resultOf(this.#scan.table, this.#scan.columns, memory, ([group, , , found]) => {
       const newest = scans.map((_, index): ScannedRow | undefined => {
         const [plausible, ahead] = [found[index], found[scans.length + index]];
-        return ahead && !(plausible?.[0] > ahead[0]) ? ahead : plausible;
+        const arrived = found[2 * scans.length + index] ?? plausible;
+        return ahead && !(arrived?.[0] > ahead[0]) ? ahead : plausible;
       });
       const time = Math.max(...newest.flatMap((row) => row?.[1] ?? []));
       return [time, ...group, ...newest.flatMap((row) => row?.slice(2 + by.length) ?? null)];

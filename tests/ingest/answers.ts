@@ -79,6 +79,25 @@ export async function assertAnswers(url?: string): Promise<void> {
   await plant.request("data?topic=tele/c", "DELETE");
   assert.doesNotMatch(JSON.stringify(await get("plugs/misfits")), /tele\/c|12:00:00"/);
 
+  // The last row to arrive is older than an earlier row of its series.
+  const reading = (topic: string, ts: number, Power?: number) =>
+    [topic, { ts, ENERGY: { Power } }] as [string, object];
+  const future = Date.UTC(2099, 0);
+  await plant.publish([
+    ...["tele/d", "tele/e", "tele/f"].map((topic) => reading(topic, now, 5)),
+    reading("tele/d", future, 6),
+    reading("tele/e", now - 5000, 7),
+    reading("tele/e", future, 8),
+    reading("tele/f", future, 9),
+    reading("tele/d", now - 5000, 10),
+    reading("tele/f", now - 5000),
+  ]);
+  const powers = async (query: string) =>
+    (await cells(`plugs/last?${query}`)).slice(-3).map(([, power]: number[]) => power);
+  assert.deepEqual(await powers(""), [5, 8, 5]);
+  assert.deepEqual(await powers("values=ENERGY_Power"), [5, 8, 9]);
+  assert.deepEqual(await powers(`from=${now - 1000}`), [6, 8, 9]);
+
   await until("retention", async () => (await ids("short")).length === 0, undefined, 100);
   const [utc, india] = await Promise.all(
     ["UTC", "Asia/Kolkata"].map((zone) => get(`short/series?every=1h&time_zone=${zone}`)),
