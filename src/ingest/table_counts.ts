@@ -11,6 +11,7 @@ import { type Message, utf8Length } from "../storage/record.ts";
 import { RowValues } from "../storage/tables/column_values.ts";
 import { documentOf } from "../storage/tables/document.ts";
 import { withLatin1 } from "../storage/tables/repair.ts";
+import { repeatsKey } from "../storage/tables/repeated_keys.ts";
 import {
   type Advice,
   adviceForFarTime,
@@ -47,6 +48,22 @@ const LATIN_1: Advice = {
   lost: false,
   reason: "the payload has bytes that are not UTF-8, which were read as Latin-1",
   fix: "Let the device send UTF-8.",
+  setting: null,
+};
+
+const REPEATED_KEY: Advice = {
+  kind: "repeated_key",
+  lost: false,
+  reason: "an object has a key twice, so SQLite reads the first value and PostgreSQL the last",
+  fix: "Let the device send each key once.",
+  setting: null,
+};
+
+const LONE_SURROGATE: Advice = {
+  kind: "lone_surrogate",
+  lost: false,
+  reason: "it has half of a UTF-16 surrogate pair, which SQLite and PostgreSQL store differently",
+  fix: "Let the device send whole characters. It may have cut a text inside an emoji.",
   setting: null,
 };
 
@@ -119,7 +136,9 @@ export class TableCounts {
     }
     const { doc, parsed, wrapped, latin1 } = documentOf(payload);
     if (latin1) this.#count("doc", LATIN_1, topic, exampleOf(payload), at);
-    const row = new RowValues(topic, doc, parsed ?? JSON.parse(doc));
+    const value = parsed ?? JSON.parse(doc);
+    if (repeatsKey(doc, value)) this.#count("doc", REPEATED_KEY, topic, exampleOf(payload), at);
+    const row = new RowValues(topic, doc, value);
     let empty = true;
     for (const column of this.#columns) {
       const found = row.found(column.source);
@@ -144,7 +163,8 @@ export class TableCounts {
     const { name, type, source } = column;
     if (type === "TEXT") {
       const limited = this.longestIndexed < Infinity && this.#indexed.has(name);
-      return limited && utf8Length(row.text(source)!) > this.longestIndexed ? LONG_TEXT : undefined;
+      if (limited && utf8Length(row.text(source)!) > this.longestIndexed) return LONG_TEXT;
+      return typeof found === "string" && !found.isWellFormed() ? LONE_SURROGATE : undefined;
     }
     const cell = row.cell(column) as number | null;
     if (cell === null && canBeTime(column)) this.lastWithoutTime.set(name, at);

@@ -77,6 +77,12 @@ export const SAMPLES: readonly Sample[] = [
   ["a decimal comma", "temp: REAL", '{"temp":"21,5"}', [null], "temp decimal_comma decimal: comma"],
   ["an overflow", "a: REAL, b: INTEGER", '{"a":1e999999,"b":3,"c":-1e-999999,"d":"1e999999"}', [null, 3], "a not_finite null"],
   ["PHP escapes", "x: {type: REAL, from: m³/h}", '{"m\\u00B3\\/h":4}', [4]],
+  ["Go's escapes", "x: {type: REAL, from: a&b}", '{"a\\u0026b":4}', [4]],
+  ["a repeated key", "r: REAL", '{"r":1,"in":[{"a":1,"\\u0061" :2}]}', [1], "doc repeated_key null"],
+  ["a repeated column", "r: REAL", '{"r":1,"r":1}', [1], "doc repeated_key null"],
+  ["keys inside a text", "r: REAL", '{"r":1,"s":"{\\"r\\":2} :","in":{"r":3}}', [1]],
+  ["a whole emoji", "s: TEXT", '{"s":"\\ud83d\\ude00"}', ["😀"]],
+  ["half an emoji", "s: TEXT", '{"s":"a\\ud83d"}', ["a\ufffd"], "s lone_surrogate null"],
   ["a logger with 14 digits", TIME, '{"t":"20260701100000"}', [null], 't time_format format: "%Y%m%d%H%M%S", time_zone: UTC'],
   ["14 digits with a format", time('format: "%Y%m%d%H%M%S", time_zone: UTC'), '{"t":20260701100000}', [NOW]],
   ["a meter with 12 digits", TIME, '{"t":260701100000}', [260701100000], 't far_time_format format: "%y%m%d%H%M%S", time_zone: UTC'],
@@ -123,7 +129,11 @@ export async function checkSamples(provider: Provider): Promise<void> {
     const misfits = counts.report();
     for (const { example } of misfits) assert.notEqual(example, "", device);
     const named = misfits.map(({ column, kind, setting }) => `${column} ${kind} ${setting}`);
-    came.push([device, row.slice(2), named]);
+    // SQLite returns one replacement character for each byte of a lone surrogate.
+    const read = row.slice(2).map((cell) =>
+      typeof cell === "string" ? cell.replace(/\ufffd+/, "\ufffd") : cell
+    );
+    came.push([device, read, named]);
     wanted.push([device, cells, misfit === undefined ? [] : [misfit]]);
   }
   assert.deepEqual(came, wanted);

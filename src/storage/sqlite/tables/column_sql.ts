@@ -178,11 +178,15 @@ function stringWithNul(path: string): string {
  * write a key with `\u` escapes or with `\/`, and SQLite before 3.45 compares keys literally.
  */
 function firstFound(path: DocumentPath, read: (literal: string) => string): string {
-  const texts = [path, repairedPath(path) ?? path].map(pathText)
-    .flatMap((text) => [text, withEscapes(text), withEscapes(text, true)])
-    .flatMap((text) => [text, text.replaceAll("/", "\\/")]);
+  const texts = [path, repairedPath(path) ?? path].map(pathText).flatMap(spellingsOf);
   const tries = [...new Set(texts)].map((text) => read(`'$${text}'`));
   return tries.length === 1 ? tries[0] : `coalesce(${tries})`;
+}
+
+/** Returns the spellings of a key or a path that the SQL of a column tries. */
+export function spellingsOf(text: string): string[] {
+  return [text, withEscapes(text), withEscapes(text, true)]
+    .flatMap((each) => [each, each.replaceAll("/", "\\/")]);
 }
 
 /** Returns a path as SQLite writes it after the `$`. */

@@ -6,6 +6,7 @@ import { beginsWith, indexesOf } from "../../../config/ingest_table.ts";
 import type { TableWrite } from "../../database/ingest_messages.ts";
 import { buildIndexes } from "./index_building.ts";
 import { isInSchema } from "./index_list.ts";
+import { keyRewriter } from "./indexed_keys.ts";
 import { changeRollup } from "./rollup_rows.ts";
 import { epochOf } from "../../../platform/stepping_clock.ts";
 import { pragma } from "../workers/connection.ts";
@@ -46,6 +47,7 @@ export class IngestRows {
   readonly #batchInserts: readonly StatementSync[];
   /** The rows that wait to be inserted, for each table. */
   readonly #queued: readonly Values[][];
+  readonly #rewriters: readonly ((doc: string) => string)[];
   #epoch: bigint | undefined;
   /** The id of the first row of the message that is being inserted. */
   #firstOfMessage: number | bigint = 0;
@@ -80,6 +82,7 @@ export class IngestRows {
         } FROM (VALUES ${batch})`,
       )
     );
+    this.#rewriters = tables.map(keyRewriter);
     this.#queued = tables.map(() => []);
     this.#trims = tables.map(({ name }) =>
       database.prepare(
@@ -117,14 +120,19 @@ export class IngestRows {
     for (const queued of this.#queued) queued.length = 0;
   }
 
-  #valuesOf({ topic, timestamp, messageId }: IngestedMessage, doc: string): Values {
+  #valuesOf({ tag, topic, timestamp, messageId }: IngestedMessage, doc: string): Values {
     if (epochOf(timestamp) !== this.#epoch) {
       // Row ids show which rows were written before a clock step, so insert the queued rows first.
       this.flush();
       this.stamps.note(timestamp);
       this.#epoch = epochOf(timestamp);
     }
-    return [topic, Number(timestamp / NANOSECONDS_PER_MS), messageId || null, doc];
+    return [
+      topic,
+      Number(timestamp / NANOSECONDS_PER_MS),
+      messageId || null,
+      this.#rewriters[tag](doc),
+    ];
   }
 
   #insert(tag: number, values: Values, madeHere: boolean, continues = false): void {
