@@ -101,6 +101,7 @@ const BUCKETS: readonly (readonly [every: string, seconds: number])[] = [
 ];
 const MOST_BUCKETS = 1_500;
 const LAST_VALUES_SHOWN = 50;
+const BY_RECEIPT = "Time of receipt";
 
 /** Returns the time of a query's row. The time is the first field, whose name can vary. */
 function timeOf(row: Cells): number {
@@ -108,7 +109,28 @@ function timeOf(row: Cells): number {
 }
 
 function notes(answer: QueryAnswer | undefined): Content {
-  return answer?.notes?.map((note) => h("p.about.warn", null, note));
+  return answer?.notes?.map((note) =>
+    h("p.about.warn", null, note.replace("Write time=received_at", `Choose “${BY_RECEIPT}”`))
+  );
+}
+
+/** Returns the `time` parameter of the queries. Without it, they use the table's time column. */
+function chosenTime(): "received_at" | undefined {
+  return place().query.get("time") === "received_at" ? "received_at" : undefined;
+}
+
+/** Draws the menu that chooses between the time in the payload and the time of receipt. */
+function timeChoice({ columns }: TableRow): Content {
+  return columns.some(({ type }) => type === "TIMESTAMP") && h(
+    "select",
+    {
+      value: chosenTime() ?? "",
+      "aria-label": "Time",
+      onchange: ({ target }: FieldEvent) => setQuery({ time: target.value || undefined }),
+    },
+    h("option", { value: "" }, "Time in the payload"),
+    h("option", { value: "received_at" }, BY_RECEIPT),
+  );
 }
 
 /** The open table, with the rows that the user has selected. */
@@ -144,8 +166,9 @@ function openTable({ table, columns }: TableRow): OpenTable {
   );
   const topic = query.get("topic") ?? undefined;
   const selection = { topic, ...by && { [`${by}.eq`]: query.get("is") ?? undefined } };
-  const asked = withQuery(`${route}/last`, { topic, by: by && `topic,${by}` });
-  const last = feed<QueryAnswer>(`last ${route} ${by}`, asked, { everyMs: 10_000 });
+  const time = chosenTime();
+  const asked = withQuery(`${route}/last`, { topic, time, by: by && `topic,${by}` });
+  const last = feed<QueryAnswer>(`last ${route} ${by} ${time}`, asked, { everyMs: 10_000 });
   if (columns.length === 0) columns = keysIn(last.body?.rows ?? []);
   return { table, route, columns, by, selection, last };
 }
@@ -168,7 +191,7 @@ function seriesSection({ table, columns, route, selection }: OpenTable): Content
   const field = fields.find((name) => name === place().query.get("field")) ?? fields[0];
   if (field === undefined) return undefined;
   // The buckets become shorter once an answer has shown that the data begin later than the range.
-  const key = JSON.stringify([table, field, selection, chosenRange()]);
+  const key = JSON.stringify([table, field, selection, chosenRange(), chosenTime()]);
   const [from, to] = chosenTimes();
   const seconds = (to - Math.max(from, firstTime?.key === key ? firstTime.ms : from)) / 1_000;
   const [every] = BUCKETS.find(([, each]) => seconds / each <= MOST_BUCKETS) ?? BUCKETS.at(-1)!;
@@ -176,6 +199,7 @@ function seriesSection({ table, columns, route, selection }: OpenTable): Content
   const query = {
     ...selection,
     ...plottedRange(),
+    time: chosenTime(),
     values: field,
     every,
     figures: "count,avg,min,max",
@@ -323,6 +347,7 @@ function storedRows({ table, route, selection }: OpenTable): Content {
         withQuery(`${route}/series`, {
           ...selection,
           ...chosenRange(),
+          time: chosenTime(),
           by: "topic",
           format: "csv",
         }),
@@ -397,7 +422,7 @@ export function tablesView(): Content {
       setQuery({ topic: target.value || undefined, is: undefined, before: undefined }),
   });
   return [
-    trail("Tables", name, undefined, h("div.controls", null, filter)),
+    trail("Tables", name, undefined, h("div.controls", null, filter, table && timeChoice(table))),
     open
       ? [
         seriesSection(open),

@@ -90,6 +90,19 @@ ingest:
     await browser.until("#last-list", "meter/b.*2099");
     await browser.click("#plot button:text-is('All')");
     await browser.until("#plot .figures", "max 9values 2");
+    await published(device, "meter/a", '{"kw":12}');
+    await browser.open({ url: link, width: 390, height: 844 });
+    await go("tables", { table: "meters" });
+    await browser.until("#last-list", "Choose “Time of receipt” to include them");
+    await browser.evaluate(`{
+      const menu = document.querySelector("select[aria-label=Time]");
+      menu.value = "received_at";
+      menu.dispatchEvent(new Event("change"));
+    }`);
+    await browser.until("#plot .figures", "max 12values 3");
+    await browser.until("#last-list", "^(?![^]*Choose)[^]*meter/b");
+    assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), 390);
+    await browser.screenshot(`${SHOTS}receipt-390.png`);
   });
 
   await t.step("every new view fits a screen and a phone, and markup stays text", async () => {
