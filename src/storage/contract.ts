@@ -387,8 +387,8 @@ export interface LatestStore extends RecordStore {
   scan(filter: string, from: Offset, deletions: boolean): Scan;
   /**
    * Reads all values of each filter from one state of the store. The result ends before the first
-   * filter whose values do not fit into `maxBytes` or into one read. Only a store whose reads cost
-   * a network round trip has this method.
+   * filter whose values do not fit into `maxBytes` or into one read. Only a store in a database
+   * has this method, because each of its reads waits for a thread or a server.
    */
   readTogether?(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]>;
   /**

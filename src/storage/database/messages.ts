@@ -200,7 +200,7 @@ export type Read =
   | { readonly op: "oldest"; readonly store: number }
   | { readonly op: "value"; readonly store: number; readonly topic: string }
   | {
-    /** Reads the values of several topic filters at once. Only PostgreSQL gets this request. */
+    /** Reads the values of several topic filters at once. */
     readonly op: "valueSets";
     readonly store: number;
     readonly filters: readonly ScanFilter[];

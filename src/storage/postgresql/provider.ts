@@ -248,7 +248,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       acknowledge: options.acknowledge,
     });
     return {
-      ...makeStores({ place, writes, reads, remote: true }, states, found, ingest, options),
+      ...makeStores({ place, writes, reads }, states, found, ingest, options),
       writer,
     };
   }

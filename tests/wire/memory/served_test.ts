@@ -19,13 +19,16 @@ const LOADS = [
   { ...NEW_CLIENT_IDS, receivers: 30_000 },
 ];
 
-for (const load of LOADS) {
-  Deno.test(`L11 served under 450 MiB: ${load.name} (${load.receivers})`, async () => {
-    await using site = await startSite({ limits: `memory: ${LIMIT_MIB}MiB` });
-    await load.prepare(site, load.receivers);
-    // Each load fails if the broker refuses one of its requests.
-    await load.run(site, load.receivers);
-    const peak = peakMib(site.broker.pid);
-    assert.ok(peak < LIMIT_MIB, `the peak was ${peak} MiB`);
-  });
-}
+Deno.test("L11 four loads are served by one broker under 450 MiB", async (t) => {
+  await using site = await startSite({ limits: `memory: ${LIMIT_MIB}MiB` });
+  for (const load of LOADS) {
+    await t.step(`${load.name} (${load.receivers})`, async () => {
+      using open = new DisposableStack();
+      await load.prepare(site, load.receivers);
+      // Each load fails if the broker refuses one of its requests.
+      await load.run({ ...site, open }, load.receivers);
+      const peak = peakMib(site.broker.pid);
+      assert.ok(peak < LIMIT_MIB, `the peak was ${peak} MiB`);
+    });
+  }
+});

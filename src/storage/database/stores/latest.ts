@@ -22,7 +22,6 @@ const VALUES_PER_REMOVAL = 500;
  */
 export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   readonly kind = "latest";
-  readonly readTogether = this.deps.remote ? this.#readTogether.bind(this) : undefined;
 
   size(): number {
     return this.state.depth;
@@ -64,7 +63,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     return { next: page };
   }
 
-  async #readTogether(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]> {
+  async readTogether(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]> {
     const read = { op: "valueSets", store: this.state.index, filters, maxBytes } as const;
     const { records, counts } = await this.deps.reads.read<ValueSetsAnswer>(read);
     const values = this.unpack(records);

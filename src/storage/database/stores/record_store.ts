@@ -15,8 +15,6 @@ export interface StoreDependencies {
   readonly place: string;
   readonly writes: WriteQueue;
   readonly reads: ReadPool;
-  /** True if each read costs a network round trip. */
-  readonly remote?: boolean;
 }
 
 /**

@@ -196,7 +196,7 @@ export class SqliteReads {
       case "values":
         return this.#inTransaction(() => this.#values.matching(this.channels[read.store], read));
       case "valueSets":
-        throw new TypeError("a SQLite provider reads one topic filter at a time");
+        return this.#inTransaction(() => this.#values.sets(this.channels[read.store], read));
       case "topics":
         return this.#readTopics(read);
       case "dueValues":

@@ -1,9 +1,16 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { matches } from "../../../topics/filter.ts";
-import { after, type TopicRange } from "../../index/topic_ranges.ts";
-import type { DueAnswer, Read, ValuesAnswer, ValueScanStep } from "../../database/messages.ts";
+import { after, rangesOf, type TopicRange } from "../../index/topic_ranges.ts";
+import type {
+  DueAnswer,
+  Read,
+  ValuesAnswer,
+  ValueScanStep,
+  ValueSetsAnswer,
+} from "../../database/messages.ts";
 import {
   FLAGS_SQL,
+  LARGE_PAYLOAD_BYTES,
   messageColumns,
   type MessageRow,
   packRows,
@@ -18,6 +25,11 @@ import { arraysOf } from "./connection.ts";
  * JavaScript.
  */
 const LONGEST_PATTERN = 1024;
+
+/** A filter that covers more stored topics than this is not read together with other filters. */
+const ROWS_PER_SET = 64;
+/** The estimated size in bytes of a stored value without its payload. */
+const ROW_BYTES = 256;
 
 export const IN_RANGE = "FROM latest_values WHERE channel = ? AND topic >= ? AND topic < ?";
 
@@ -64,6 +76,34 @@ export class ValueReads {
   }
 
   matching(channel: string, read: Extract<Read, { op: "values" }>): ValuesAnswer {
+    const { found, left } = this.#find(channel, read);
+    return { records: packRows(found), left };
+  }
+
+  /**
+   * Returns all values of each filter, in the order of the filters. The result ends before the
+   * first filter whose values exceed the limits of one read.
+   */
+  sets(
+    channel: string,
+    { filters, maxBytes }: Extract<Read, { op: "valueSets" }>,
+  ): ValueSetsAnswer {
+    const sets: MessageRow[][] = [];
+    for (const wanted of filters) {
+      const step = { ranges: rangesOf(wanted.filter), rows: ROWS_PER_SET, max: ROWS_PER_SET };
+      const { found, left } = this.#find(channel, { ...wanted, ...step, maxBytes });
+      const lengths = found.map(payloadLength);
+      maxBytes -= lengths.reduce((sum, length) => sum + length + ROW_BYTES, 0);
+      if (left.length > 0 || maxBytes < 0 || Math.max(...lengths) >= LARGE_PAYLOAD_BYTES) break;
+      sets.push(found);
+    }
+    return { records: packRows(sets.flat()), counts: sets.map(({ length }) => length) };
+  }
+
+  #find(
+    channel: string,
+    read: Omit<Extract<Read, { op: "values" }>, "op" | "store">,
+  ): { found: MessageRow[]; left: TopicRange[] } {
     const { filter, from, deletions, max, maxBytes } = read;
     const pattern = patternOf(filter);
     const found: MessageRow[] = [];
@@ -78,7 +118,7 @@ export class ValueReads {
         if (found.push(row) >= max) return after(topic);
       }
     });
-    return { records: packRows(found), left };
+    return { found, left };
   }
 
   due(channel: string, read: Extract<Read, { op: "dueValues" }>): DueAnswer {
@@ -99,7 +139,7 @@ export class ValueReads {
    */
   #step(
     channel: string,
-    { ranges, rows }: ValueScanStep,
+    { ranges, rows }: Pick<ValueScanStep, "ranges" | "rows">,
     readRange: (start: string, end: string | Uint8Array) => string | undefined,
   ): TopicRange[] {
     for (const [at, [start, end]] of ranges.entries()) {
