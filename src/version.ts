@@ -10,13 +10,19 @@ export const VERSION = "0.2.0";
 export const REVISION = "dev";
 
 /**
- * How the program is packaged: not at all (run from the sources), as the portable single file that
- * unpacks its runtime, as an executable made by `deno compile`, or as the bundle in the npm
- * package.
+ * How the program is packaged:
+ *
+ * - `source`: not packaged; it runs from the source code.
+ * - `portable`: a single file that unpacks its own runtime.
+ * - `compiled`: an executable made by `deno compile`.
+ * - `npm`: the bundle in the npm package.
  */
 export type BuildKind = "source" | "portable" | "compiled" | "npm";
 
-/** The kind of this build. The build script replaces the value. */
+/**
+ * How this program was built. The value is "source" when it runs from source code; the build script
+ * replaces it.
+ */
 export const BUILD: BuildKind = "source";
 
 /** Returns the output of `--version`: version, revision, kind of build, runtime and platform. */

@@ -86,7 +86,10 @@ export class Amqp {
     return amqp;
   }
 
-  /** Makes every queue channel available as an AMQP queue. A reload can add such channels. */
+  /**
+   * Makes every job queue in the broker's configuration available to AMQP clients as a queue. A
+   * configuration reload can add new job queues.
+   */
   offerQueueChannels(): void {
     const { host } = this;
     for (const channel of this.broker.channels) {
@@ -105,9 +108,12 @@ export class Amqp {
   }
 
   /**
-   * Adds the imported users to the logins of a listener. A client that the listener admits as
-   * anonymous gets its user name if it gives the password of an imported user. This admits no
-   * further client. With an ACL file the client stays anonymous, so that it gains no rules.
+   * Lets a listener recognize the users that were imported from RabbitMQ. If the listener accepts a
+   * client as anonymous, and the client gave an imported user's name and password, the client
+   * becomes that user.
+   *
+   * This never admits a client that the listener refuses. If there is an ACL file, the client stays
+   * anonymous, so that it gains no permissions.
    */
   #withImportedUsers(access: Access): Access {
     return {

@@ -1,17 +1,23 @@
-/** Tells the memory account what AMQP holds, and refuses AMQP work near the limit. */
+/**
+ * Reports the memory use of AMQP queues and connections to the broker's memory accounting. Refuses
+ * AMQP requests when the broker is near its memory limit.
+ */
 import { memory, NO_MEMORY } from "../platform/memory/account.ts";
 import { type MemoryHolder, SMALL_OWNER_BYTES } from "../platform/memory/holders.ts";
 import { type AmqpRefusal, refuse, Reply } from "./reply.ts";
 import type { Contents } from "./queues/contents.ts";
 import type { QueueEntry } from "./queues/entry.ts";
 
-/** The holder of the messages in queues. */
+/** The memory accounting category for the messages in AMQP queues. */
 export const AMQP_MESSAGES = "amqp_messages";
-/** The holder of queues, exchanges and bindings. */
+/** The memory accounting category for AMQP queues, exchanges and bindings. */
 export const AMQP_OBJECTS = "amqp_objects";
-/** The holder of connections with their channels, consumers and unsent output. */
+/**
+ * The memory accounting category for AMQP connections, including their channels, consumers and
+ * unsent output.
+ */
 export const AMQP_CONNECTIONS = "amqp_connections";
-/** The holder of messages that have arrived only in part, and of open transactions. */
+/** The memory accounting category for partly received AMQP messages and open transactions. */
 export const AMQP_UNFINISHED = "amqp_unfinished";
 
 /** Estimates of the memory that one object needs, in bytes. */
@@ -19,13 +25,13 @@ export const AMQP_BYTES = {
   connection: 16_000,
   channel: 3_000,
   consumer: 500,
-  /** A queue, an exchange or a binding. */
+  /** The estimated bytes of memory for one queue, exchange or binding. */
   object: 1_500,
-  /** A message in a queue, without its content. */
+  /** The estimated bytes of memory for one message in a queue, without its content. */
   entry: 160,
 } as const;
 
-/** The refusal of AMQP work for lack of memory. */
+/** The error that an AMQP client gets when the broker has too little memory for a request. */
 export const NO_AMQP_MEMORY: AmqpRefusal = refuse(Reply.ResourceError, NO_MEMORY);
 
 /** The parts of a connection that take memory. */
@@ -56,7 +62,10 @@ interface MeasuredHosts {
   queues(): IteratorObject<MeasuredQueue>;
 }
 
-/** Registers the queues and connections of all virtual hosts with the memory account. */
+/**
+ * Registers the queues and connections of all virtual hosts with the broker's memory accounting, so
+ * that they count towards the memory limit.
+ */
 export function countAmqp(hosts: MeasuredHosts): void {
   const ofConnections = (name: string, bytes: (each: MeasuredConnection) => number) =>
     ({

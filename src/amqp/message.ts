@@ -19,13 +19,16 @@ export interface AmqpMessage {
    */
   readonly propertyBytes: number;
   /**
-   * The body, if the message shares it with messages that have other properties. `content` then
-   * holds only the properties.
+   * The message body, if it is kept apart so that several messages can share it. If this field is
+   * set, `content` holds only the properties.
    */
   readonly body?: Uint8Array;
 }
 
-/** Sharing a body is worth its cost if it saves this number of bytes. */
+/**
+ * A message body is shared instead of copied only if that saves at least this many bytes. Sharing
+ * has its own overhead.
+ */
 export const WORTH_SHARING_BYTES = 4096;
 
 export function bodyBytes(message: AmqpMessage): number {
@@ -36,7 +39,10 @@ export function bodyOf(message: AmqpMessage): Uint8Array {
   return message.body ?? message.content.subarray(message.propertyBytes);
 }
 
-/** Returns the properties and the body in one buffer. It copies them only if they are apart. */
+/**
+ * Returns a message's properties and body in one buffer. They are copied only if the message keeps
+ * them in separate buffers.
+ */
 export function wholeContent({ content, body }: AmqpMessage): Uint8Array {
   if (body === undefined) return content;
   const whole = new Uint8Array(content.length + body.length);

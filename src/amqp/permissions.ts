@@ -87,7 +87,10 @@ export class AmqpPermissions {
     return this.access.acl !== undefined;
   }
 
-  /** True if the ACL file has a deny rule that can keep a dead letter of this host from a queue. */
+  /**
+   * True if the ACL file has a rule that denies reading a topic, and this virtual host is connected
+   * to MQTT topics. Such a rule can stop a dead letter from reaching a queue.
+   */
   get deniesSomeReading(): boolean {
     return this.objects.settings.crossing && (this.access.acl?.amqp.deniesSomeReading ?? false);
   }
@@ -130,7 +133,10 @@ export class AmqpPermissions {
       : undefined;
   }
 
-  /** Checks only the stored permissions, which apply while the virtual host is restricted. */
+  /**
+   * Checks a user's RabbitMQ-style permissions in this virtual host, and ignores the ACL file.
+   * These permissions apply only if the host has the `restricted` setting.
+   */
   byStored(
     user: string | null,
     verb: AmqpVerb,
@@ -258,9 +264,9 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether an AMQP queue may take the answers meant for an MQTT Response Topic that has the same
-   * name as the queue. The check stops a user from stealing answers by declaring such a queue.
-   * Returns true in any of these cases:
+   * Whether an AMQP queue may receive the replies for an MQTT Response Topic of the same name. The
+   * check stops a user from stealing replies by declaring a queue with that name. Returns true in
+   * any of these cases:
    *
    * - The queue's owner has permission to read the topic.
    * - An `amqp:` rule in the ACL file names the queue.
@@ -277,9 +283,9 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the owner of a queue or exchange can no longer use its dead-letter or alternate
+   * Whether the owner of a queue or exchange has lost access to its dead-letter or alternate
    * exchange. This happens when the owner loses the write permission or is removed from the ACL
-   * file. The next user who declares the queue or exchange then becomes its owner.
+   * file. In that case, the next user who declares the queue or exchange becomes its owner.
    * @param declaredBy the current owner
    * @param exchange the dead-letter or alternate exchange
    */

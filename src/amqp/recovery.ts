@@ -20,7 +20,7 @@ const INDEX_PAGE = 20_000;
 export interface Recovered {
   readonly queues: number;
   readonly messages: number;
-  /** The number of stored messages whose queue was missing. */
+  /** The number of messages found in storage at startup whose queue no longer exists. */
   readonly orphans: number;
 }
 

@@ -293,7 +293,9 @@ export class VirtualHost implements QueueHost {
     for (const queue of changed) queue.start();
   }
 
-  /** Returns true if the settings of the queue have changed. */
+  /**
+   * Applies the matching policies to a queue. Returns true if this changed the queue's settings.
+   */
   #applyToQueue(queue: AmqpQueue): boolean {
     const applied = this.policiesOf(queue);
     const matched = (applied.policy ?? applied.operatorPolicy) !== undefined;

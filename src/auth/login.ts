@@ -9,8 +9,9 @@ import type { ListenerAccess } from "./identity.ts";
 export interface Lapse {
   readonly why: string;
   /**
-   * True if only the password was changed and the user still exists. The user's MQTT sessions are
-   * then kept, so that clients can resume them with the new password.
+   * True if a login became invalid only because the password was changed, and the user still
+   * exists. The user's MQTT sessions are then kept, so that clients can resume them with the new
+   * password.
    */
   readonly userRemains: boolean;
 }

@@ -24,7 +24,10 @@ export const WAITING_BYTES = 8 * 1024 * 1024;
 export type PasswordVerdict =
   | "right"
   | "wrong"
-  /** The password file has no such user. The client gets the same reply as for a wrong password. */
+  /**
+   * The login failed because the password file does not list the user name. The client gets the
+   * same reply as for a wrong password.
+   */
   | "unknown"
   /** The password was not checked, because the queue of checks is full. */
   | "busy"
@@ -32,7 +35,10 @@ export type PasswordVerdict =
   | "gone";
 
 interface Check {
-  /** The user's hash, or a dummy hash if there is no such user. */
+  /**
+   * The user's password hash. For an unknown user name it is a dummy hash, so that the check takes
+   * as long as for a known name.
+   */
   readonly hash: PasswordHash;
   readonly known: boolean;
   /** A copy of the password, because the packet's buffer is reused before the check runs. */

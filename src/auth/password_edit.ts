@@ -8,9 +8,9 @@ import { type PasswordLine, readLine, userNameFault, writeLine } from "./passwor
 
 export type Edited = { readonly text: string } | { readonly fault: string };
 
-/** A user's line and its position in the file. */
+/** A user's line in a password file, and the position of that line. */
 interface Found {
-  /** The line index, counted from 0. */
+  /** The index of the line in the password file, counted from 0. */
   readonly at: number;
   readonly line: PasswordLine;
 }
@@ -66,8 +66,8 @@ function replace(text: string, { at }: Found, line: PasswordLine): Edited {
 }
 
 /**
- * Returns why a user name cannot be written to a password file, or undefined if it can. This is
- * stricter than the check for user names from certificates.
+ * Returns why a user name cannot be written to a password file, or undefined if it can. Some names
+ * that are valid in a client certificate are refused here.
  */
 function writtenNameFault(user: string): string | undefined {
   if (user.includes(":")) return "holds a colon, which ends the name in this file";

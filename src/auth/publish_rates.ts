@@ -82,9 +82,9 @@ export class PublishBudgets {
    * Counts one message against the client's rate limits. If the message must wait, counts nothing
    * and returns the waiting time.
    *
-   * A message that is larger than the per-second byte limit would wait forever. So it needs to wait
-   * only while the client is already over its limit. Its full size is still counted, which delays
-   * later messages.
+   * A message that is larger than the per-second byte limit is a special case, because it would
+   * never fit. It is accepted as soon as the client is within its limit. Its full size is counted,
+   * which delays later messages.
    */
   take(spender: Spender, rates: PublishRates, bytes: number): OverRate | undefined {
     const { messagesPerSecond, bytesPerSecond } = rates;
@@ -109,9 +109,9 @@ export class PublishBudgets {
   /**
    * Returns the token bucket for a publisher's rate limit, and creates the bucket if needed.
    *
-   * There is one bucket per MQTT client id. AMQP has no client ids, so there is one bucket per AMQP
-   * user. A user who uses both protocols shares the AMQP bucket with the first of their MQTT
-   * clients.
+   * - Each MQTT client id has one bucket.
+   * - Each AMQP user has one bucket, because AMQP has no client ids.
+   * - If a user uses both protocols, the user's first MQTT client shares the AMQP bucket.
    */
   #budgetOf({ clientId, user }: Spender, rates: PublishRates): Budget {
     const now = this.clock.monotonic();

@@ -25,12 +25,16 @@ export const ACTION_NAMES = [
   "delete-retained",
 ] as const;
 
-/** The routes that show the whole last message and the stored records of a topic. */
+/**
+ * The path prefix of the HTTP routes that show a topic's complete last message and its stored
+ * records.
+ */
 export const MESSAGES = "/v1/operations/messages";
 
 /**
- * The paths that an operator may use only if the password file names exactly that path. A password
- * file that is older than these routes therefore does not grant them.
+ * The HTTP paths that an operator may use only if the password file lists exactly that path for the
+ * operator. A parent path is not enough, so that a password file written for an older release
+ * cannot grant them by accident.
  */
 export const EXPLICIT_SCOPES: readonly string[] = [
   MESSAGES,
@@ -67,8 +71,9 @@ export const SCOPED_ROUTES: readonly string[] = [
 ];
 
 /**
- * The HTTP routes for which an operator's access can be limited to one queue or table. The allowed
- * path then ends with that name, as in `/v1/operations/queues/jobs`.
+ * The HTTP routes on which an operator can be limited to one job queue or one database table. The
+ * operator's allowed path then ends with the queue or table name, as in
+ * `/v1/operations/queues/jobs`.
  */
 const NAMING: readonly string[] = ["/v1/operations/ingest", "/v1/operations/queues"];
 

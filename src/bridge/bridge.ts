@@ -37,8 +37,8 @@ const TICK_MS = 1_000;
  */
 const STEADY_MS = 10_000;
 /**
- * How long shutdown waits for the peer's acknowledgements. Unacknowledged records are sent again
- * after the next start.
+ * How long a stopping bridge waits for the remote broker's acknowledgements. Stored messages that
+ * remain unacknowledged are sent again after the next start.
  */
 const GOODBYE_MS = 1_000;
 /**
@@ -70,7 +70,7 @@ export class Bridge implements ConnectionEvents {
   readonly #screening: Screening;
   readonly #notification: Notification;
   #announcing = false;
-  /** Removes the bridge from the memory account. */
+  /** A function that unregisters the bridge from the broker's memory accounting. */
   #uncount: (() => void) | undefined;
   /** True if the peer was a saguin broker at the last connection. */
   #peerIsSaguin = false;
@@ -135,7 +135,10 @@ export class Bridge implements ConnectionEvents {
     await this.healer.load();
   }
 
-  /** Returns true if an inbound message that matches `filter` can become a local record or job. */
+  /**
+   * Returns true if the remote broker's messages that match `filter` can end up in a local message
+   * log (an `append` channel) or job queue.
+   */
   #feedsLog(filter: string): boolean {
     return this.deps.settings.rules.some((rule) =>
       rule.direction !== "out" && intersects(rule.filter, filter) &&
@@ -144,14 +147,17 @@ export class Bridge implements ConnectionEvents {
     );
   }
 
-  /** The objects through which the rules get their copies of the messages on ordinary topics. */
+  /**
+   * The hooks that pass each published message to the bridge's outbound rules. They are used for
+   * ordinary MQTT topics, whose messages the bridge cannot read from a stored channel.
+   */
   get copying(): Copying[] {
     return this.rules.flatMap(({ copying }) => copying ?? []);
   }
 
   /**
-   * Detaches a stopped bridge from the channels and stores its positions. Another bridge can then
-   * continue from these positions.
+   * Detaches a stopped bridge from the stored messages that it forwards, and saves its read
+   * positions. A new bridge can then continue from these positions.
    */
   async close(): Promise<void> {
     this.deps.stopped = true;
@@ -173,7 +179,10 @@ export class Bridge implements ConnectionEvents {
     }
   }
 
-  /** Deletes the retained state of the link, because the configuration no longer has its topic. */
+  /**
+   * Deletes the retained message that reports whether the bridge is connected. Called when a reload
+   * removes the bridge or changes the topic of that message.
+   */
   withdrawNotification(): void {
     this.#notification.show("");
   }

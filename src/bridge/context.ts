@@ -14,20 +14,36 @@ export class BridgeContext {
    * message, saguin also refuses the topic's later messages, so that they cannot overtake it.
    */
   chained = false;
-  /** The number of messages of one topic that may be in flight if `chained` is false. */
+  /**
+   * The maximum number of unacknowledged messages that the bridge may have in flight for one topic.
+   * It does not apply if the remote broker preserves each topic's order itself (`chained`).
+   */
   perTopic = 1;
-  /** True for an hour after the peer has left a publish unanswered. Each topic is then serial. */
+  /**
+   * True for an hour after the remote broker has left a publish unacknowledged. As a precaution,
+   * the bridge then has only one message per topic in flight. This limit does not apply if the
+   * remote broker preserves each topic's order itself (`chained`).
+   */
   skipping = false;
-  /** The number of times that a topic was parked since the broker started. */
+  /**
+   * The number of times that the bridge has suspended ("parked") the forwarding of a topic since
+   * the broker started.
+   */
   parkings = 0;
   /**
    * The reason why the bridge is not connected to its peer. Undefined while it is connected and
    * during the first connection attempt.
    */
   whyDown: string | undefined;
-  /** True while the bridge sends nothing, because it looks for conflicts with the peer's values. */
+  /**
+   * True while the bridge pauses sending, to check whether the remote broker has newer messages on
+   * the same topics.
+   */
   holding = false;
-  /** Returns true if an unsent value must be dropped, because the peer has a newer value. */
+  /**
+   * Returns true if an outbound message must be dropped, because the remote broker has a newer
+   * message on the same topic.
+   */
   hasLost: (message: Message) => boolean = () => false;
   sent = 0;
   received = 0;
@@ -66,7 +82,10 @@ export class BridgeContext {
     this.warn("a bridge did not store a record", { cause, topic, reason, total });
   }
 
-  /** Counts a topic that is parked, and logs it at most once a minute. */
+  /**
+   * Counts that the bridge has suspended ("parked") the forwarding of one topic. It also logs a
+   * warning, at most once a minute.
+   */
   parked(filter: string, topic: string, reason: string): void {
     const total = ++this.parkings;
     if (this.#mayLog("parked")) {
@@ -75,8 +94,9 @@ export class BridgeContext {
   }
 
   /**
-   * Logs the error that monitoring uses to find a bridge that may need an operator. Returns false
-   * if the error was already logged within the last minute.
+   * Logs an error when the bridge has suspended the forwarding of a topic, so that monitoring can
+   * alert an operator. Returns false, and logs nothing, if this error was already logged within the
+   * last minute.
    */
   reportStoppedTopic(topic: string, refusal: string): boolean {
     if (!this.#mayLog("stopped")) return false;

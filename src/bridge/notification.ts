@@ -3,7 +3,10 @@ import { NO_PROPERTIES } from "../storage/record.ts";
 import { isSystem } from "../topics/filter.ts";
 import type { BridgeContext } from "./context.ts";
 
-/** `1` means that the link is up, and `0` that it is down. The empty text deletes the value. */
+/**
+ * The payload that reports a bridge's connection state: `1` for connected and `0` for disconnected.
+ * An empty payload deletes the retained message.
+ */
 type LinkState = "1" | "0" | "";
 
 /** Shows local clients the state of a bridge's link, as a retained message on a local topic. */
@@ -19,7 +22,10 @@ export class Notification {
     this.tick();
   }
 
-  /** Publishes the state if it has changed, or if storage refused the last publish. */
+  /**
+   * Publishes the bridge's connection state if it has changed, or if its last publish could not be
+   * stored.
+   */
   tick(): void {
     const { notificationTopic: topic, name } = this.deps.settings;
     const state = this.#wanted;

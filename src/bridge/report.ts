@@ -3,7 +3,10 @@ import type { BridgeRule } from "../config/bridges.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
 import type { Bridge } from "./bridge.ts";
 
-/** The maximum number of parked topics that the status of a bridge lists. */
+/**
+ * The maximum number of parked topics that a bridge's status lists. A topic is parked when the
+ * remote broker keeps refusing it.
+ */
 const PARKED_SHOWN = 20;
 
 export type BridgeReport = ReturnType<typeof report>;

@@ -68,7 +68,10 @@ export class Broker {
   readonly budgets: PublishBudgets;
   readonly system: SystemTopics;
   readonly values: TopicValues;
-  /** The room for optional data in the provider that holds the sessions. */
+  /**
+   * Tells whether the storage of the sessions has room for optional data, such as a bridge's
+   * default outage buffer.
+   */
   readonly spareRoom: SpareRoom;
   readonly #subscriptions: Subscriptions;
   readonly #control: ControlTopics;
@@ -331,7 +334,10 @@ export class Broker {
     return addition;
   }
 
-  /** Puts the added channels and the retention limits of `next` into effect, in one turn. */
+  /**
+   * Applies a reloaded configuration, `next`: activates its new channels and its retention limits.
+   * All changes take effect together, in one event-loop turn.
+   */
   reconfigure(next: Configuration, addition: AddedChannels | undefined): void {
     let changed = next.retained.retentionPeriodMs !== this.configuration.retained.retentionPeriodMs;
     this.configuration = next;

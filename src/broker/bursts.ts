@@ -4,12 +4,11 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
 
 /**
- * The number of bytes that a client may have to read before the broker can notice that it is
- * reading.
+ * The number of bytes that a client may have to read before the broker can see any progress.
  *
- * The broker notices only when the socket becomes writable again. On Linux, that happens when a
- * third of the send buffer is free, and the buffer grows up to 4 MiB. This value is a third of 4
- * MiB, rounded up.
+ * The broker sees progress only when the socket becomes writable again. On Linux, that happens when
+ * a third of the send buffer is free. The buffer can grow to 4 MiB, and a third of that is rounded
+ * up to 2 MiB here.
  */
 export const UNSEEN_BYTES = 2 * 1024 * 1024;
 
@@ -36,9 +35,9 @@ const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
 
 /**
- * Returns how many bytes an overfull delivery queue may grow by without any sign that its client is
- * reading. The allowance starts again whenever a delivery is sent or acknowledged. It is a share of
- * `limits.burst_bytes`, and at least 8 MiB.
+ * Returns how many bytes a delivery queue may borrow beyond its limit while its client shows no
+ * sign of reading. The count restarts whenever a delivery is sent or acknowledged. The result is a
+ * fraction of `limits.burst_bytes`, and at least 8 MiB.
  */
 function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
@@ -114,9 +113,9 @@ export class Bursts {
   }
 
   /**
-   * Drops queued deliveries until the shared memory pool is within `limits.burst_bytes`. Each round
-   * finds the queue that has borrowed most, and cuts that amount by a sixteenth. Dropping many
-   * deliveries in one round avoids a new search for each delivery.
+   * Drops queued deliveries until the memory that queues have borrowed beyond their own limits fits
+   * in `limits.burst_bytes`. Each round caps every queue's borrowed memory at 15/16 of the largest
+   * amount. Dropping many deliveries per round avoids a search for each delivery.
    */
   makeRoom(): void {
     while (this.#bytes > this.limits.burstBytes) {
@@ -143,14 +142,15 @@ export class Loan {
    */
   #stoppedAt = -1;
   /**
-   * The value of the reader's progress counter when the queue last borrowed memory. A different
-   * value later shows that the client is still reading.
+   * Used to check that the client is still reading while its delivery queue is over the size limit.
+   * It is the client's progress counter at the time when the queue last borrowed extra memory.
    */
   #seenAt = -1;
   #onTrust = 0;
 
   /**
-   * Each delivery counts towards the queue's size limit with its own size plus `overhead` bytes.
+   * @param overhead the bytes that are added to each delivery's size when the queue's size limit is
+   *   checked
    */
   constructor(
     private readonly bursts: Bursts,

@@ -29,7 +29,7 @@ export interface Passing {
 export interface PositionLoss {
   readonly reader: string;
   readonly channel: string;
-  /** The type of the reader at its most recent loss of records. */
+  /** The type of the reader (consumer, session, bridge or group) when it last lost records. */
   kind: Passing["kind"];
   lastPosition: Offset;
   lastFloor: Offset;
@@ -97,9 +97,9 @@ export class PositionLosses {
   }
 
   /**
-   * Frees a place in the full table for a new reader that lost `missed` messages, by evicting the
-   * reader that lost the fewest. Returns false and evicts none if no listed reader lost fewer than
-   * the new one.
+   * Makes room in the full table for a new reader that lost `missed` messages. Evicts the reader
+   * with the fewest losses, but only if that reader lost fewer than `missed`. Returns true if a
+   * reader was evicted.
    */
   #makeRoom(missed: number): boolean {
     this.untracked++;

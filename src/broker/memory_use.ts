@@ -1,4 +1,7 @@
-/** Tells the memory account what the broker core holds, and refuses MQTT work near the limit. */
+/**
+ * Reports the memory use of sessions, deliveries and publishes to the process-wide memory
+ * accounting. Refuses MQTT requests when memory use is near its limit.
+ */
 import { memory, NO_MEMORY, type Reservation } from "../platform/memory/account.ts";
 import type { ReportBytes } from "../platform/memory/holders.ts";
 import { BROADCAST_LOG, RETAINED } from "../storage/contract.ts";
@@ -6,33 +9,41 @@ import type { Provider, StoredWill } from "../storage/contract.ts";
 import { Reason, type Refusal } from "./refusals/reason.ts";
 import type { Route } from "./routes.ts";
 
-/** The holder of durable sessions with their filters and Wills. */
+/**
+ * The name under which memory statistics count persistent sessions, with their topic filters and
+ * Wills.
+ */
 const SESSIONS = "sessions";
-/** The holder of sessions that end with their connection. */
+/** The name under which memory statistics count the sessions that end with their connection. */
 const CONNECTIONS = "connections";
-/** The holder of the messages that wait in memory for a connected client. */
+/**
+ * The name under which memory statistics count the messages that wait in memory for connected
+ * clients.
+ */
 const DELIVERIES = "deliveries";
-/** The holder of packets that have arrived only in part. */
+/** The name under which memory statistics count the packets that have arrived only in part. */
 export const UNFINISHED_PACKETS = "unfinished_packets";
-/** The holder of the messages in memory providers. */
+/**
+ * The name under which memory statistics count the messages in storage providers of type `memory`.
+ */
 export const MEMORY_STORAGE = "memory_storage";
-/** The holder of large publishes while they are being stored. */
+/** The name under which memory statistics count large publishes while they are being stored. */
 const PUBLISHES = "publishes";
 
-/** Estimates of the memory that one object needs, in bytes. */
+/** The estimated memory of one session, in bytes. The next constants are similar estimates. */
 const SESSION_BYTES = 1_500;
 const CONNECTION_BYTES = 8_000;
 const FILTER_BYTES = 50;
 const PUBLISH_BYTES = 256;
 
-/** The refusal of MQTT work for lack of memory. */
+/** The error with which an MQTT request is refused when the broker is short of memory. */
 export const OUT_OF_MEMORY: Refusal = {
   code: Reason.QuotaExceeded,
   reason: NO_MEMORY,
   limit: "memory",
 };
 
-/** The identity of a client, for which the account keeps the memory of its session. */
+/** Identifies the client to which memory statistics attribute a session's memory. */
 interface SessionOwner {
   readonly clientId: string;
   readonly user: string;
@@ -47,7 +58,7 @@ interface MeasuredSession extends SessionOwner {
 }
 
 /**
- * Registers the sessions with the memory account.
+ * Makes the process-wide memory accounting include the memory that sessions use.
  * @param waitingBytes returns the size of the messages that wait in memory for a session
  */
 export function countSessions<S extends MeasuredSession>(
@@ -68,8 +79,9 @@ export function countSessions<S extends MeasuredSession>(
 }
 
 /**
- * Reports the size of the durable sessions, or of the others. The durable sessions of one user are
- * reported together, so that a user with ever new client ids becomes a large owner.
+ * Reports the estimated memory use of sessions. `durable` selects the persistent or the
+ * non-persistent sessions. Persistent sessions are summed per user, so that a user who keeps
+ * creating new client ids shows up as one large consumer of memory.
  */
 function measureSessions(
   sessions: { values(): Iterable<MeasuredSession> },
@@ -108,7 +120,7 @@ export function sessionRefusal(owner: SessionOwner, level: 4 | 5): Refusal | und
   return level === 5 ? OUT_OF_MEMORY : { ...OUT_OF_MEMORY, code: Reason.ServerUnavailable };
 }
 
-/** Returns whether there is memory for one more filter of a session. */
+/** Returns true if there is enough memory for a session to subscribe to one more topic filter. */
 export function admitsFilter(owner: SessionOwner, filter: string): boolean {
   return admitsFor(owner, filterBytes(filter));
 }
@@ -117,8 +129,9 @@ export function admitsFilter(owner: SessionOwner, filter: string): boolean {
 export const LARGE_MESSAGE_BYTES = 1024 * 1024;
 
 /**
- * How many times a message's size is in memory while a provider stores the message, and how much of
- * that is in the JavaScript heap. PostgreSQL gets the message as hexadecimal text.
+ * The memory that each type of storage needs while it writes a message, as a multiple of the
+ * message's size. `onHeap` is the part of `all` that is in the JavaScript heap. PostgreSQL needs
+ * most, because it gets the message as hexadecimal text.
  */
 const WHILE_STORING = {
   memory: { all: 2, onHeap: 0 },
@@ -159,8 +172,10 @@ interface SizedPublish {
 }
 
 /**
- * Returns whether there is memory for a publish. Near the limit, a publish is refused if it would
- * add to a large channel in memory, or if all its subscribers are large users of memory.
+ * Returns true if there is enough memory to accept a publish. When memory is nearly full, two kinds
+ * of publish are refused:
+ * - One that would add to a channel that already uses much memory.
+ * - One whose subscribers all use much memory already.
  */
 export function admitsPublish(
   { topic, payload, retain, qos }: SizedPublish,

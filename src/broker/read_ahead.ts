@@ -1,54 +1,74 @@
 /**
- * Keeps the records that readers of stored logs have read ahead. Readers of the same records share
- * one page, and one limit bounds the pages of all readers together.
+ * Caches the records that subscribers have read ahead from stored logs. The result of one read is a
+ * "page". Subscribers that need the same records share a page. One memory limit covers all pages.
  */
 import { memory } from "../platform/memory/account.ts";
 import type { AppendStore } from "../storage/contract.ts";
 import { type Offset, ownedMessage, recordSize, type StoredRecord } from "../storage/record.ts";
 
-/** The limit for all pages together, in bytes. */
+/**
+ * The maximum total size, in bytes, of the records that all subscribers have read ahead from
+ * storage.
+ */
 export const READ_AHEAD_BYTES = 32 * 1024 * 1024;
 
-/** A reader may always read this number of bytes at once, however many readers there are. */
+/**
+ * The minimum size in bytes that one storage read is allowed, however many subscribers share the
+ * read-ahead memory.
+ */
 const SMALLEST_READ_BYTES = 16 * 1024;
 
 /** The estimated size of a record's objects in memory, in bytes. */
 const RECORD_OBJECT_BYTES = 256;
 
-/** A payload of this size or more is never copied, because the store shares it between readers. */
+/** The payload size from which readers use the store's own buffer instead of a copy. */
 const UNCOPIED_BYTES = 32 * 1024;
 
 /**
- * A page with one record is not dropped during this time after it was read. Its reader is about to
- * send the record, and would only have to read it again.
+ * The time in ms for which a cached read of a single record is protected from eviction. The
+ * subscriber is about to get that record, so evicting it would only cause a second read.
  */
 const SINGLE_RECORD_MS = 1_000;
 
 const NONE: readonly StoredRecord[] = [];
 
-/** The records of one read, which one or more readers use. */
+/**
+ * A "page": the records that one storage read has returned. Several subscribers can share a page.
+ */
 export class ReadPage {
-  /** The records that match the read's filters. The list is empty after the page was dropped. */
+  /**
+   * The matching records that one storage read has returned. The list is emptied when they are
+   * evicted from the cache.
+   */
   records = NONE;
   /**
-   * The end of the range that the page covers, exclusive. The page has every matching record from
-   * `from` to this offset. The value is 0 after the page was dropped.
+   * The end of the offset range that this storage read covered, exclusive. `records` has every
+   * matching record from `from` up to this offset. The value is 0 after the page was evicted from
+   * the cache.
    */
   end: Offset = 0;
-  /** The oldest stored offset, if retention has deleted the record at `from`. */
+  /**
+   * The oldest offset that is still stored. It is set only if retention has deleted the record at
+   * which this read was to start.
+   */
   floor: Offset | undefined;
-  /** True if the page was dropped to make room. Its readers must read again. */
+  /**
+   * True if this page of records was evicted from the cache to free memory. Its readers must read
+   * the records from storage again.
+   */
   dropped = false;
   bytes = 0;
   readers = 0;
   readAt = 0;
-  /** The running read. It is undefined when the read has finished. */
+  /**
+   * The storage read that loads this page of records. It is undefined once the read has finished.
+   */
   reading: Promise<void> | undefined;
 
   constructor(readonly store: AppendStore, readonly key: string, readonly from: Offset) {}
 }
 
-/** What a reader asks of a store. */
+/** A request to read a batch of records from a stored log. */
 export interface PageRequest {
   readonly store: AppendStore;
   readonly from: Offset;
@@ -59,20 +79,27 @@ export interface PageRequest {
 }
 
 export class ReadAhead {
-  /** The estimated size of all pages, in bytes. */
+  /** The estimated memory of all records that are read ahead from storage, in bytes. */
   bytes = 0;
-  /** The bytes that the running reads may return. */
+  /** The total number of bytes that the storage reads in progress may return, at most. */
   #expected = 0;
-  /** The pages that are being read or used, oldest first. */
+  /**
+   * The cached pages of records that are being read from storage or used by a subscriber, oldest
+   * first.
+   */
   readonly #pages = new Set<ReadPage>();
-  /** The pages that further readers may join, by store and by filters. */
+  /**
+   * The cached pages of records that several subscribers can share, indexed by store and by topic
+   * filters.
+   */
   readonly #shared = new WeakMap<AppendStore, Map<string, Set<ReadPage>>>();
 
   constructor(private readonly limit = READ_AHEAD_BYTES) {}
 
   /**
-   * Returns a page that covers the offset `request.from`. The page is read only if no other reader
-   * has it. The caller must pass the page to `release` when it has finished with the page.
+   * Returns a batch of records (a page) that covers the offset `request.from`. Storage is read only
+   * if no other subscriber has that page in memory. The caller must call `release` when it has
+   * finished with the page.
    * @throws StorageFailure
    */
   async take(request: PageRequest): Promise<ReadPage> {
@@ -87,12 +114,15 @@ export class ReadAhead {
     if (--page.readers === 0) this.#drop(page);
   }
 
-  /** Drops the pages of a store whose records have changed. */
+  /** Evicts all cached records of `store`. Call it when the stored records have changed. */
   forget(store: AppendStore): void {
     for (const page of this.#pages) if (page.store === store) this.#drop(page);
   }
 
-  /** Drops every page that can be spared, oldest first, until at most `bytes` are left. */
+  /**
+   * Evicts cached pages of records, oldest first, until the cache has at most `bytes` or no further
+   * page can be evicted.
+   */
   shrink(bytes: number): void {
     if (this.bytes <= bytes) return;
     const young = performance.now() - SINGLE_RECORD_MS;
@@ -103,7 +133,9 @@ export class ReadAhead {
     }
   }
 
-  /** Yields the pages that are being read or used. */
+  /**
+   * Yields the cached pages of records that are being read from storage or used by a subscriber.
+   */
   pages(): Iterable<ReadPage> {
     return this.#pages;
   }
@@ -184,7 +216,7 @@ function withOwnPayload(record: StoredRecord): StoredRecord {
     : record;
 }
 
-/** The pages of all readers in the process. */
+/** The process-wide cache of the records that subscribers have read ahead from storage. */
 export const readAhead = new ReadAhead();
 
 memory.add({

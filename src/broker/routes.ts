@@ -36,7 +36,10 @@ export interface Placement<Channel extends Destination> {
 const CACHED_TOPICS = 8_192;
 
 const RESERVED = "$saguin/";
-/** The control topic on which the bridge of another saguin compares its values with ours. */
+/**
+ * The control topic to which another saguin broker's bridge sends queries, to compare the topic
+ * values that the two brokers store.
+ */
 export const COMPARISON_TOPIC = "$saguin/bridge/values";
 const NOT_DEFINED = "this is not a topic saguin defines";
 
@@ -105,7 +108,10 @@ export class Routes<Channel extends Destination = Destination> {
     return channel?.kind === "queue" ? channel : undefined;
   }
 
-  /** Returns the route of a client's publish to `topic`. */
+  /**
+   * Returns where a publish to `topic` goes: to a channel, to ordinary subscribers or to a control
+   * handler. The result is a refusal if clients may not publish to the topic.
+   */
   route(topic: string): Route {
     let route = this.#cache.get(topic);
     if (route === undefined) {

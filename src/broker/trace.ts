@@ -19,9 +19,12 @@ const LONGEST_KEPT_TEXT = 256;
 /** What a trace follows: a client's name, or a topic filter. */
 export type TraceSubject = { readonly client: string } | { readonly topic: string };
 
-/** One packet, as a protocol describes it. */
+/** The description of one MQTT packet or AMQP method, for the packet log. */
 export interface TracedPacket {
-  /** The names under which a trace can follow the connection, such as the MQTT client id. */
+  /**
+   * The names by which an operator can select this connection for tracing, such as the MQTT client
+   * id.
+   */
   readonly names: readonly string[];
   /** The topics or topic filters that the packet concerns. */
   readonly topics: readonly string[];
@@ -31,7 +34,10 @@ export interface TracedPacket {
 interface TraceOutput {
   /** The broker's log, which gets every packet at the level `debug`. */
   readonly log: Log;
-  /** A log that writes lines of the level `info`, whatever `log_level` is. */
+  /**
+   * The log for the traces that an operator has started. It writes lines at the level `info`, even
+   * if `log_level` would hide them.
+   */
   readonly always: Log;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -44,7 +50,10 @@ interface RunningTrace {
 }
 
 export class PacketTrace {
-  /** True if any packet may be logged. A protocol checks this before it describes a packet. */
+  /**
+   * True if a trace is running or the log level is `debug`. The MQTT and AMQP code checks this flag
+   * before it builds the log fields of a packet.
+   */
   on = false;
   #output: TraceOutput | undefined;
   readonly #traces = new Map<string, RunningTrace>();
@@ -53,18 +62,24 @@ export class PacketTrace {
   #lines = 0;
   #skipped = 0;
 
-  /** Connects the trace to the log. Call it once, at the start. */
+  /** Sets the logs to which packets are written. Call it once, when the broker starts. */
   attach(output: TraceOutput): void {
     this.#output = output;
     this.update();
   }
 
-  /** Recomputes `on`. Call it after the log level has changed. */
+  /**
+   * Recomputes the flag `on`, which says whether any packets are logged. Call it after the log
+   * level has changed.
+   */
   update(): void {
     this.on = this.#traces.size > 0 || this.#output?.log.enabled("debug") === true;
   }
 
-  /** Starts a trace, or sets a new end for a running one. Returns false if too many traces run. */
+  /**
+   * Starts logging the packets of one client or topic filter for `seconds`. If that trace is
+   * already running, only its end time changes. Returns false if too many traces are running.
+   */
   start(subject: TraceSubject, seconds: number): boolean {
     const { always, clock, timers } = this.#output!;
     const key = JSON.stringify(subject);
@@ -136,5 +151,8 @@ export class PacketTrace {
   }
 }
 
-/** The trace of this process. It is shared, so that a connection needs no field for it. */
+/**
+ * The packet logger that all connections of this process share. It is global, so that each
+ * connection saves the memory of a reference to it.
+ */
 export const packetTrace = new PacketTrace();

@@ -180,8 +180,9 @@ function command(
 }
 
 /**
- * Returns the command of a line such as `--passwd --help`, which asks for that command's help. After
- * the user name of `--passwd`, the word `--help` is a password and asks for nothing.
+ * Returns the command for which the user wants help, such as `passwd` for `--passwd --help`.
+ * Returns undefined if `--help` comes after the user name of `--passwd`, because there it is a
+ * password.
  */
 function commandToExplain(argv: readonly string[]): string | undefined {
   const end = argv.indexOf("--");
@@ -197,7 +198,10 @@ function commandToExplain(argv: readonly string[]): string | undefined {
   return passwd >= 0 && help > passwd + 2 ? undefined : command;
 }
 
-/** Keeps `--check-config` without a file from taking a following `--port` or `--data` as its file. */
+/**
+ * Gives `--check-config` an empty value if `--port` or `--data` follows it directly. Otherwise the
+ * parser would read that flag as the file name.
+ */
 function withoutFile(args: readonly string[]): string[] {
   return args.map((argument, i) =>
     argument === "--check-config" && /^--(port|data)(=|$)/.test(args[i + 1] ?? "")

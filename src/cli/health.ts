@@ -1,6 +1,6 @@
 /**
- * Implements `--health`, which asks the broker of a configuration whether it works. A standby that
- * waits counts as healthy, because a restart would not help it.
+ * Implements `--health`, which checks that the running broker responds. A standby broker that waits
+ * to take over counts as healthy, because a restart would not help it.
  */
 import { Buffer } from "node:buffer";
 import type {
@@ -12,10 +12,16 @@ import { plain } from "../config/finding.ts";
 import { reason } from "../config/walk.ts";
 import { healthSocketName } from "../server/health_socket.ts";
 
-/** The time that the broker has to answer. It is longer than the broker's own limit for `/health`. */
+/**
+ * How long `--health` waits for the broker's response. It is longer than the broker's own timeout
+ * for a `/health` request.
+ */
 const ANSWER_MS = 8_000;
 
-/** The most bytes that are read of an answer. Another program may have the broker's port. */
+/**
+ * The maximum number of bytes to read from the health check's response. A limit is needed because
+ * another program may be listening on the broker's port.
+ */
 const LONGEST_ANSWER_BYTES = 4_096;
 
 const REQUEST = "GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
@@ -88,9 +94,9 @@ function servesPlainHttp(listener: OperationsListenerConfiguration): boolean {
 }
 
 /**
- * Connects to the first listener with a known address, sends nothing, and waits until the broker
- * closes the connection. The system accepts connections for a frozen broker too, but does not close
- * them.
+ * Checks that the broker is not frozen. Connects to the first listener with a known address, sends
+ * nothing, and waits until the broker closes the connection. Connecting alone proves nothing,
+ * because the kernel accepts connections even for a frozen process.
  */
 async function probe(listeners: readonly ProbedListener[]): Promise<void> {
   const to = listeners.map(addressOf).find((it) => typeof it === "string" || it.port !== 0);
@@ -118,7 +124,10 @@ function connect(to: Address | string): Promise<Deno.Conn> {
   return Deno.connect({ hostname, port: to.port });
 }
 
-/** Reads an answer up to its `status` field, and returns that field. */
+/**
+ * Reads the HTTP response of `/health` until its JSON field `status` arrives, and returns that
+ * field's value.
+ */
 async function readStatus(connection: Deno.Conn): Promise<string> {
   const bytes = Buffer.alloc(LONGEST_ANSWER_BYTES);
   for (let have = 0; have < bytes.length;) {

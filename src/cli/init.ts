@@ -1,4 +1,7 @@
-/** Implements `--init DIRECTORY`, which writes a first configuration with a user and an operator. */
+/**
+ * Implements `--init DIRECTORY`, which writes an initial configuration with two accounts: one for a
+ * device and one for an administrator.
+ */
 import { Buffer } from "node:buffer";
 import { join } from "node:path/posix";
 import { hashPassword, writeHash } from "../auth/hash.ts";

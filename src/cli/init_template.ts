@@ -1,4 +1,4 @@
-/** The configuration that `--init` writes. */
+/** The name of the configuration file that `--init` writes. */
 
 export const CONFIGURATION_FILE = "saguin.yaml";
 export const USERS_FILE = "users.passwd";

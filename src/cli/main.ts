@@ -50,11 +50,14 @@ export interface Dependencies {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   readonly input: Input;
-  /** Starts a worker thread. Tests that use no real files leave this function out. */
+  /**
+   * Starts a worker thread. The function is optional, because tests that run without real files do
+   * not provide it.
+   */
   readonly spawn?: (name: string) => Worker;
   /**
-   * Returns a warning for each configured directory that does not exist. Tests that use no real
-   * files leave this function out.
+   * Returns a warning for each configured directory that does not exist. The function is optional,
+   * so that tests can run without real files.
    */
   readonly missingFolders?: typeof missingFolders;
   readonly options: LoadOptions;

@@ -14,7 +14,10 @@ import type { Block } from "./settings.ts";
  */
 export const BRIDGE_NOTES = "$saguin/bridges";
 
-/** The size limit and the age limit of the outage buffer of a rule without a written `keep`. */
+/**
+ * The default size limit and age limit of the buffer that holds a bridge's outgoing messages while
+ * it is disconnected. They apply if the bridge rule has no `keep` setting.
+ */
 const DEFAULT_KEEP_BYTES = 16 * 1024 * 1024;
 export const DEFAULT_KEEP_MS = 7 * 24 * 3_600_000;
 
@@ -31,7 +34,10 @@ export interface BridgeConfiguration extends Fields<"bridges.*"> {
   readonly inflightPerTopic: number;
   /** True if the configuration has the key `inflight_per_topic`. */
   readonly inflightWritten: boolean;
-  /** The local topic that shows whether the link is up, or undefined if there is no such topic. */
+  /**
+   * The local topic that shows whether the bridge is connected, or undefined if there is no such
+   * topic.
+   */
   readonly notificationTopic: string | undefined;
   /**
    * The rules that say which topics the bridge forwards, in the order of the configuration file. A
@@ -60,7 +66,10 @@ export interface BridgeRule {
   readonly keep: {
     readonly store: string;
     readonly bytes: number;
-    /** False for the default buffer, which also has an age limit and never refuses a publish. */
+    /**
+     * True if the user configured the bridge rule's buffer for outgoing messages with the `keep`
+     * setting. False for the default buffer, which has an age limit and never refuses a publish.
+     */
     readonly written: boolean;
   } | undefined;
 }

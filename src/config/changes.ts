@@ -2,8 +2,9 @@
 import type { Block, Settings } from "./settings.ts";
 
 /**
- * The keys that never wait for a restart, wherever they stand. Only the last part of each key's
- * path is listed. `settingsInForce` decides about the other keys that a reload can change.
+ * The configuration keys that a reload always applies, in any section. Only the last part of each
+ * key's path is listed. The function `settingsInForce` handles the other keys that a reload can
+ * change.
  */
 const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
 
@@ -31,9 +32,9 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
 }
 
 /**
- * Marks that a list item, such as a listener, exists. Two configurations are compared as flat maps
- * from key path to text. An item has no text of its own, so its path maps to this marker. The
- * item's keys follow it in the map.
+ * A placeholder value that says that a list item, such as a listener, exists. To compare two
+ * configurations, each is flattened into a map from key path to text. A list item has no text, so
+ * its path maps to this placeholder. The item's keys come next in the map.
  */
 const ITEM = "\0";
 

@@ -62,7 +62,9 @@ export type MqttListenerConfiguration =
   | WsListenerConfiguration
   | UnixListenerConfiguration;
 
-/** The settings with which one MQTT listener restricts or changes a CONNECT. */
+/**
+ * The rules that one MQTT listener applies to CONNECT packets, such as a required client id prefix.
+ */
 export interface ListenerConnectRules {
   readonly clientIdFromUser?: boolean;
   readonly requireClientId?: boolean;
@@ -210,9 +212,15 @@ export interface IngestRoute {
    * JSON.
    */
   readonly payload?: "text" | "binary" | "cbor" | "sparkplug" | "senml" | "influx";
-  /** The path of the array whose items become rows. If absent, a JSON payload gives one row. */
+  /**
+   * The path of a JSON array in the payload. Each item of the array becomes one table row. If the
+   * path is absent, the whole payload becomes one row.
+   */
   readonly each?: string;
-  /** Set if a bridged message's row gets the time at which the first broker received it. */
+  /**
+   * If set, the table row of a bridged message gets the time at which the original broker received
+   * the message, instead of the local arrival time.
+   */
   readonly receivedAt?: "origin";
 }
 
@@ -322,7 +330,10 @@ export interface AppendChannelConfiguration extends ChannelConfigurationBase {
    * with the next published message (`tail`).
    */
   readonly start: "floor" | "tail";
-  /** True if records are delivered at the QoS of the subscription, whatever their own QoS is. */
+  /**
+   * True if the channel's messages are delivered at the QoS of the subscription, even if they were
+   * published at a lower QoS.
+   */
   readonly upgradeQos: boolean;
   readonly retentionPeriodMs: number | undefined;
   readonly retentionBytes: number | undefined;

@@ -19,7 +19,10 @@ export const PORT_VARIABLES = {
   operations: "SAGUIN_HTTP_PORT",
 } as const;
 
-/** Returns true if the document leaves out a listener's address, which the first releases required. */
+/**
+ * Returns true if a listener in the configuration file has no `address`. This shows that the file
+ * was not written for an early saguin version, because those versions required the key.
+ */
 export function lacksAddress(root: MapNode): boolean {
   return SERVICES.some((service) => {
     const block = lookUp(root, "broker", service);
@@ -35,8 +38,9 @@ export function lacksAddress(root: MapNode): boolean {
 
 export class DefaultListeners {
   /**
-   * @param complete true if the file has every key that the first releases required. Such a file
-   *   keeps their defaults: MQTT on all interfaces, and no HTTP listener.
+   * @param complete true if the configuration file sets every key that early saguin versions
+   *   required. For compatibility, such a file keeps the old defaults: MQTT on all interfaces, and
+   *   no HTTP listener.
    */
   constructor(
     private readonly root: MapNode,
@@ -151,6 +155,9 @@ export class DefaultListeners {
   }
 }
 
-/** The error for a start without a file that would admit anonymous clients from other machines. */
+/**
+ * The error message for a broker that has no configuration file and no login, but listens on an
+ * address that other machines can reach.
+ */
 export const NEEDS_LOGIN = "lets other machines connect, and there is no login; set SAGUIN_USER " +
   "and SAGUIN_PASSWORD, or admit everybody with SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS=true";

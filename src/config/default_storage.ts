@@ -1,4 +1,7 @@
-/** Fills in the storage that a configuration leaves out, and applies the flag `--data`. */
+/**
+ * Fills in defaults for the storage settings that a configuration omits, and applies the flag
+ * `--data`.
+ */
 import { basename } from "node:path/posix";
 import type { MapNode } from "./document.ts";
 import { fill, lookUp, mappings, outsideFile, put, scalar, section, textAt } from "./draft.ts";
@@ -6,8 +9,8 @@ import { absolutePath, type Overrides } from "./overrides.ts";
 import { DEFAULT_DATA_FOLDER, DEFAULT_PROVIDER_NAME } from "./table/storage.ts";
 
 /**
- * Completes `broker.storage`. Returns true if the document left out a key that the first releases
- * required.
+ * Fills in the missing keys of `broker.storage`. Returns true if one of them was a required key in
+ * early saguin versions.
  */
 export function completeStorage(root: MapNode, { data, variables }: Overrides): boolean {
   const storage = section(root, "broker", "storage");
@@ -53,7 +56,7 @@ export function completeStorage(root: MapNode, { data, variables }: Overrides): 
   return filled;
 }
 
-/** Returns the type of a provider that has no `type` key. */
+/** Infers a storage backend's type from its other configuration keys, when `type` is not set. */
 function typeByKeys(provider: MapNode): string {
   if (lookUp(provider, "url") !== undefined) return "postgresql";
   return lookUp(provider, "snapshot_dir") === undefined ? "sqlite" : "memory";

@@ -18,7 +18,10 @@ export const LARGEST_FILE_BYTES = 16 * 1024 * 1024;
 /** The number of characters that are parsed in one step. A step takes a few milliseconds. */
 const CHARACTERS_A_STEP = 4_096;
 
-/** The free memory that each step needs, in bytes. It is a generous margin for garbage. */
+/**
+ * The free memory, in bytes, that is required before the next piece of a YAML file is parsed. It
+ * leaves a wide margin for temporary objects.
+ */
 const ROOM_FOR_A_STEP = 4 * 1024 * 1024;
 
 export type DocumentNode = ScalarNode | MapNode | ListNode | EmptyNode;
@@ -34,11 +37,20 @@ export interface ScalarNode {
   readonly quoted: boolean;
   /** True if the value has the tag `!include`. */
   readonly include: boolean;
-  /** True if a variable, a flag or a default gave the value. Quotes then have no meaning. */
+  /**
+   * True if the value comes from an environment variable, a flag or a default, and not from the
+   * file. The field `quoted` then has no meaning.
+   */
   readonly supplied?: true;
-  /** The value before its references to variables were replaced. */
+  /**
+   * The value as it is written in the file, before references such as `${env:SAGUIN_SITE}` were
+   * replaced.
+   */
   readonly template?: string;
-  /** True if a variable gave a secret. Messages then show `template` instead of `text`. */
+  /**
+   * True if the value is a secret from an environment variable. Error messages then show the
+   * variable reference (`template`) instead of the value (`text`).
+   */
   readonly secret?: boolean;
 }
 
@@ -89,7 +101,10 @@ export function hasRoomToRead(file: string, findings: Findings): boolean {
 
 interface ReadingOptions {
   readonly charactersAStep?: number;
-  /** True to keep the children of large collections packed, as `packed_nodes.ts` describes. */
+  /**
+   * True to save memory by storing the children of large YAML lists and mappings as JSON text. See
+   * `packed_nodes.ts`.
+   */
   readonly packs?: boolean;
 }
 

@@ -29,13 +29,22 @@ const DEEPEST_PARSED = 10_000;
 /** The number of errors after which the rest of a large file is not read. */
 const MOST_FAULTS = 10_000;
 
-/** The number of different short texts that nodes share. Most keys and many values repeat. */
+/**
+ * The maximum number of strings in the cache that lets YAML nodes share equal strings. Sharing
+ * saves memory, because most keys and many values repeat.
+ */
 const SHARED_TEXTS = 1_024;
 
-/** A list or mapping is large if it has at least this number of children. */
+/**
+ * The number of children from which a YAML list or mapping counts as large. The children of a large
+ * one can be kept in a compact form to save memory.
+ */
 const MANY_CHILDREN = 16;
 
-/** The converted children of a list or mapping. */
+/**
+ * The items of a YAML list, or the entries of a YAML mapping, after their conversion to document
+ * nodes.
+ */
 interface Children {
   readonly place: Place;
   readonly items: DocumentNode[];
@@ -65,16 +74,25 @@ function syntaxFault(code: string, message: string): string {
 /** Reads one YAML file, step by step. */
 export class DocumentReader {
   private readonly lines = new LineCounter();
-  /** The errors other than syntax errors. They are reported only if the syntax is valid. */
+  /**
+   * The errors in the YAML file that are not syntax errors. They are reported only if the file's
+   * syntax is valid.
+   */
   private readonly findings = new Findings();
   readonly #parser: PiecewiseParser;
   readonly #syntaxErrors: YAMLParseError[] = [];
-  /** The children that were converted while their collection was still open. */
+  /**
+   * For each YAML list or mapping that is still being parsed, the items that have already been
+   * converted.
+   */
   readonly #begun = new Map<CST.Token | undefined, Children>();
   readonly #texts = new Map<string, string>();
   #wasCut = false;
 
-  /** @param keep returns the node to keep for each finished child of a large list or mapping */
+  /**
+   * @param keep converts each parsed child of a large YAML list or mapping to the form that is kept
+   *   in memory. By default, the child is kept unchanged.
+   */
   constructor(
     private readonly file: string,
     text: string,
@@ -144,7 +162,10 @@ export class DocumentReader {
     }
   }
 
-  /** Returns the key path of the item that the parser is reading in an open collection. */
+  /**
+   * Returns the key path of the item that the parser is currently reading in an unfinished YAML
+   * list or mapping.
+   */
   #pathOfLastItem(collection: YamlCollection, path: string): string {
     const isList = collection.type === "flow-collection"
       ? collection.start.type === "flow-seq-start"

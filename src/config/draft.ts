@@ -6,7 +6,10 @@
 import type { DocumentNode, MapEntry, MapNode, ScalarNode } from "./document.ts";
 import type { Place } from "./finding.ts";
 
-/** Returns the place of a value that a variable or a flag gave. Error reports print its name. */
+/**
+ * Returns the source position for a value that comes from the environment variable or flag `name`.
+ * Error reports print `name` in place of a file name.
+ */
 export function outsideFile(name: string): Place {
   return { file: name, line: 0, column: 0 };
 }

@@ -1,11 +1,16 @@
-/** Parses the route key `each`, which names the array whose items become rows of a table. */
+/**
+ * Parses the `each` setting of an ingest route (a rule that copies messages into an SQL table). The
+ * setting names a JSON array in the payload. Each item of the array becomes one row.
+ */
 import { pathOf } from "./ingest_items.ts";
 import type { DocumentPath } from "./ingest_table.ts";
 
 /**
- * Splits a text such as `Messages[*].Payload` into one path for each array. The first path begins
- * at the payload, and each further path begins at an item of the array before. An empty path means
- * that the payload or the item is the array. Returns undefined if the text is invalid.
+ * Parses the `each` setting of an ingest route, such as `Messages[*].Payload`. Returns one JSON
+ * path for each nested array, outermost first, or undefined if the text is invalid.
+ *
+ * The first path starts at the payload. Each later path starts at an item of the previous array. A
+ * path is empty if its starting point is itself the array.
  */
 export function eachPathsOf(text: string): DocumentPath[] | undefined {
   const parts = text.split(/\[\*?\]/);
@@ -17,7 +22,10 @@ export function eachPathsOf(text: string): DocumentPath[] | undefined {
   return text !== "" && paths.every((path) => path !== undefined) ? paths : undefined;
 }
 
-/** Returns the error message for an invalid value of `each`, or undefined for a valid value. */
+/**
+ * Validates an ingest route's `each` setting, the path of a JSON array to split into rows. Returns
+ * an error message, or undefined if it is valid.
+ */
 export function eachFault(text: string): string | undefined {
   if (eachPathsOf(text) !== undefined) return undefined;
   return "is no path to an array; write keys with dots between, [*] for each item of an outer " +

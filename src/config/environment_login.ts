@@ -16,7 +16,7 @@ export const LOGIN_VARIABLES = [
 ];
 
 /**
- * Returns the content of a password file with the one user that the variables give.
+ * Builds the content of a password file with one user, from `SAGUIN_USER` and `SAGUIN_PASSWORD`.
  * @throws Error that names the variable, if one is missing or invalid
  */
 export function environmentPasswordFile(variables: Variables, readFile: ReadFile): Uint8Array {

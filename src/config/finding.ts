@@ -9,7 +9,7 @@ export interface Place {
   readonly file: string;
   readonly line: number;
   readonly column: number;
-  /** The environment variables that the value at this position refers to. */
+  /** The names of the environment variables that this configuration value uses, if any. */
   readonly variable?: string;
 }
 

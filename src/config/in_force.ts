@@ -8,21 +8,30 @@ import type { ChannelConfiguration, Configuration } from "./configuration.ts";
 import type { IngestTable } from "./ingest_table.ts";
 import { Block, Settings } from "./settings.ts";
 
-/** A configuration in both of its forms. */
+/**
+ * One configuration in two forms: the parsed `settings`, and the typed `configuration` that is
+ * derived from them.
+ */
 export interface ConfigurationPair {
   readonly settings: Settings;
   readonly configuration: Configuration;
 }
 
-/** The facts about the running broker that decide whether a reload can add something. */
+/**
+ * The checks on the running broker that a configuration reload uses to decide whether a new item,
+ * such as a channel, can be added without a restart.
+ */
 export interface ReloadRoom {
   /** Returns true if the storage provider with this name is open. */
   isOpen(provider: string): boolean;
-  /** Returns true if an AMQP queue has this name. A queue channel would hide its messages. */
+  /**
+   * Returns true if an AMQP queue has this name. A new queue channel with the same name would hide
+   * the AMQP queue's messages.
+   */
   hasAmqpQueue(name: string): boolean;
 }
 
-/** The keys of a channel that a reload changes. */
+/** The channel settings that a reload can change without a restart. */
 const CHANNEL_RETENTION = [
   "retention_period",
   "retention_bytes",
@@ -31,7 +40,10 @@ const CHANNEL_RETENTION = [
   "dlq_retention_bytes",
 ];
 
-/** Returns the settings that are in force once the broker has reloaded the file `now`. */
+/**
+ * Returns the settings that apply after a reload. They are the `running` settings, plus those
+ * changes in the reloaded file (`now`) that need no restart.
+ */
 export function settingsInForce(
   running: ConfigurationPair,
   now: ConfigurationPair,
@@ -79,7 +91,10 @@ function copyInto<Copy extends Block>(copy: Copy, block: Block): Copy {
   return copy;
 }
 
-/** Gives `block` the values that `written` has for `keys`. */
+/**
+ * Copies the settings named in `keys` from the configuration section `written` to `block`. A
+ * setting that `written` lacks is removed from `block`.
+ */
 function take(block: Block, written: Block, keys: readonly string[]): void {
   for (const key of keys) {
     const setting = written.settings.get(key);
@@ -89,8 +104,9 @@ function take(block: Block, written: Block, keys: readonly string[]): void {
 }
 
 /**
- * Takes each `password_file` that is new in its block, together with `allow_anonymous` in and below
- * that block. A changed or removed `password_file` needs a restart.
+ * On a reload, applies each `password_file` that was added to a section that had none. The
+ * `allow_anonymous` keys of that section and its subsections are applied too. A changed or removed
+ * `password_file` needs a restart.
  */
 function takeFirstPasswordFiles(broker: Block, written: Block): void {
   const [mqtt, writtenMqtt] = [broker.block("mqtt"), written.block("mqtt")];
@@ -124,13 +140,19 @@ function isFirstPasswordFile(running: Block, written: Block): boolean {
   return running.text("password_file") === undefined && written.text("password_file") !== undefined;
 }
 
-/** Returns true if the block, or any block below it, has `allow_anonymous: true`. */
+/**
+ * Returns true if the configuration section, or any section nested in it, has `allow_anonymous:
+ * true`.
+ */
 function writesAnonymous(block: Block): boolean {
   const below = [...block.blocks.values(), ...[...block.lists.values()].flat()];
   return block.flag("allow_anonymous") === true || below.some(writesAnonymous);
 }
 
-/** Takes the retention of the running channels, and the new channels that can start at once. */
+/**
+ * On a reload, copies the channel changes that need no restart into `next`. These are the retention
+ * settings of running channels, and the new channels that can start at once.
+ */
 function takeChannels(
   next: Settings,
   running: Configuration,
@@ -160,8 +182,9 @@ function takeChannels(
 }
 
 /**
- * Takes the ingest routes of new tables, and of tables whose definition is unchanged. A table that
- * the file removes or redefines keeps its running routes.
+ * On a reload, copies the ingest routes that need no restart into `next`. These are the routes to
+ * new tables and to unchanged tables. If the file removes or redefines a table, that table keeps
+ * its current routes.
  */
 function takeIngest(
   next: Settings,

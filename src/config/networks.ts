@@ -11,7 +11,10 @@ export function networkFault(text: string): string | undefined {
   return "is no IP address or network; write one such as 10.0.0.7 or 10.0.0.0/8";
 }
 
-/** Returns a function that tells whether a peer's `host:port` lies in one of the valid networks. */
+/**
+ * Returns a function that tests whether a peer's `host:port` is in one of `networks`. The networks
+ * must already have been validated.
+ */
 export function inNetworks(networks: readonly string[]): (peer: string) => boolean {
   const list = new BlockList();
   for (const network of networks) {

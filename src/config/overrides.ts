@@ -34,8 +34,9 @@ export function variablesOf(environment: Variables): Variables {
 }
 
 /**
- * Makes a path absolute. A relative path in a file starts at that file's folder. Every other
- * relative path starts at the working directory: one from a flag, a variable or a pipe.
+ * Makes a configured path absolute. A path from a configuration file is relative to that file's
+ * folder. A path from a flag, an environment variable or a piped configuration is relative to the
+ * working directory.
  */
 export function absolutePath(path: string, { file, line }: Place): string {
   if (path.startsWith("/")) return path;

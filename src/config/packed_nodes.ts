@@ -5,15 +5,21 @@
 import type { DocumentNode, ListNode, MapEntry, MapNode } from "./document.ts";
 import type { Place } from "./finding.ts";
 
-/** The most nodes that are packed into one text. */
+/** The maximum number of YAML nodes that are stored together in one JSON string to save memory. */
 const MOST_NODES = 1_000;
 
 const [EMPTY, PLAIN, QUOTED, LIST, MAP] = [0, 1, 2, 3, 4] as const;
 
-/** Nodes as a flat list. Each node has its form, its line, its column, and its text or children. */
+/**
+ * YAML nodes, encoded as a flat array to save memory. Each node adds its kind (such as list or
+ * mapping), its line, its column, and its text or children.
+ */
 type Cells = (string | number)[];
 
-/** A list or mapping that creates its children again at each access. */
+/**
+ * A YAML list or mapping that is stored as JSON text to save memory. Its child nodes are rebuilt
+ * from the text on each access.
+ */
 class PackedNode {
   constructor(
     readonly form: "list" | "map",

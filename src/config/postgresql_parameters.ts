@@ -1,4 +1,7 @@
-/** The parameters of a PostgreSQL connection URL, with the values that the broker can honour. */
+/**
+ * The rule for one parameter of a PostgreSQL connection URL: a pattern for the supported values,
+ * and a description of them for error messages.
+ */
 
 type ParameterRule = readonly [form: RegExp, wanted: string];
 
@@ -38,7 +41,10 @@ const HONOURED: Readonly<Record<string, ParameterRule>> = {
   keepalives_idle: NUMBER,
 };
 
-/** The parameters that need no action, because the broker already does what they ask for. */
+/**
+ * The PostgreSQL URL parameters that are accepted but ignored, because the broker already does what
+ * they ask for.
+ */
 const WITHOUT_EFFECT: Readonly<Record<string, ParameterRule>> = {
   // The broker's own timeouts detect a dead connection.
   keepalives_interval: NUMBER,

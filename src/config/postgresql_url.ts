@@ -20,12 +20,17 @@ export interface PostgresqlUrl {
 
 export const DEFAULT_SCHEMA = "saguin";
 
-/** The directory of the server's Unix socket in the packages of Debian and Red Hat. */
+/**
+ * The default directory of PostgreSQL's Unix socket, as used by the Debian and Red Hat packages.
+ */
 const DEFAULT_HOST = "/var/run/postgresql";
 
 const FORM =
   /^postgres(?:ql)?:\/\/(?:([^:/?]*)(?::([^/]*?))?@)?([^@/?]*)(?:\/([^@?]*))?(?:\?(.*))?$/;
-/** Matches a bare IPv6 address, or else a bracketed address, name or directory with an optional port. */
+/**
+ * Matches one server in a PostgreSQL URL. It can be a host name, a socket directory or an address
+ * in brackets, each with an optional port. It can also be an IPv6 address without brackets or port.
+ */
 const SERVER = /^(?:((?:[\da-f]*:){2,}[\da-f.]*)|(?:\[(.+)\]|(\/[^:]*|[^:\s]*))(?::(\d*))?)$/i;
 const MALFORMED = "is no connection URL; write postgresql://user@host:5432,other:5432/database, " +
   "with %-escapes for @ / ? and % inside its parts";
@@ -85,8 +90,9 @@ function parse(text: string): PostgresqlUrl | string {
 }
 
 /**
- * Returns the servers that a URL names, or an error message. The parameters `host`, `hostaddr` and
- * `port` take precedence over `hosts`, which is the part of the URL before the database.
+ * Returns the PostgreSQL servers that a connection URL names, or an error message. `hosts` is the
+ * part of the URL before the database name. The URL parameters `host`, `hostaddr` and `port`
+ * override it.
  */
 function serversOf(
   hosts: string,

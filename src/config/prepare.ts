@@ -1,8 +1,13 @@
 /**
- * Combines a parsed configuration file with variables, flags and defaults, before validation.
+ * Combines a parsed configuration file with environment variables, flags and defaults, before
+ * validation.
  *
- * Flags outrank the variables with `__` in their names, and those outrank the file. Short names,
- * such as `SAGUIN_DATA`, fill only what the file leaves out. The defaults come last.
+ * The order of precedence is, from the highest:
+ * 1. Command-line flags.
+ * 2. Variables that name a key, such as `SAGUIN_BROKER__LOG_LEVEL`.
+ * 3. The file.
+ * 4. Shortcut variables, such as `SAGUIN_DATA`.
+ * 5. Defaults.
  */
 import { DefaultListeners, lacksAddress, PORT_VARIABLES } from "./default_listeners.ts";
 import { completeStorage } from "./default_storage.ts";
@@ -16,7 +21,10 @@ import { ENVIRONMENT_LOGIN } from "./table/key.ts";
 import { applyKeyVariables, namesKey, substitute } from "./variables.ts";
 import { includedPath, reason } from "./walk.ts";
 
-/** The variables that are not named after a key, apart from `SAGUIN_CONFIG`. */
+/**
+ * The environment variables that are shortcuts for common settings. Other variables spell out the
+ * full path of a configuration key. `SAGUIN_CONFIG` is not listed.
+ */
 const SHORT_NAMES = [
   "SAGUIN_DATA",
   "SAGUIN_BIND",
@@ -25,23 +33,29 @@ const SHORT_NAMES = [
   ...LOGIN_VARIABLES,
 ];
 
-/** The keys of `broker.storage` that the first releases required. */
+/**
+ * The keys of `broker.storage` that were required in early saguin versions and are now optional.
+ */
 const ONCE_REQUIRED = ["default", "default_retention_period", "default_retention_bytes"];
 
 export interface PreparedDocument {
   readonly root: MapNode;
-  /** True if the file itself has every key that the first releases required. */
+  /**
+   * True if the configuration file itself sets every key that early saguin versions required. For
+   * compatibility, such a file keeps the old defaults.
+   */
   readonly complete: boolean;
 }
 
-/** Returns true if at least one of the variables changes the configuration. */
+/** Returns true if at least one of the environment variables changes the configuration. */
 export function configures(variables: Variables): boolean {
   return Object.keys(variables).some((name) => SHORT_NAMES.includes(name) || namesKey(name));
 }
 
 /**
- * Returns the document with everything filled in. Returns undefined if the file refers to a
- * variable that cannot be read. All errors are added to `findings`.
+ * Applies the environment variables, flags and defaults to a parsed configuration file, and returns
+ * the result. Returns undefined if the file refers to a variable that cannot be read. All errors
+ * are added to `findings`.
  */
 export function prepare(
   file: MapNode,
@@ -84,8 +98,9 @@ function isComplete(file: MapNode): boolean {
 }
 
 /**
- * Replaces the `!include` items of a list by the content of their files, so that variables and
- * defaults apply there too. A file with a mistake stays an item, and validation reports it later.
+ * Replaces each `!include` item of a list with the content of the included file. Environment
+ * variables and defaults then apply to that content too. If the file is invalid, the item is left
+ * unchanged, and validation reports the error later.
  */
 function inlineIncludes(list: DocumentNode | undefined, readFile: ReadFile, all: Findings): void {
   if (list?.form !== "list") return;

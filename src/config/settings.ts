@@ -145,7 +145,10 @@ export class Block {
 export class Settings extends Block {
   /** The flags and variables that were applied. A reload must apply them again. */
   overrides = NO_OVERRIDES;
-  /** True if the file has every key that the first releases required, and so keeps their defaults. */
+  /**
+   * True if the configuration file sets every key that early saguin versions required. For
+   * compatibility, such a file keeps the old defaults.
+   */
   complete = true;
   /** True if the file has no key at all, which may be the result of a failed copy. */
   emptyFile = false;

@@ -6,17 +6,22 @@ const WIDTHS = { Y: 4, y: 2, m: 2, b: 3, d: 2, H: 2, M: 2, S: 2 } as const;
 export type TimeField = keyof typeof WIDTHS;
 
 export interface TimeFormat {
-  /** The position of each field in the text. The first character has the position 0. */
+  /**
+   * The position and width of each field, such as the year, in a timestamp of this format.
+   * Positions start at 0.
+   */
   readonly fields: ReadonlyMap<TimeField, { readonly at: number; readonly width: number }>;
-  /** The allowed characters at each position, in upper case. GLOB and RegExp both read this text. */
+  /**
+   * A pattern that matches an upper-case time in this format, such as `[0-9][0-9][:][0-9][0-9]`. It
+   * is valid both for SQL's GLOB and as a regular expression.
+   */
   readonly pattern: string;
   readonly length: number;
 }
 
 /**
- * Parses a time format. Returns undefined if the format is invalid or has no complete date.
- * A fraction of a second and a UTC offset may follow every time, so `.%f` and `%z` at the end of a
- * format change nothing.
+ * Parses a time format. Returns undefined if the format is invalid or has no complete date. A final
+ * `.%f` or `%z` is ignored, because every format accepts a fraction of a second and a UTC offset.
  */
 export function timeFormatOf(text: string): TimeFormat | undefined {
   const fixed = text.replace(/([.,]%f)?( ?%z|Z)?$/, "");

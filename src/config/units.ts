@@ -33,12 +33,16 @@ export type DurationReading =
   | { readonly ms: number; readonly unit: string }
   | { readonly fault: "form" | "unit" | "range" };
 
-/** The units that a duration may have. Weeks and years are read, but never written. */
+/**
+ * The units that are accepted when a duration is parsed. Weeks and years are accepted, but are
+ * never used to format a duration.
+ */
 const READ_DURATIONS = new Map([["y", 365 * DAY], ["w", 7 * DAY], ...DURATIONS]);
 
 /**
- * Parses a duration: one or more whole numbers with a unit each, such as `90m` or `1h30m`. Larger
- * units must come first. A year has 365 days. The result has the smallest unit that was written.
+ * Parses a duration such as `90m` or `1h30m`. Each part is a whole number with a unit, and larger
+ * units must come first. A year has 365 days. Returns the duration in milliseconds, and the
+ * smallest unit that the text uses.
  */
 export function readDuration(text: string): DurationReading {
   if (/^\d+$/.test(text)) return { fault: "unit" };

@@ -23,9 +23,10 @@ const REFERENCE = /\$\{env:(\w+)(?::-([^}]*))?\}/g;
 const SECRET = /PASS|SECRET|TOKEN/;
 
 /**
- * Replaces the references to variables in all values below `node`.
- * @param keepForeign leaves a reference to a variable without the prefix `SAGUIN_` as plain text,
- *   as the first releases did. Otherwise such a reference is an error.
+ * Replaces each `${env:NAME}` below `node` with the value of the environment variable. Only names
+ * that begin with `SAGUIN_` are allowed.
+ * @param keepForeign true to leave a reference to any other name unchanged, as early saguin
+ *   versions did. If false, such a reference is an error.
  */
 export function substitute(
   node: DocumentNode,
@@ -59,7 +60,10 @@ export function substitute(
   return { ...node, place, text, supplied: true, template: node.text, secret };
 }
 
-/** Sets the key that each variable with `__` in its name stands for. */
+/**
+ * Applies the environment variables that name a configuration key, such as
+ * `SAGUIN_BROKER__LOG_LEVEL`, to the parsed file.
+ */
 export function applyKeyVariables(root: MapNode, variables: Variables, findings: Findings): void {
   // A variable for a whole section sorts before the variables for the keys in that section.
   for (const name of Object.keys(variables).sort()) {
@@ -78,7 +82,10 @@ export function applyKeyVariables(root: MapNode, variables: Variables, findings:
   }
 }
 
-/** Returns the variables that have the form of a key's name but match no key. */
+/**
+ * Returns the environment variables that look like the path of a configuration key, but match no
+ * key. An example is a misspelt `SAGUIN_BROKER__LOG_LEVEL`.
+ */
 export function unknownKeyVariables(variables: Variables): string[] {
   return Object.keys(variables).filter((name) =>
     wordsOf(name).length > 1 && SCHEMA_ROOT.children.has(wordsOf(name)[0]) &&
@@ -86,16 +93,25 @@ export function unknownKeyVariables(variables: Variables): string[] {
   );
 }
 
-/** Returns true if the variable stands for a configuration key. */
+/**
+ * Returns true if an environment variable's name is the path of a configuration key, as in
+ * `SAGUIN_BROKER__LOG_LEVEL`.
+ */
 export function namesKey(name: string): boolean {
   return stepsOf(name) !== undefined;
 }
 
-/** One part of a variable's name, between two `__`. */
+/**
+ * One part of an environment variable's name, such as `BROKER` in `SAGUIN_BROKER__LOG_LEVEL`. The
+ * parts are separated by `__`.
+ */
 interface NameStep {
   readonly word: string;
   readonly schema: SchemaNode;
-  /** True if the word selects an item of a list, by its name or its number. */
+  /**
+   * True if this part of the environment variable's name selects a list item, such as a listener,
+   * by its name or number.
+   */
   readonly item: boolean;
 }
 
@@ -103,7 +119,10 @@ function wordsOf(name: string): string[] {
   return name.slice("SAGUIN_".length).toLowerCase().split("__");
 }
 
-/** Follows a variable's name through the schema. Returns undefined if the name matches no key. */
+/**
+ * Splits an environment variable's name at each `__`, and looks up the parts in the configuration
+ * schema. Returns undefined if the name matches no configuration key.
+ */
 function stepsOf(name: string): NameStep[] | undefined {
   const words = wordsOf(name);
   if (words.length < 2 || words.includes("")) return undefined;
@@ -124,8 +143,11 @@ function isList({ key }: SchemaNode): boolean {
 }
 
 /**
- * Finds or creates the mapping that holds the key `last`. Returns an error message if the steps do
- * not select one item of a list. Returns undefined if the file has a mistake on the way.
+ * Finds the YAML mapping in which an environment variable sets the key `last`. `steps` are the
+ * parts of the variable's name that lead there. Missing mappings are created.
+ *
+ * Returns an error message if the name does not select exactly one item of a list. Returns
+ * undefined if the file has an invalid value on the path.
  */
 function descend(
   root: MapNode,
@@ -149,8 +171,9 @@ function descend(
 }
 
 /**
- * Selects a listener or a row by its name, or by its number from 1. A new name, or the number after
- * the last one, adds an item. Without a selector, the list must have at most one item.
+ * Finds the item of a configuration list, such as a listener, that an environment variable refers
+ * to. `selector` is the item's name, or its position counted from 1. An unknown name, or the next
+ * unused position, adds a new item. Without a selector, the list must have at most one item.
  */
 function listItem(
   parent: MapNode,
@@ -180,7 +203,10 @@ function listItem(
   return added;
 }
 
-/** Returns the mapping that defines `name`, in a list of mappings of channels or providers. */
+/**
+ * Returns the item of `list` that defines the channel or storage provider `name`. If there is no
+ * such item, appends an empty mapping and returns that.
+ */
 function groupWith(list: ListNode, name: string): MapNode {
   const group = mappings(list).find((map) => lookUp(map, writtenName(map, name)) !== undefined);
   if (group !== undefined) return group;
@@ -189,12 +215,18 @@ function groupWith(list: ListNode, name: string): MapNode {
   return added;
 }
 
-/** Returns the key of `map` that a word of a variable's name stands for, or else the word. */
+/**
+ * Finds the key of the YAML mapping `map` that matches `word`, one part of an environment
+ * variable's name. Returns the key as the file spells it, or `word` if no key matches.
+ */
 function writtenName(map: MapNode, word: string): string {
   return map.entries.find(({ key }) => folded(key) === word)?.key ?? word;
 }
 
-/** Converts a name to the form that it has in a variable's name, but in lower case. */
+/**
+ * Normalizes a configuration name for comparison with the name of an environment variable. Letters
+ * become lower case, and all characters other than letters and digits become `_`.
+ */
 function folded(name: string): string {
   return name.toLowerCase().replace(/[^a-z0-9]/g, "_");
 }

@@ -453,7 +453,10 @@ export function includedPath({ text, place }: ScalarNode): string {
   return text.startsWith("/") ? text : place.file.replace(/[^/]*$/, "") + text;
 }
 
-/** Makes the value of a path key absolute, unless the value is a word with a special meaning. */
+/**
+ * Makes a configured path absolute. Values with a special meaning, such as `none` or an abstract
+ * socket name, are returned unchanged.
+ */
 function pathOf(kind: KindOf<"path">, { text, place }: ScalarNode): string {
   const special = text === "" || text === NONE || text === ENVIRONMENT_LOGIN ||
     text.startsWith("~") || text.includes("\0") || (kind.abstract && text.startsWith("@"));

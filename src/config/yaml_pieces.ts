@@ -12,7 +12,10 @@ const OPTIONS = {
   keepSourceTokens: true,
 } as const;
 
-/** The parser may still change the last two items of an open collection. */
+/**
+ * The number of items at the end of an unfinished YAML list or mapping that must stay in the
+ * parser, because it may still change them.
+ */
 const OPEN_ITEMS = 2;
 
 export type YamlCollection = CST.BlockMap | CST.BlockSequence | CST.FlowCollection;
@@ -63,7 +66,10 @@ export class PiecewiseParser {
     return piece && compose([{ type: "document", offset: piece.offset, start: [], value: piece }]);
   }
 
-  /** Returns the document, without the items that `takeFinished` has returned. */
+  /**
+   * Finishes parsing and returns the YAML document. Items that `takeFinished` returned earlier are
+   * not included.
+   */
   finish(): Composed {
     return compose([...this.#tokens, ...this.#parser.end()], this.text.length);
   }
@@ -90,7 +96,10 @@ function cutBlock(
   return piece;
 }
 
-/** Cuts a collection in brackets at a comma, and gives the first part its own closing bracket. */
+/**
+ * Removes the first `count` items from an unfinished YAML list or mapping in brackets. Returns them
+ * as a complete collection with its own closing bracket.
+ */
 function cutFlow(flow: CST.FlowCollection, count: number): YamlCollection | undefined {
   const [comma] = flow.items[count].start;
   const isFilled = ({ key, value }: CST.CollectionItem) => Boolean(key ?? value);
@@ -109,8 +118,9 @@ function cutFlow(flow: CST.FlowCollection, count: number): YamlCollection | unde
 }
 
 /**
- * Turns a key without a colon into a list item. The parser reads each item in brackets as a key,
- * and corrects that only when it reaches the closing bracket.
+ * Converts an item of an unfinished `[...]` list into its final form. The YAML parser first treats
+ * each such item as a mapping key. It corrects that only at the closing bracket, which it has not
+ * reached yet.
  */
 function asListItem(item: CST.CollectionItem): CST.CollectionItem {
   const { start, key, sep, value } = item;

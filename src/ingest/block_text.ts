@@ -7,7 +7,10 @@
  */
 import { Buffer } from "node:buffer";
 
-/** The only member of a marker. No object in a query result has a member with this name. */
+/**
+ * The key of the objects that stand for values that JSON cannot express, as in `{"$":
+ * "undefined"}`. No object in a query result has this key.
+ */
 const MARKER = "$";
 const UNDEFINED = "undefined";
 /** Marks an unused index of a sparse array. */

@@ -7,11 +7,17 @@ import { combineFigures, Groups, type Kept, Tally } from "./tally.ts";
 export interface Collector<T> {
   /** Returns the collected entries in sorted order, and empties the collector. */
   take(): Iterable<Entry<T>>;
-  /** Adds `later` to `into`. Both belong to the same result row, but to different parts. */
+  /**
+   * Merges the value `later` into the value `into`. They are two partial values of the same result
+   * row, collected in different parts of a large query.
+   */
   combine(into: T, later: T): void;
 }
 
-/** Counts the memory of a new entry with the given cells, of which `values` are data points. */
+/**
+ * A callback that adds a new row to the memory count of a query result. `cells` is the row's
+ * content, and `values` is its number of data points.
+ */
 export type Charge = (cells: readonly Cell[], values?: number) => void;
 
 /** Collects every row, for a time series without aggregates. */
@@ -35,11 +41,17 @@ export class EveryRow implements Collector<Cell[]> {
     );
   }
 
-  /** Does nothing, because a scan returns each row only once. */
+  /**
+   * Does nothing. A query reads each table row only once, so there are never two entries to
+   * combine.
+   */
   combine(): void {}
 }
 
-/** Collects the newest row of each group, separately for each of the query's scans. */
+/**
+ * Collects the newest row of each GROUP BY group. If a query scans the table several times, the
+ * newest row of each scan is kept separately.
+ */
 export class NewestRows implements Collector<ScannedRow[]> {
   #groups = new Groups<ScannedRow[]>(() => []);
 

@@ -18,17 +18,21 @@ import type { PayloadDecoder } from "./payloads/decoders.ts";
 import type { BirthWrites } from "./payloads/sparkplug_births.ts";
 import type { TableCounts } from "./table_counts.ts";
 
-/** The settings of one ingest route that decide which rows a message gives. */
+/** The settings of one ingest route that decide how a message is converted into table rows. */
 export interface TableRoute {
   readonly table: number;
   readonly decoder: PayloadDecoder | undefined;
-  /** True if a row's time is the time at which the first broker received the message. */
+  /**
+   * True if the row of a bridged message gets the time at which the original broker received it,
+   * instead of the local arrival time.
+   */
   readonly originTime: boolean;
 }
 
 /**
- * The estimated memory of a row that waits to be written, without its text. A small message can give
- * thousands of rows, so this memory must count towards the provider's backpressure.
+ * The estimated memory overhead, in bytes, of one table row that waits to be written. The row's
+ * text is counted separately. The overhead counts towards storage backpressure, because a small
+ * message can produce thousands of rows.
  */
 const BYTES_OF_A_ROW = 1024;
 
@@ -39,7 +43,7 @@ export class IngestedCopies implements Copies {
   readonly permanent = true;
   readonly rows: PublishRow[] = [];
   bytes = 0;
-  /** The rows that hold no reading, such as a Sparkplug command. */
+  /** The rows that hold no measurement, such as the row for a Sparkplug command. */
   #others: Set<PublishRow> | undefined;
   #faults: [table: number, fault: PayloadFault][] | undefined;
   #birth: BirthWrites | undefined;
@@ -51,7 +55,10 @@ export class IngestedCopies implements Copies {
     private readonly tables: readonly TableCounts[],
   ) {}
 
-  /** Adds the rows for one route, unless an earlier route has given rows to the same table. */
+  /**
+   * Adds the table rows that one ingest route makes from the message. Does nothing if an earlier
+   * route has already added rows for the same table.
+   */
   enter({ table, decoder, originTime }: TableRoute): void {
     if (this.rows.some((row) => row.kind === "ingest" && row.table === table)) return;
     const message = originTime ? atFirstReceipt(this.message) : this.message;
@@ -104,15 +111,21 @@ export class IngestedCopies implements Copies {
   }
 
   /**
-   * Notes that a Sparkplug birth still has to be stored. Rows that were already committed in a
-   * separate database stay there, so a retry by the publisher can create duplicate rows.
+   * Called when the broker refuses the publish that these table rows came from. If a Sparkplug
+   * birth message was not written, it is marked to be stored later.
+   *
+   * Rows that were already committed to a separate database are not removed. If the publisher
+   * retries, they can be duplicated.
    */
   refused(written: boolean): void {
     if (!written) this.#birth?.failed();
   }
 }
 
-/** Decodes the payload of a message. A result without documents means: store the payload itself. */
+/**
+ * Decodes a message's payload into JSON documents, one for each table row. If the result has no
+ * documents, the caller stores the original payload.
+ */
 function decode(decoder: PayloadDecoder, message: Message): Decoded {
   const { payload, topic, messageId } = message;
   try {

@@ -1,6 +1,7 @@
 /**
- * Lets queries use the keys of the stored documents, in a table that has no configured payload
- * columns. The broker reads the documents itself, so all databases give the same answer.
+ * Lets a query use JSON keys of the stored payloads as if they were table columns. This applies to
+ * tables for which no payload columns are configured. The broker parses the JSON itself, so that
+ * every database gives the same result.
  */
 import { columnName, FIXED_COLUMNS } from "../config/ingest_names.ts";
 import {
@@ -25,23 +26,38 @@ import { numberOf, RowValues } from "../storage/tables/column_values.ts";
 import { matches } from "../topics/filter.ts";
 import { EVERY_ROW } from "./removal.ts";
 
-/** The search for keys reads this many of the newest rows, and the newest row of as many topics. */
+/**
+ * The number of newest table rows that are sampled to find out which JSON keys the stored payloads
+ * have. If the newest row of each topic is sampled too, this also limits the number of topics.
+ */
 const SAMPLE_ROWS = 200;
 export const MOST_KEYS = 100;
 const LONGEST_KEY = 200;
 const ROWS_A_PAGE = 1_000;
 
-/** The time after which a search for rows returns the rows that it has found. */
+/**
+ * The time limit of a search for table rows. When the limit is reached, the search returns the rows
+ * found so far.
+ */
 const LONGEST_SEARCH_MS = 2_000;
 const MOST_CHARACTERS = 4 * 1024 * 1024;
 
-/** These names have another meaning in a query. A key with such a name is called `doc.<key>`. */
+/**
+ * The names that have a built-in meaning in a query. If a JSON payload has a key with one of these
+ * names, a query must call that key `doc.<key>`.
+ */
 const RESERVED = new Set([...FIXED_COLUMNS, "time", "_time", "topic", "received_at", "message_id"]);
 
 export interface FoundKeys {
-  /** The keys as columns. A key has the type REAL if any examined document has a number there. */
+  /**
+   * The keys found in the stored JSON payloads, each described as a column. A column has the type
+   * REAL if its key holds a number in any examined payload.
+   */
   readonly columns: ReadonlyMap<string, Column>;
-  /** False if the table has more topics or keys than the search examined. */
+  /**
+   * True if the search for JSON keys was not cut short. False if the table has more topics or keys
+   * than the search may examine.
+   */
   readonly complete: boolean;
 }
 
@@ -54,7 +70,7 @@ export function keyColumn(name: string, path: DocumentPath, type: ColumnType): C
 }
 
 /**
- * Finds the keys of a table's recent documents.
+ * Finds the keys that occur in the recent JSON payloads of a table.
  * @param filter the topic filter of the query
  * @param ofEachTopic true to examine the newest row of each topic too
  */
@@ -96,13 +112,16 @@ export async function findKeys(
   return { columns, complete };
 }
 
-/** Reads the rows of one table, and computes the columns that the database does not have. */
+/**
+ * Reads the rows of one table, and adds extra columns whose values come from the stored JSON
+ * payloads.
+ */
 export class KeyReader {
   readonly #columns: ReadonlyMap<string, Column>;
 
   /**
-   * @param keys the columns that come from the keys of documents
-   * @param numeric the columns that are aggregated. A value in them that is no number is skipped.
+   * @param keys extra columns, whose values are read from the stored JSON payloads
+   * @param numeric the names of the columns to aggregate. Their non-numeric values are skipped.
    */
   constructor(
     private readonly store: IngestStore,
@@ -135,7 +154,10 @@ export class KeyReader {
     return { rows, next: undefined };
   }
 
-  /** Scans like a store. The time of the scan must be `_received_at` if the scan uses a key. */
+  /**
+   * Works like `IngestStore.scan`, but can also read columns from the keys of the stored JSON
+   * payloads. A scan that uses such a column must have `_received_at` as its time column.
+   */
   async *scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
     const { columns, among, conditions, newestBy, filter, from, to } = scan;
     const used = [...columns, ...among.keys(), ...conditions.map(({ column }) => column)];
@@ -157,7 +179,10 @@ export class KeyReader {
     }
   }
 
-  /** Yields the rows of a range, newest first. The first page has `limit` rows, and pages grow. */
+  /**
+   * Yields the table rows in `range` page by page, newest first. The first page has up to `limit`
+   * rows, and later pages are larger.
+   */
   async *#pages(
     range: Pick<IngestQuery, "topic" | "from" | "to" | "before">,
     limit: number,
@@ -186,7 +211,10 @@ export class KeyReader {
     });
   }
 
-  /** Returns a number as a number, and any other value as text. */
+  /**
+   * Returns the value of the column `name` in one row. A JSON number stays a number, and any other
+   * JSON value becomes text.
+   */
   #cell(row: IngestedRow, values: RowValues, name: string): Cell {
     const source = this.#columns.get(name)?.source;
     if (source === undefined) return builtIn(row, name);
@@ -222,8 +250,8 @@ function oneTopic(filter: string | undefined): string | undefined {
 }
 
 /**
- * Yields each topic that has rows in a range. The scan ends before the first topic is yielded, so
- * the caller's own queries do not wait for the scan's database connection.
+ * Yields each topic that has table rows in the given time range. All topics are read first. This
+ * frees the database connection, so that the caller can run its own queries while it iterates.
  */
 async function* topicsOf(
   store: IngestStore,

@@ -1,16 +1,28 @@
-/** Finds out whether the answer to a query lacks rows, and says so in sentences for the client. */
+/**
+ * Builds the warnings that tell a client why its query result may be missing rows, for example
+ * because retention deleted them.
+ */
 import type { IngestStore, ScannedRow } from "../storage/ingest.ts";
 import type { TableQuery } from "./query.ts";
 import { EVERY_ROW } from "./removal.ts";
 import type { TableCounts } from "./table_counts.ts";
 
-/** The number of newest rows in which the broker looks for rows without a time, after a start. */
+/**
+ * The number of recent rows that are searched for missing timestamps. The search runs once for each
+ * time column after the broker starts.
+ */
 const EXAMINED_ROWS = 10_000;
 
-/** A time below this number of milliseconds lies before 1974, and was probably meant as seconds. */
+/**
+ * The threshold for suspecting that a Unix time was given in seconds instead of milliseconds. Read
+ * as milliseconds, a smaller value would be before 1974.
+ */
 const PROBABLY_SECONDS = 1e11;
 
-/** Returns the notes about rows that a query leaves out because of their time. */
+/**
+ * Returns warnings for the client about rows that a query leaves out, because a timestamp is
+ * missing or the time range looks wrong.
+ */
 export async function notesOnTimes(
   store: IngestStore,
   counts: TableCounts | undefined,
@@ -36,7 +48,10 @@ export async function notesOnTimes(
   return notes;
 }
 
-/** Returns the receipt time of the newest row in which `column` is NULL, or -Infinity. */
+/**
+ * Returns the arrival time of the newest row in which `column` is NULL. Only recent rows are
+ * searched. Returns -Infinity if none is found.
+ */
 async function newestWithoutTime(
   store: IngestStore,
   table: number,
@@ -57,8 +72,8 @@ async function newestWithoutTime(
 }
 
 /**
- * Returns a note if retention may have deleted rows that a query needs.
- * @param from the earliest time for which the query read the table's own rows
+ * Returns a warning for the client if retention may have deleted rows that its query needs.
+ * @param from the earliest time for which the query read raw rows instead of precomputed aggregates
  * @param cutoff the time before which retention deletes rows
  */
 export async function notesOnRetention(

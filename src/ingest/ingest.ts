@@ -78,8 +78,8 @@ export class Ingest implements Copying {
   }
 
   /**
-   * Prepares the routes and retention periods of a reload. The provider must have all tables of
-   * `next` already. Returns the function that puts the changes into effect.
+   * Prepares the ingest routes and retention periods of a reloaded configuration. All tables of
+   * `next` must already exist in storage. Returns the function that applies the changes.
    */
   async prepare(next: IngestConfiguration): Promise<() => void> {
     const routes = await this.#routesOf(next);
@@ -120,7 +120,7 @@ export class Ingest implements Copying {
     this.#decoders.births?.close();
   }
 
-  /** Deletes the stored Sparkplug births of the topics that match `filter`. */
+  /** Deletes the stored Sparkplug birth messages whose topics match `filter`. */
   async eraseBirths(filter: string): Promise<void> {
     await this.#decoders.births?.erase((topic) => matches(filter, topic));
   }

@@ -33,7 +33,10 @@ export class IngestMaintenance {
    */
   readonly rollups: (readonly KeptRollup[])[] = [];
   readonly #turns: Serial[] = [];
-  /** Keeps the index builds of the start and of later reloads from running at the same time. */
+  /**
+   * Runs index builds one at a time. Both the broker's startup and a configuration reload can start
+   * a build.
+   */
   readonly #building = new Serial();
   readonly #timers = new Set<Timer>();
   #stopped = false;
@@ -46,7 +49,10 @@ export class IngestMaintenance {
     this.#adopt(configuration);
   }
 
-  /** Creates the rollups of new tables, and updates the filters and retention of the others. */
+  /**
+   * Applies the ingest configuration to the rollups (tables of aggregates). A new table gets its
+   * rollups. The rollups of an existing table get the new topic filters and retention periods.
+   */
   #adopt({ tables, routes }: IngestConfiguration): void {
     for (const [i, table] of tables.entries()) {
       const filters = routes.filter((route) => route.table === table.name).map(({ filter }) =>
@@ -62,7 +68,10 @@ export class IngestMaintenance {
     }
   }
 
-  /** Applies the configuration of a reload, in which new tables follow the known tables. */
+  /**
+   * Applies a reloaded ingest configuration, and starts the background work for new tables. In
+   * `configuration`, new tables must come after the existing ones.
+   */
   reconfigure(configuration: IngestConfiguration): void {
     const known = this.rollups.length;
     this.#adopt(configuration);
@@ -84,11 +93,11 @@ export class IngestMaintenance {
   }
 
   /**
-   * Prepares for deleting a table's expired rows, by first counting all new rows in the table's
-   * rollups (tables of aggregates).
+   * Updates a table's rollups (tables of aggregates) with all new rows, before its expired rows are
+   * deleted.
    *
-   * Returns true if the deletion may go ahead. That is the case if every rollup was updated, or
-   * failed only because storage is full. Full storage needs the deletion to free space.
+   * Returns true if the deletion may proceed, which requires that every update succeeded. An update
+   * that failed because storage is full is an exception, because the deletion frees space.
    */
   async mayTrim(table: number): Promise<boolean> {
     return (await this.#rollUp(table)).every((error) =>

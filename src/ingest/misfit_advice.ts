@@ -4,17 +4,30 @@ import { numberOf } from "../storage/tables/column_values.ts";
 import { timeOfNumber, timeOfText } from "../storage/tables/times.ts";
 
 export interface Advice {
-  /** A constant name for the cause, such as `no_zone`. Each cause is counted separately. */
+  /**
+   * A fixed name for the reason why a value did not fit its column, such as `no_zone`. Each reason
+   * has its own counter.
+   */
   readonly kind: string;
-  /** True if a column lacks the value. False if the value is stored, but may be wrong. */
+  /**
+   * True if the value could not be stored in its column. False if the value was stored, but may be
+   * wrong.
+   */
   readonly lost: boolean;
   readonly reason: string;
   readonly fix: string;
-  /** The YAML to add to the column, or to the route if the advice is about the whole payload. */
+  /**
+   * The YAML setting that the user should add to fix the problem. It belongs in the column's
+   * definition, or in the ingest route if the problem concerns the whole payload.
+   */
   readonly setting: string | null;
 }
 
-/** A time that differs from its receipt by more than this is probably read in the wrong way. */
+/**
+ * The largest plausible difference between a timestamp in a payload and the arrival time of its
+ * message. A larger difference probably means that the timestamp was parsed with the wrong unit or
+ * format.
+ */
 export const FAR_MS = 2 * 365 * 86_400_000;
 
 const FORMATS = [
@@ -36,7 +49,10 @@ function lost(kind: string, reason: string, fix: string, setting: string | null 
   return { kind, lost: true, reason, fix, setting };
 }
 
-/** Returns the advice for a value that a REAL or INTEGER column cannot hold. */
+/**
+ * Explains why a payload value could not be stored in a REAL or INTEGER column, and suggests a fix
+ * to the user.
+ */
 export function adviceForNumber(found: unknown, text: string, path: DocumentPath): Advice {
   const reason = "it is no number";
   if (typeof found === "number" || /^\s*[+-]?(nan|inf|infinity|ovf)\s*$/i.test(text)) {
@@ -52,7 +68,10 @@ export function adviceForNumber(found: unknown, text: string, path: DocumentPath
   return lost("not_a_number", reason, "Store the value as text.", "type: TEXT");
 }
 
-/** Returns the advice for a value that a TIMESTAMP column cannot hold. */
+/**
+ * Explains why a payload value could not be stored in a TIMESTAMP column, and suggests a fix to the
+ * user.
+ */
 export function adviceForTime(text: string, { source }: Column, receivedMs: number): Advice {
   if (timeOfText(text, { ...source, timeZone: "UTC" }) !== null) {
     const fix = `Give the column a time zone. ${OWN_ZONE}`;
@@ -68,7 +87,10 @@ export function adviceForTime(text: string, { source }: Column, receivedMs: numb
   return lost("not_an_epoch", "it is a number that gives no plausible year", fix, "type: REAL");
 }
 
-/** Returns the advice for a stored time that lies years from the receipt of its message. */
+/**
+ * Suggests a fix to the user when a payload's timestamp is years away from the arrival time of its
+ * message.
+ */
 export function adviceForFarTime(text: string, receivedMs: number): Advice {
   const reason = "the time is stored, but lies years from its receipt";
   const setting = timeSetting(text, receivedMs);
@@ -86,7 +108,10 @@ function fixFor(setting: string): string {
     : `Give the column a format. ${OWN_ZONE}`;
 }
 
-/** Returns the unit or format that puts a time nearest to its receipt, if any comes near. */
+/**
+ * Guesses the `unit` or `format` setting for a timestamp. Returns the setting that gives the time
+ * closest to the message's arrival, or undefined if no setting gives a plausible time.
+ */
 function timeSetting(text: string, receivedMs: number): string | undefined {
   if (text.length > 64) return undefined;
   const number = numberOf(text);
@@ -106,9 +131,9 @@ function timeSetting(text: string, receivedMs: number): string | undefined {
 }
 
 /**
- * Returns the advice for a payload that gives no column a value.
- * @param paths the paths of the table's columns
- * @param wrapped true if the payload is no JSON object
+ * Explains why a payload filled none of its table's columns, and suggests a fix to the user.
+ * @param paths the JSON paths from which the columns take their values
+ * @param wrapped true if the payload is not a JSON object
  */
 export function adviceForPayload(
   parsed: unknown,
@@ -153,10 +178,16 @@ function isSenml(item: unknown): boolean {
   return typeof item === "object" && item !== null && ("bn" in item || "n" in item);
 }
 
-/** The number of values that the search for a better path examines in one payload. */
+/**
+ * The maximum number of JSON values that are examined in one payload, when looking for a path to
+ * suggest to the user.
+ */
 const MOST_SEARCHED = 200;
 
-/** Returns the path of the shallowest value that `matches`, beginning with the path `start`. */
+/**
+ * Searches a JSON value breadth first, and returns the path of the first member for which `matches`
+ * returns true. The returned path has the prefix `start`.
+ */
 function search(
   root: unknown,
   matches: (key: string | number, value: unknown) => boolean,
@@ -177,7 +208,10 @@ function from(path: DocumentPath): string {
   return `from: ${pathText(path)}`;
 }
 
-/** Writes a path as a YAML value. */
+/**
+ * Formats the path to a value in a JSON payload, so that it can be written in the YAML
+ * configuration.
+ */
 function pathText(path: DocumentPath): string {
   const text = path.map((step) => {
     if (typeof step === "number") return `[${step}]`;

@@ -30,10 +30,16 @@ import type { KeptRollup } from "./rollup.ts";
 import type { Entry } from "./sorted_runs.ts";
 import type { Kept } from "./tally.ts";
 
-/** How long a query may run. The time starts again whenever the query writes rows to a file. */
+/**
+ * The time limit of a query. The timer restarts whenever a large query writes rows to its temporary
+ * file.
+ */
 const LONGEST_MS = 20_000;
 
-/** A reading that is dated further ahead than this comes from a wrong clock. */
+/**
+ * How far in the future a row's timestamp may be. A later timestamp is assumed to come from a
+ * device with a wrong clock.
+ */
 const FAR_AHEAD_MS = 24 * 3_600_000;
 
 type AggregateMemory = ResultMemory<(Kept | undefined)[], Aggregates>;
@@ -80,7 +86,10 @@ export class TableQueries {
 }
 
 class Inquiry {
-  /** The earliest time for which the result depends on the table's rows, and not on a rollup. */
+  /**
+   * The earliest timestamp for which the query reads raw rows instead of precomputed aggregates. It
+   * is used to warn if retention may have deleted such rows.
+   */
   rowsFrom: number;
   readonly #scan: IngestScan;
   readonly #source: Pick<IngestStore, "scan">;
@@ -117,8 +126,10 @@ class Inquiry {
   }
 
   /**
-   * Finds the newest values. A row that is dated at or after `horizon` counts only until a row with
-   * a plausible time arrives, unless the query has an end of its own.
+   * Runs a query for the newest values in a table.
+   * @param horizon timestamps from this time on are too far in the future to be trusted. A row with
+   *   such a timestamp counts as the newest only until a row with a plausible timestamp arrives.
+   *   `horizon` is ignored if the query has an end time.
    */
   async last(horizon: number): Promise<QueryResult> {
     const { by, values, skipsNull, time, to } = this.query;
@@ -256,7 +267,7 @@ class Inquiry {
     ]);
   }
 
-  /** Starts an empty result, and frees the rows that the query has collected before. */
+  /** Discards any rows that the query has collected so far, and returns a new, empty result. */
   #collect<T, C extends Collector<T>>(kind: new (charge: Charge) => C): ResultMemory<T, C> {
     this.discard();
     const { query, held, folder } = this;
@@ -299,7 +310,10 @@ class Inquiry {
   }
 }
 
-/** Ends a query, and returns a result that converts the collected entries with `rowOf`. */
+/**
+ * Builds the final result of a query from the entries collected in `memory`. `rowOf` converts each
+ * entry to a result row.
+ */
 async function resultOf<T>(
   source: string,
   columns: readonly string[],

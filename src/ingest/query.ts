@@ -33,7 +33,10 @@ export interface TableQuery {
   readonly every: string | undefined;
   readonly zone: Zone;
   readonly figures: readonly Figure[];
-  /** The columns that the table does not have, and that are read from the keys of its documents. */
+  /**
+   * Extra columns for this query that do not exist in the SQL table. Their values are read from the
+   * stored JSON payloads.
+   */
   readonly keys?: readonly Column[];
 }
 

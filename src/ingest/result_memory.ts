@@ -14,13 +14,25 @@ const MOST_POINTS = 200_000;
 const MOST_POINTS_OF_ALL = 600_000;
 const CHARACTERS_OF_A_POINT = 128;
 
-/** The number of points that a query collects in memory once it uses a temporary file. */
+/**
+ * The number of data points that a large query collects in memory before it writes the next part to
+ * its temporary file.
+ */
 const POINTS_OF_A_RUN = 50_000;
-/** The number of points of each run that are in memory while the runs are merged. */
+/**
+ * The size, in data points, of one block in the temporary file of a large query result. The file
+ * holds several sorted parts, and merging them keeps one block of each part in memory.
+ */
 const POINTS_OF_A_BLOCK = 250;
-/** A result of at most this many points stays in memory even if the process is short of memory. */
+/**
+ * A query result with at most this many data points (column values) is never moved to a temporary
+ * file, even if the process is short of memory.
+ */
 const FEWEST_POINTS = 10_000;
-/** The estimated memory of one point. Aggregates take about this much, and plain values less. */
+/**
+ * The estimated memory of one data point in a query result, in bytes. The estimate fits an
+ * aggregated value. A raw value takes less.
+ */
 const BYTES_OF_A_POINT = 300;
 const MOST_FILE_BYTES = 1024 ** 3;
 const ENTRIES_A_BATCH = 250;
@@ -36,7 +48,10 @@ export class ResultMemory<T, C extends Collector<T>> implements Disposable {
   readonly #runs: SortedRuns<T>;
   #points = 0;
   #entries = 0;
-  /** The number of points that the process's memory account has admitted. */
+  /**
+   * The size of the query result, in data points, at the last check of the process's memory limit.
+   * The next check asks only for the growth since then.
+   */
   #admitted = 0;
   readonly #unregister: () => void;
 

@@ -185,8 +185,9 @@ export class KeptRollup {
   }
 
   /**
-   * Computes the share that the source rows matching `choice` have in the rollup (a table of
-   * aggregates). Rows inserted since the rollup's last update have no share yet, and are skipped.
+   * Computes what the source rows that match `choice` have contributed to the rollup (a table of
+   * aggregates). Rows inserted since the rollup's last update are skipped, because the rollup does
+   * not include them yet.
    */
   async #tally(
     choice: RowChoice & Pick<IngestScan, "except">,

@@ -14,13 +14,16 @@ const BYTES_A_WRITE = 256 * 1024;
 /** One row of a query result. Rows are sorted by `group`, then by `time`, and then by `id`. */
 export type Entry<T> = readonly [group: readonly Cell[], time: number, id: number, value: T];
 
-/** The position of the merge in one run. */
+/** The read position in one run, which is a sorted part of a query result in the temporary file. */
 interface Run<T> {
-  /** The file position of the run's next block. */
+  /** The position in the temporary file of the next block to read from this sorted part. */
   position: number;
-  /** The sizes in bytes of the blocks that the merge has not read yet. */
+  /** The sizes in bytes of the unread blocks of this sorted part of the temporary file. */
   readonly blocks: number[];
-  /** The entries that the merge has read but not yet returned. */
+  /**
+   * The result rows that were read from the temporary file, and that the merge sort has not
+   * returned yet.
+   */
   entries: Entry<T>[];
 }
 
@@ -39,7 +42,10 @@ export class SortedRuns<T> implements Disposable {
     return this.#file?.size ?? 0;
   }
 
-  /** Writes one run. The entries must be sorted, and no two of them may have the same sort key. */
+  /**
+   * Writes one sorted part of a query result to the temporary file. The entries must be sorted, and
+   * no two of them may have the same sort key.
+   */
   async add(entries: Iterable<Entry<T>>, entriesPerBlock: number): Promise<void> {
     const file = this.#file ??= await TemporaryFile.create(this.folder);
     const run: Run<T> = { position: file.size, blocks: [], entries: [] };
@@ -59,8 +65,9 @@ export class SortedRuns<T> implements Disposable {
   }
 
   /**
-   * Yields the entries of all runs in order, in batches.
-   * @param combine adds the value `later` to the value `into`, if two entries have the same sort key
+   * Merges the sorted parts in the temporary file, and yields all entries in order, in batches.
+   * @param combine adds the value `later` to the value `into`, if two entries have the same sort
+   *   key
    */
   async *merged(combine: (into: T, later: T) => void): AsyncGenerator<Entry<T>[]> {
     for (let runs = await this.#refill(); runs.length > 0; runs = await this.#refill()) {
@@ -81,7 +88,10 @@ export class SortedRuns<T> implements Disposable {
     }
   }
 
-  /** Reads the next block of each run that needs one. Returns the runs that still have entries. */
+  /**
+   * Reads the next block from the temporary file for each sorted part (run) that has no entries
+   * left in memory. Returns the runs that still have entries.
+   */
   async #refill(): Promise<Run<T>[]> {
     for (const run of this.#runs) {
       if (run.entries.length > 0 || run.blocks.length === 0) continue;

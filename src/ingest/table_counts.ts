@@ -24,14 +24,20 @@ import { LONGEST_READ_BYTES, type PayloadFault } from "./payloads/decoded.ts";
 
 const LONGEST_EXAMPLE = 200;
 
-/** One cause for which values did not fit one column, with the newest example. */
+/**
+ * A report about payload values that did not fit one table column for the same reason. It includes
+ * the newest such value as an example.
+ */
 export interface Misfit extends Advice {
-  /** The name of the column, or `doc` for a whole payload. */
+  /**
+   * The name of the column that the values did not fit. It is `doc` if the problem concerns the
+   * whole payload.
+   */
   readonly column: string;
   readonly count: number;
   readonly topic: string;
   readonly example: string;
-  /** The time at which the example arrived, in RFC 3339 form. */
+  /** The arrival time of the newest value that did not fit its column, in RFC 3339 form. */
   readonly last_at: string;
 }
 
@@ -89,16 +95,21 @@ const LONG_TEXT: Advice = {
  */
 export class TableCounts {
   readonly name: string;
-  /** The number of rows that accepted publishes gave the table. */
+  /**
+   * The number of rows that published messages have added to the table since the broker started.
+   */
   rows = 0;
   /**
    * Maps each column name to the number of values that did not fit the column's type. The special
    * entry `doc` counts whole payloads that could not be read.
    */
   readonly misfits = new Map<string, number>();
-  /** Maps each time column to the receipt time of the newest row that has no time in it. */
+  /** For each time column, the arrival time of the newest row in which that column is NULL. */
   readonly lastWithoutTime = new Map<string, number>();
-  /** The time columns for which `lastWithoutTime` also covers rows from before the start. */
+  /**
+   * The time columns whose stored rows have been searched for missing timestamps. For these
+   * columns, `lastWithoutTime` also covers rows from before the broker started.
+   */
   readonly examinedTimes = new Set<string>();
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
   readonly #columns: readonly (Column & { source: { path: DocumentPath } })[];
@@ -123,8 +134,9 @@ export class TableCounts {
   }
 
   /**
-   * Counts a stored row, and checks each of its values.
-   * @param isReading false if the row may leave all columns empty without being a misfit
+   * Counts a stored row, and checks that each of its values fits its column.
+   * @param isReading true if the row should hold a measurement. It is then reported as a problem if
+   *   all its columns are empty.
    */
   accepted({ topic, payload, timestamp }: Message, isReading = true): void {
     this.rows++;
@@ -153,7 +165,10 @@ export class TableCounts {
     this.#count("doc", advice, topic, exampleOf(payload), at);
   }
 
-  /** Returns the advice for a value that does not fit its column, or undefined if it fits. */
+  /**
+   * Checks whether a payload value fits its table column. Returns undefined if it fits, and
+   * otherwise an explanation and a suggested fix for the user.
+   */
   #check(
     row: RowValues,
     column: Column & { source: { path: DocumentPath } },
@@ -177,18 +192,24 @@ export class TableCounts {
     return Math.abs(cell - at) > FAR_MS ? adviceForFarTime(row.text(source)!, at) : undefined;
   }
 
-  /** Counts a problem that the decoder of a route found in the payload of `message`. */
+  /** Counts a problem that was found while decoding the payload of `message` for this SQL table. */
   misfit({ example, ...advice }: PayloadFault, { topic, payload, timestamp }: Message): void {
     this.#count("doc", advice, topic, example ?? exampleOf(payload), toMilliseconds(timestamp));
   }
 
-  /** Returns the misfits since the broker started, with the most frequent cause first. */
+  /**
+   * Returns the report of the values that did not fit their columns since the broker started. The
+   * most frequent cause comes first.
+   */
   report(): Misfit[] {
     return [...this.#causes.values()].sort((a, b) => b.count - a.count)
       .map(({ at, ...misfit }) => ({ ...misfit, last_at: new Date(at).toISOString() }));
   }
 
-  /** Forgets the examples and their topics, so that the data of a deleted device is not shown. */
+  /**
+   * Erases the sample values and topics from the report of values that did not fit their columns.
+   * The report then shows no data of a device that was deleted.
+   */
   forgetExamples(): void {
     for (const [key, cause] of this.#causes) {
       this.#causes.set(key, { ...cause, topic: "", example: "" });
@@ -215,7 +236,7 @@ export class TableCounts {
   }
 }
 
-/** Returns true if a query may use the column as its time. */
+/** Returns true if the column's type can hold the timestamps for a query. */
 function canBeTime({ type }: Column): boolean {
   return type === "TIMESTAMP" || type === "INTEGER";
 }

@@ -41,7 +41,7 @@ export interface VerifiedCertificate {
 export interface Revocations {
   /** The issuer and serial number of each revoked certificate. */
   readonly serials: ReadonlySet<string>;
-  /** The time at which each issuer's newest list expires, in milliseconds since 1970. */
+  /** The time at which each issuer's newest revocation list expires, in milliseconds since 1970. */
   readonly expiries: ReadonlyMap<string, number>;
 }
 

@@ -150,11 +150,11 @@ async function awaitHeader(
 }
 
 /**
- * Returns the handshake of a TCP listener with `trusted_proxies`. A connection from a listed address
- * must begin with a PROXY header. Every other connection is a direct client.
+ * Returns the PROXY handshake for a TCP listener with `trusted_proxies`. A connection from a listed
+ * address must begin with a PROXY header. Every other connection is a direct client.
  *
- * The header gives only the client's address. A source address is too weak a proof of the proxy's
- * identity to let the header name a user.
+ * Only the client's address is taken from the header, never a user name. The proxy is identified
+ * only by its IP address, which is not secure enough to authenticate users.
  */
 export function trustedProxyLayer(proxies: readonly string[]): Layer {
   const isProxy = inNetworks(proxies);
@@ -165,7 +165,10 @@ export function trustedProxyLayer(proxies: readonly string[]): Layer {
   };
 }
 
-/** The handshake of a Unix socket with `proxy_protocol`. The header may also name the user. */
+/**
+ * Reads the PROXY header on a Unix socket that has `proxy_protocol` set. The header gives the
+ * client's address, and may also give its user name.
+ */
 export const proxyLayer: Layer = async (below, context) => {
   const header = await awaitHeader(below, context, readProxyHeader);
   if (header === undefined) return undefined;

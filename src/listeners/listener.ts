@@ -95,7 +95,9 @@ export class Listener {
   #listener: Deno.Listener | undefined;
   /** The IP addresses of the configured host name that have not been bound yet. */
   #unbound: string[] = [];
-  /** The sockets for the second and later IP addresses of the host name. */
+  /**
+   * The additional listening sockets, used if the configured host name has several IP addresses.
+   */
   readonly #further: Deno.Listener[] = [];
   #validity: CertificateValidity | undefined;
   #socket: UnixSocket | undefined;
@@ -155,7 +157,10 @@ export class Listener {
     }
   }
 
-  /** Binds the first IP address of the host name that this machine has. */
+  /**
+   * Tries the IP addresses of the configured host name in order, and listens on the first one that
+   * belongs to this machine.
+   */
   #bindFirst(address: Address): Deno.Listener {
     for (const [i, host] of this.#unbound.entries()) {
       try {
@@ -170,9 +175,11 @@ export class Listener {
   }
 
   /**
-   * Binds the other IP addresses of the host name, and warns of each one that cannot be bound. Call
-   * it after every listener's `bind`, because another listener may be configured for such an
-   * address. Does nothing before this listener's `bind`.
+   * Listens on the remaining IP addresses of the configured host name, after `bind` has taken the
+   * first. Logs a warning for each address that cannot be bound.
+   *
+   * Call it only after all listeners have called `bind`, because one of them may be configured for
+   * such an address. Does nothing if this listener has not called `bind`.
    */
   bindFurther(log: Log): void {
     if (this.#listener === undefined) return;

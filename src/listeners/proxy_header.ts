@@ -28,7 +28,10 @@ const FAMILY_UNIX = 0x3;
  * unspecified, IPv4, IPv6 and Unix.
  */
 const ADDRESS_BYTES = [0, 12, 36, 216];
-/** The highest valid transport code: 0 is unspecified, 1 is stream and 2 is datagram. */
+/**
+ * The highest valid transport code in a PROXY header: 0 is unspecified, 1 is stream and 2 is
+ * datagram.
+ */
 const LAST_TRANSPORT = 0x2;
 
 /**
@@ -115,8 +118,8 @@ export function readProxyHeader(bytes: Uint8Array): ProxyReading {
 }
 
 /**
- * Returns the Common Name from the header, but only if the client presented a certificate and the
- * proxy verified it.
+ * Returns the client certificate's Common Name from a PROXY header. Returns undefined unless the
+ * client presented a certificate and the proxy verified it.
  */
 export function believedName(tls: ProxyTls | undefined): string | undefined {
   if (tls === undefined || !tls.used || !tls.certificate || tls.verifyResult !== 0) {

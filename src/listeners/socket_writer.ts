@@ -128,8 +128,8 @@ export class SocketWriter {
   }
 
   /**
-   * Resolves when the socket has accepted the block of bytes that is being written, or when the
-   * writer has stopped. More output may still be buffered.
+   * Resolves when the current socket write has finished, or when the writer has stopped. More
+   * output may still be waiting in the buffer.
    */
   taken(): Promise<void> {
     this.schedule();

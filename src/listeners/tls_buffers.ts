@@ -4,7 +4,10 @@
  */
 import type { TLSSocket } from "node:tls";
 
-/** A smaller buffer is left to the garbage collector. Node's pooled buffers are all smaller. */
+/**
+ * The minimum size of a buffer that is freed explicitly. Smaller buffers, which include all of
+ * Node's pooled buffers, are left to the garbage collector.
+ */
 export const LARGE_BYTES = 16 * 1024;
 
 /** Frees a large buffer that nothing will use again. */
@@ -18,8 +21,9 @@ interface TlsHandle {
 }
 
 /**
- * Frees each large block that the TLS library returns. Deno copies the block at once and writes the
- * copy, so the block is unused by the next microtask. A runtime without this method is left alone.
+ * Makes a TLS socket free its large blocks of encrypted output early, by wrapping Deno's internal
+ * method `drainEncOut`. Each block is freed in the next microtask. That is safe, because Deno
+ * copies the block at once. Does nothing if the runtime has no `drainEncOut`.
  */
 export function freeEncryptedBlocks(socket: TLSSocket): void {
   const handle = (socket as unknown as { _handle?: TlsHandle })._handle;

@@ -77,12 +77,16 @@ export function checkTlsFiles(
   }
 }
 
-/** A certificate counts as expiring for at most this long before it expires. */
+/**
+ * How long before its expiry a certificate starts to count as "expiring". The period is shorter for
+ * a short-lived certificate.
+ */
 const EXPIRING_MS = 14 * 86_400_000;
 
 /**
- * Judges a certificate at the Unix time `nowMs`. A short-lived certificate counts as expiring only
- * in the last fifth of its life, so that a certificate that is renewed in time never does.
+ * Returns whether a certificate is valid, expiring soon or expired at the Unix time `nowMs`. A
+ * short-lived certificate counts as expiring only in the last fifth of its lifetime, so that
+ * regular renewal causes no warning.
  */
 export function certificateState(
   { begins, expires }: CertificateValidity,
@@ -170,8 +174,8 @@ export class TlsFiles {
   }
 
   /**
-   * Returns the certificates of `file` that continue the chain in `cert` towards its root, as PEM
-   * text. The root itself and unrelated certificates are left out.
+   * Returns the intermediate certificates from `file` that link the certificate chain `cert` to its
+   * root CA, as PEM text. The root and unrelated certificates are left out.
    */
   #intermediates(cert: string, file: string): string {
     const text = this.#text("chain_file", file);

@@ -12,7 +12,10 @@ export class TlsLink implements ByteLink {
   #rest: Uint8Array | undefined;
   #ended = false;
   #closed = false;
-  /** True after the first large write. A connection with only small writes has nothing to free. */
+  /**
+   * True once this connection frees its large blocks of encrypted output early, without waiting for
+   * the garbage collector. The first large write turns this on.
+   */
   #freesBlocks = false;
   #wake: (() => void) | undefined;
 

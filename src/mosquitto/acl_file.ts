@@ -28,8 +28,9 @@ export class AclFile {
   readonly patterns: AclLine[] = [];
   readonly users = new Map<string, AclLine[]>();
   /**
-   * The rules of the users whose names saguin's ACL file cannot hold. Their deny rules must still
-   * apply, or else the `pattern` rules would give these users more than they had.
+   * The ACL rules of the mosquitto users whose names cannot be written in saguin's ACL file. Their
+   * deny rules must still apply. Otherwise the `pattern` rules would give these users more access
+   * than they had in mosquitto.
    */
   readonly unnamed: AclLine[] = [];
 

@@ -177,13 +177,19 @@ function alpnOf(section: Section, encrypted: boolean): string | undefined {
   return section.note("bridge_alpn", "is passed over; write one name, and bridge_cafile too");
 }
 
-/** Returns how many messages of one topic a mosquitto bridge has in flight. 0 means no limit there. */
+/**
+ * Returns how many messages of one topic a mosquitto bridge may have in flight. mosquitto's value 0
+ * (unlimited) becomes 65,535.
+ */
 function inflight(broker: Section): number {
   const count = broker.number("max_inflight_messages") ?? INFLIGHT;
   return count > 0 ? Math.min(count, 65_535) : 65_535;
 }
 
-/** Returns the keys for the topics on which the bridge reports whether it is connected. */
+/**
+ * Translates a mosquitto bridge's notification settings into saguin.yaml keys. They name the topics
+ * on which the bridge reports whether it is connected.
+ */
 function notifications(section: Section, move: MosquittoImport) {
   if (section.flag("notifications") === false) return { notification_topic: "none" };
   const topic = section.get("notification_topic")?.value;

@@ -12,7 +12,10 @@ import type { Installation, Section } from "./installation.ts";
 import type { MosquittoImport, Remark } from "./move.ts";
 import type { SavedMessage } from "./saved_message.ts";
 
-/** The number of notes about single messages or sessions. Further ones are only counted. */
+/**
+ * The maximum number of messages or sessions that the import report lists individually as lost.
+ * Further losses are only counted.
+ */
 const NAMED_LOSSES = 100;
 
 /** The size that a queued message is assumed to have in addition to its own bytes. */
@@ -64,7 +67,10 @@ export function readCarried(
 export class ImportedState implements Disposable {
   readonly retained: readonly MessageNumber[];
   readonly sessions: readonly SavedSession[];
-  /** The largest sizes in the imported data, in bytes. The new limits must not be below them. */
+  /**
+   * The largest message, topic, client id and session queue in mosquitto's data, in bytes. The
+   * limits in the generated saguin.yaml must be at least this high.
+   */
   readonly largest = { message: 0, topic: 0, clientId: 0, queue: 0 };
   #losses = 0;
 
@@ -160,7 +166,10 @@ export class ImportedState implements Disposable {
     return message && this.#current(message) ? message : undefined;
   }
 
-  /** Reads a message, and returns it if saguin can store it. A loss is reported to the user. */
+  /**
+   * Reads a message from mosquitto.db, and returns it if saguin can store it. An invalid topic or
+   * property is reported to the user.
+   */
   #valid(number: MessageNumber): SavedMessage | undefined {
     const message = this.saved.message(number);
     if (message === undefined || isSystem(message.topic)) return undefined;

@@ -43,8 +43,10 @@ export interface OpenExchange {
   readonly entry: Queued;
   readonly packetId: number;
   /**
-   * With `sent`, mosquitto waited for the client's PUBREC. With `received`, it waited for PUBCOMP.
-   * With `unreleased`, the client is the publisher, and mosquitto waited for PUBREL.
+   * The step at which the QoS 2 exchange stopped:
+   * - `sent`: mosquitto sent a PUBLISH, and waited for the client's PUBREC.
+   * - `received`: mosquitto got the PUBREC, and waited for PUBCOMP.
+   * - `unreleased`: the client published the message, and mosquitto waited for PUBREL.
    */
   readonly stage: "sent" | "received" | "unreleased";
 }
@@ -69,10 +71,13 @@ export class SavedState implements Disposable {
   /** The retained messages, in the order of the file. */
   readonly retained: MessageNumber[] = [];
   readonly sessions = new Map<string, SavedSession>();
-  /** The positions of the chunks that were skipped because their content is damaged. */
+  /** The file positions of the damaged records in mosquitto.db that were skipped. */
   readonly skipped = new Set<number>();
   readonly #file: DatabaseFile;
-  /** mosquitto's id of each message, and the message's position in the file. */
+  /**
+   * Two arrays with one item for each message in mosquitto.db: its mosquitto id, and its position
+   * in the file.
+   */
   #ids = new BigUint64Array(0);
   #positions = new Float64Array(0);
 
@@ -102,7 +107,10 @@ export class SavedState implements Disposable {
     return this.#ids.length;
   }
 
-  /** The position after which the file cannot be read, or undefined if the file is whole. */
+  /**
+   * The position at which mosquitto.db is damaged, or undefined if it is intact. Nothing after that
+   * position can be read.
+   */
   get damagedAt(): number | undefined {
     return this.#file.damagedAt;
   }

@@ -9,10 +9,16 @@ const VERSION_AT = MAGIC.length + 4;
 const FIRST_CHUNK_AT = VERSION_AT + 4;
 const CHUNK_HEADER_BYTES = 8;
 
-/** The length of the largest chunk: a message with the largest MQTT packet and three strings. */
+/**
+ * The maximum size of a chunk (a record) in mosquitto.db. It allows for a message with the largest
+ * MQTT packet and three strings.
+ */
 const LARGEST_CHUNK_BYTES = 257 * 1024 * 1024;
 
-/** The number of bytes that one system call reads, so that neighbouring chunks share a call. */
+/**
+ * The number of bytes that are read from mosquitto.db at a time, so that several small records need
+ * only one system call.
+ */
 const BLOCK_BYTES = 16 * 1024;
 
 /** Thrown for a file that mosquitto did not write. */
@@ -24,9 +30,15 @@ export class NoMosquittoDatabase extends Error {
 
 export class DatabaseFile implements Disposable {
   readonly version: number;
-  /** The position of the first chunk that is cut or has an impossible length, if there is one. */
+  /**
+   * The file position of the first damaged chunk (record) in mosquitto.db, if any. A damaged chunk
+   * is truncated or has an impossible length.
+   */
   damagedAt: number | undefined;
-  /** The file stays open, so that a running mosquitto cannot replace it between two reads. */
+  /**
+   * The open mosquitto.db. It stays open, so that all reads see the same file even if a running
+   * mosquitto replaces it.
+   */
   readonly #file: Deno.FsFile;
   readonly #size: number;
   #block = Buffer.alloc(0);

@@ -80,7 +80,10 @@ export class Section {
 const OPENS_DEFAULT =
   /^(port|bind_address|ca(file|path)|certfile|password_file|psk_hint|mount_point)$/;
 
-/** Matches the lines of a listener that never let in a client who could not get in without them. */
+/**
+ * Matches the listener settings in mosquitto.conf that can only restrict access, such as
+ * `require_certificate true`.
+ */
 const RESTRICTS =
   /^(ca(file|path)|(cert|key|crl)file|tls_version|acl_file|max_(qos|connections)|socket_domain|accept_protocol_versions|websockets_origin|require_certificate (true|1)|(listener_)?allow_(anonymous|zero_length_clientid) (false|0))(\s|$)/;
 
@@ -98,13 +101,23 @@ export class Installation {
    * later then listen only on loopback.
    */
   readonly localOnly: boolean;
-  /** True if nothing configures a listener. mosquitto then allows anonymous clients by default. */
+  /**
+   * True if mosquitto.conf defines no listener. In that case, mosquitto allows anonymous clients by
+   * default.
+   */
   readonly anonymousByDefault: boolean;
-  /** The listeners that mosquitto 2.0 and 2.1 configure so differently that neither is translated. */
+  /**
+   * The listeners that the import skips, because mosquitto 2.0 and 2.1 read their settings
+   * differently.
+   */
   readonly ambiguous = new Set<Section>();
   /** The `port` or `bind_address` line that was read after the last `listener` line, if any. */
   #defaultLine: Remark | undefined;
-  /** The lines that mosquitto 2.0 applies to `listener`, and 2.1 applies to the default listener. */
+  /**
+   * The mosquitto.conf lines whose meaning depends on the mosquitto version. Version 2.0 applies
+   * such a line to the listener in the field `listener`. Version 2.1 applies it to the default
+   * listener.
+   */
   readonly #disputed: { readonly line: Remark; readonly listener: Section }[] = [];
   /**
    * True if a file that mosquitto.conf includes could not be read. The import may then miss access
@@ -208,9 +221,11 @@ export class Installation {
   }
 
   /**
-   * Takes the stricter reading of a line that stands below both a `listener` line and a later `port`
-   * line. A line that only restricts clients applies to both listeners. Any other line that decides
-   * about access leaves both listeners out.
+   * Handles a mosquitto.conf line that mosquitto 2.0 and 2.1 apply to different listeners. This
+   * happens when the file has a `listener` line, then a `port` line, and then this line.
+   *
+   * If the line only restricts clients, it is applied to both listeners. If it changes access in
+   * any other way, both listeners are left out of the import.
    */
   #settle(line: Remark, listener: Section): void {
     const key = keyName(line.key);

@@ -93,9 +93,9 @@ function certificatePart(section: Section): "common_name" | "subject" | undefine
 }
 
 /**
- * Returns the path of a file with those CA certificates of `path` whose root certificate is in the
- * file too. mosquitto trusts no other CA, but saguin trusts every CA of `client_ca_file`. Returns
- * undefined if no CA is left.
+ * Selects the CA certificates in the PEM file `path` that lead to a root certificate in the same
+ * file. mosquitto trusts only those CAs, whereas saguin would trust every CA in the file. Returns
+ * the path of a file with the selected CAs, or undefined if there are none.
  */
 function withRoots(
   path: string,
@@ -116,7 +116,10 @@ function withRoots(
   return copy;
 }
 
-/** Returns the readable certificates of a PEM file, which may be one of the generated files. */
+/**
+ * Returns the certificates in a PEM file, skipping damaged ones. The file may be on disk, or be one
+ * that the mosquitto import has generated in memory.
+ */
 function certificatesOf(path: string, move: MosquittoImport): X509Certificate[] {
   return ((move.files.get(path) ?? readText(path)).match(CERTIFICATE) ?? []).flatMap((pem) => {
     try {

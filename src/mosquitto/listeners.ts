@@ -14,7 +14,7 @@ export interface MosquittoListener {
   readonly section: Section;
   readonly name: string;
   readonly kind: "tcp" | "ws" | "unix";
-  /** The keys of the listener's block in saguin.yaml. */
+  /** The settings to write for this listener in saguin.yaml. */
   readonly keys: Record<string, unknown>;
   readonly aclFile: Remark | undefined;
   /**
@@ -191,7 +191,10 @@ export class Listeners {
     return host;
   }
 
-  /** Returns the keys that restrict the client id and the MQTT version of a CONNECT. */
+  /**
+   * Translates a mosquitto listener's rules for client ids and MQTT versions into saguin.yaml
+   * settings.
+   */
   #connectRules(section: Section) {
     const { installation } = this;
     const emptyIds = installation.security(section).flag("allow_zero_length_clientid");
@@ -207,7 +210,7 @@ export class Listeners {
   }
 
   /**
-   * Returns the keys that decide who may log in.
+   * Returns the authentication settings for a listener in saguin.yaml, such as `password_file`.
    * @param certified true if every client needs a certificate
    * @param named true if the certificate gives the user name
    */

@@ -9,7 +9,10 @@ import type { Section } from "./installation.ts";
 import type { MosquittoListener } from "./listeners.ts";
 import { freeName, type MosquittoImport } from "./move.ts";
 
-/** The filters for the topics of the clouds. They begin with `$`, so `#` does not match them. */
+/**
+ * The topic filters for the reserved topics of AWS IoT and Azure IoT. These topics begin with `$`,
+ * so `#` does not match them.
+ */
 const CLOUD_FILTERS = ["$aws/#", "$iothub/#", "$dps/#"];
 
 export class TranslatedAcl {

@@ -1,10 +1,10 @@
 /**
- * Decides which queued messages of mosquitto.db can be stored once for all their sessions.
+ * Decides which queued messages of mosquitto.db can be stored once and shared by several sessions.
  *
- * saguin does not store a list of messages for each session. A session receives its private copies
- * first. Then it receives every shared message that matches its subscriptions, from a certain
- * message on. So the end of a queue can be shared only if it is exactly what that rule gives. The
- * messages before that end become private copies.
+ * saguin does not store a message list for each session. A session first receives the messages that
+ * were copied for it alone. It then reads a shared log from a start offset, and receives every
+ * message that matches its subscriptions. So the last part of a mosquitto queue can be shared only
+ * if reading the log gives exactly those messages. The earlier part of the queue is copied.
  */
 import type { QoS } from "../storage/record.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
@@ -18,9 +18,15 @@ import {
 import type { SavedMessage } from "./saved_message.ts";
 
 export interface QueuePlan {
-  /** The messages that are stored once, in ascending order. */
+  /**
+   * The numbers of the messages that are stored once and shared by all their sessions, in ascending
+   * order.
+   */
   readonly shared: readonly MessageNumber[];
-  /** For each session, how many messages at the start of its queue become private copies. */
+  /**
+   * For each session, the number of messages at the start of its queue that cannot be shared. They
+   * are stored as copies for that session alone.
+   */
   readonly copies: ReadonlyMap<SavedSession, number>;
 }
 
@@ -54,9 +60,11 @@ class SavedSubscribers {
 }
 
 /**
- * Plans the storage of all queues. Two plans are tried, and the smaller one is returned. The first
- * plan may share every message. The second plan does not share a message that most of its
- * subscribers lack, for example because their queues were full.
+ * Decides which queued messages from mosquitto are stored once for all sessions, and which are
+ * copied for each session. It tries two plans, and returns the one that needs less storage:
+ * 1. Share as many messages as possible.
+ * 2. Share a message only if at least half of its subscribers have it in their queues. The others
+ * may lack it because their queues were full, for example.
  */
 export function planQueues(saved: SavedState, sessions: readonly SavedSession[]): QueuePlan {
   const waiters = new Uint32Array(saved.messageCount);
@@ -69,10 +77,12 @@ export function planQueues(saved: SavedState, sessions: readonly SavedSession[])
 }
 
 /**
- * Compares all queues with the messages, from the newest message backwards. A session stops sharing
- * at the first message that it would receive although it is not next in the session's queue.
+ * Finds the last part of each session's queue that can be stored as shared messages. The search
+ * goes from the newest message to the oldest. It ends for a session at the first message that
+ * matches its subscriptions but is not the next one in its queue.
  * @param waiters for each message, the number of queues that hold it
- * @param mayShare decides from the numbers of subscribers that have and that lack a message
+ * @param mayShare decides whether to share a message, given how many subscribers have it queued and
+ *   how many do not
  */
 function plan(
   saved: SavedState,

@@ -24,8 +24,9 @@ import { type MessageNumber, type OpenExchange, type SavedSession, unpack } from
 import { planQueues } from "./shared_queues.ts";
 
 /**
- * Stores the imported state and completes the import. The log of queued messages gets the private
- * copies of each session first, and the shared messages after them.
+ * Writes the sessions and messages from mosquitto to storage, and completes the import. The queued
+ * messages are written in two parts. Those that are copied for a single session come first, and
+ * those that sessions share come last.
  */
 export async function storeCarried(
   carried: ImportedState,
@@ -130,8 +131,10 @@ function channelOf(
 
 /**
  * Returns the user who owns a session imported from mosquitto. The session's user name is looked up
- * in the password file of the listener that the client last used. If the name is not found, returns
- * undefined, and the first client that connects with the session's client id gets the session.
+ * in the password file of the listener that the client last used.
+ *
+ * Returns undefined if the name is not found. The session then goes to the first client that
+ * connects with its client id.
  */
 function loginOf(
   { user, port }: SavedSession,

@@ -21,10 +21,16 @@ const MESSAGE_BYTES = 16 * MIB;
 /** The size of a session's queue if mosquitto's queues had no limit. saguin always needs a limit. */
 const UNLIMITED_QUEUE_BYTES = 1024 * MIB;
 
-/** The message size that is assumed when mosquitto's count of queued messages becomes bytes. */
+/**
+ * The assumed size of one message. It is used to convert mosquitto's `max_queued_messages` into a
+ * limit in bytes.
+ */
 const QUEUED_MESSAGE_BYTES = 16 * KIB;
 
-/** saguin's default limits of a topic and a client id. Longer imported ones raise the limits. */
+/**
+ * saguin's default length limits for a topic and a client id, in bytes. The import raises a limit
+ * if mosquitto's data contains a longer value.
+ */
 const TOPIC_BYTES = KIB;
 const CLIENT_ID_BYTES = 256;
 
@@ -123,8 +129,8 @@ function limits(
 }
 
 /**
- * Converts mosquitto's two limits of a session's queue to one size in bytes. For each limit, 0 means
- * that there is no limit.
+ * Converts mosquitto's `max_queued_messages` and `max_queued_bytes` into one size limit in bytes
+ * for a session's queue. In both mosquitto settings, 0 means unlimited.
  */
 function queueBytes(broker: Section, messageBytes: number): number {
   const count = broker.get("max_queued_messages")

@@ -5,7 +5,7 @@ import { LARGEST_VARIABLE_BYTE_INTEGER } from "./codec/primitives.ts";
 import type { ConnackPacket, ConnectPacket } from "./packet.ts";
 import { TOPIC_ALIAS_MAXIMUM } from "./topic_aliases.ts";
 
-/** The session that the broker granted to a CONNECT. */
+/** Describes the session that a client gets when its CONNECT is accepted. */
 export interface Granted {
   readonly sessionPresent: boolean;
   /** The session expiry interval in seconds. */

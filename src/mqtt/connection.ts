@@ -90,7 +90,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   #state: MqttConnectionState = "opening";
   /** True if the client is a bridge of another saguin broker. */
   #relays = false;
-  /** The extensions that this broker has agreed with the bridge of another saguin broker. */
+  /**
+   * The protocol extensions negotiated for this connection, if the client is another saguin
+   * broker's bridge.
+   */
   features = NO_FEATURES;
   batches: BatchReader | undefined;
   #batch: BatchWriter | undefined;

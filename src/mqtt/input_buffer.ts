@@ -6,7 +6,10 @@ import { memory } from "../platform/memory/account.ts";
  */
 const SMALLEST_BYTES = 128;
 const LARGEST_BYTES = 64 * 1024;
-/** The size up to which a buffer grows while the broker is near its memory limit. */
+/**
+ * The maximum size to which a socket read buffer may grow while the broker is near its memory
+ * limit.
+ */
 const LARGEST_WHILE_SHORT = 8 * 1024;
 
 /**

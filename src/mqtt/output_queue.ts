@@ -67,7 +67,9 @@ export class OutputQueue implements WriteEvents {
   #checkedAt = 0;
   #answers = 0;
   #timer: Timer | undefined;
-  /** The offset in the connection's output stream at which the last delivery ends. */
+  /**
+   * The position in the connection's outgoing byte stream at which the last delivered message ends.
+   */
   #deliveredUpTo = 0;
 
   constructor(
@@ -83,13 +85,19 @@ export class OutputQueue implements WriteEvents {
     return this.#socket.buffered;
   }
 
-  /** The number of unsent bytes that follow the last delivery. */
+  /**
+   * The number of unsent bytes that were queued after the last PUBLISH to the client. These bytes
+   * are replies, such as PUBACK.
+   */
   get unsentReplies(): number {
     const { written, buffered } = this.#socket;
     return Math.min(buffered, written + buffered - this.#deliveredUpTo);
   }
 
-  /** Records that the packet which was encoded last is a delivery and not a reply. */
+  /**
+   * Marks the most recently encoded packet as a message delivery, as opposed to a reply to the
+   * client.
+   */
   delivered(): void {
     this.#deliveredUpTo = this.#socket.written + this.#socket.buffered;
   }

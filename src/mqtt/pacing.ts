@@ -21,8 +21,8 @@ export class Pacing {
   /** Work that must finish before the next packet is decoded. */
   busy: Promise<void> | undefined;
   /**
-   * The storage provider that received this connection's last publish, if that provider is
-   * overloaded. Reading pauses until the provider accepts writes again.
+   * The storage backend that received this connection's last publish, if it is overloaded. Reading
+   * from the connection pauses until that backend accepts writes again.
    */
   saturated: Provider | undefined;
   /**
@@ -110,7 +110,7 @@ export class Pacing {
     return new Promise((go) => this.#waiter = { done, go });
   }
 
-  /** Counts a PUBREL that is waiting for storage. */
+  /** Adds one to the number of PUBREL packets that wait for a storage write. */
   releases(): void {
     this.#releases++;
   }
@@ -122,8 +122,8 @@ export class Pacing {
   }
 
   /**
-   * Called when one of the connection's publishes has been acknowledged or refused. Wakes the code
-   * that waits for pending publishes, if its condition is now met.
+   * Called when one of the connection's publishes has been acknowledged or refused. If a caller is
+   * waiting for pending publishes to finish, and enough have now finished, that caller is woken.
    */
   answered(): void {
     if (this.#waiter?.done()) this.#wake();

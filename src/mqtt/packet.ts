@@ -171,7 +171,7 @@ export type InboundPacket =
 /** The fields of a CONNACK packet, as the encoder takes them. */
 export interface ConnackPacket {
   readonly sessionPresent: boolean;
-  /** An MQTT 5 reason code, or a return code for MQTT 3.1.1. */
+  /** The result in a CONNACK: an MQTT 5 reason code, or an MQTT 3.1.1 return code. */
   readonly reasonCode: number;
   readonly sessionExpiry?: number;
   readonly receiveMaximum?: number;

@@ -25,8 +25,8 @@ const TURN_MS = 10;
  * stops reading from a connection when its unsent replies exceed this many bytes plus the maximum
  * message size.
  *
- * Deliveries do not count, because they have their own limit. A worker that is busy writing its
- * result would otherwise wait for the broker, while the broker waits for the worker.
+ * Messages sent to the client have their own limit and do not count. Otherwise a client that is
+ * busy writing a large publish could deadlock with the broker, each waiting for the other to read.
  */
 const MOST_ANSWER_BYTES = 512 * 1024;
 
@@ -41,7 +41,10 @@ export interface PacketTaker {
   readonly pacing: Pacing;
   readonly keepAlive: KeepAlive;
   readonly output: OutputQueue;
-  /** Set if the client is the bridge of another saguin broker that may send batches. */
+  /**
+   * Reads batches of messages. It is set only if the client is another saguin broker's bridge that
+   * is allowed to send batches.
+   */
   readonly batches: BatchReader | undefined;
   /**
    * Handles one packet. Returns false to pause decoding, so that the read loop can apply
@@ -69,7 +72,7 @@ export class PacketInput {
   readonly #onRead = this.#handle.bind(this);
   readonly #onPacket = this.#take.bind(this);
   readonly #onError = this.#failed.bind(this);
-  /** Removes this connection's unfinished packet from the memory account. */
+  /** Stops counting this connection's partly received packet against the memory limit. */
   #uncount: (() => void) | undefined;
 
   constructor(
@@ -97,7 +100,10 @@ export class PacketInput {
     return false;
   }
 
-  /** Handles the records of a batch until one of them pauses decoding. Returns a decoding error. */
+  /**
+   * Handles the messages of a batch that another broker's bridge has sent, until one of them pauses
+   * decoding. Returns the error if the batch is malformed.
+   */
   #takeRecords(batches: BatchReader): MalformedPacket | undefined {
     try {
       while (batches.pending && this.taker.take(batches.next()));

@@ -62,7 +62,7 @@ export class Requests {
    * or failure. The two kinds are never pending at the same time.
    */
   #responding = false;
-  /** True once it has been logged that this client exceeds its publish rate. */
+  /** True if the broker has already logged that this client exceeds its publish rate limit. */
   #slowed = false;
   /**
    * The packet identifiers of this connection's QoS 2 publishes whose PUBREL has not arrived yet.
@@ -194,8 +194,8 @@ export class Requests {
   /**
    * Delays a publish until all earlier publishes of the connection are acknowledged.
    *
-   * This protects a consumer of a work queue that publishes its output and then reports its job as
-   * done. The output is stored before the job is deleted.
+   * A consumer of a work queue may publish a job's result and then report the job as done. The
+   * delay ensures that the result is stored before the job is deleted.
    */
   async #publishBehind(request: PublishPacket): Promise<void> {
     await this.pacing.allAnswered();
@@ -384,8 +384,8 @@ export class Requests {
 
 /**
  * Returns the subscription options for a client that is another broker's bridge. Retain As
- * Published is set. No Local is set too, so that messages do not loop back, except on a shared
- * subscription.
+ * Published is always set. No Local is set unless the subscription is shared, so that messages do
+ * not loop back.
  */
 function ofBridge(asked: SubscriptionRequest): SubscriptionRequest {
   return { ...asked, noLocal: splitShared(asked.filter) === undefined, retainAsPublished: true };

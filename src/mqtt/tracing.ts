@@ -1,4 +1,7 @@
-/** Describes MQTT packets for the trace. It leaves out user names, passwords and payloads. */
+/**
+ * Formats MQTT packets for the packet trace in the log. It leaves out user names, passwords and
+ * payloads.
+ */
 import type { Delivery } from "../broker/session/link.ts";
 import { sharedInner } from "../broker/share/shares.ts";
 import { packetTrace } from "../broker/trace.ts";
@@ -15,21 +18,27 @@ export interface TracedConnection {
 interface TraceState {
   clientId?: string;
   /**
-   * The topics of recent packets, by direction and packet identifier. An acknowledgement has no
-   * topic, and a trace of a topic must show it all the same.
+   * The topics of recent packets, by direction and packet identifier. A trace that is limited to a
+   * topic uses them to show the acknowledgements, which contain no topic.
    */
   readonly topics: Map<string, readonly string[]>;
 }
 
-/** The most packets of one connection whose topics are remembered for their acknowledgements. */
+/**
+ * The maximum number of packets per connection whose topic the trace remembers, so that it can show
+ * the topic with the acknowledgement.
+ */
 const MOST_REMEMBERED = 256;
-/** The most filters of one SUBSCRIBE or UNSUBSCRIBE that are logged. */
+/** The maximum number of topic filters that are logged for one SUBSCRIBE or UNSUBSCRIBE. */
 const MOST_FILTERS = 100;
 
 const NAMES = new Map(
   Object.entries(PacketType).map(([name, type]) => [+type, name.toUpperCase()]),
 );
-/** The packets that travel in the same direction as the packet that began their exchange. */
+/**
+ * The packet types that the initiator of an exchange sends, such as PUBLISH and PUBREL, as opposed
+ * to the replies.
+ */
 const OF_SENDER: readonly number[] = [
   PacketType.Publish,
   PacketType.Pubrel,
@@ -118,7 +127,7 @@ export function traceDelivery(
   note(connection, "out", PacketType.Publish, { ...fields, bytes: payload.length }, [topic]);
 }
 
-/** Traces any other packet to the client. */
+/** Adds an outgoing packet other than PUBLISH to the packet trace. */
 export function traceSent(connection: TracedConnection, type: number, fields: LogFields): void {
   note(connection, "out", type, fields);
 }

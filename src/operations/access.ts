@@ -32,9 +32,9 @@ export interface Caller {
  */
 export type AccessDecision =
   /**
-   * The decision to serve the request. `operator` is the user's name if the request is also allowed
-   * to change the broker's state. That permission belongs to users whose entry in the password file
-   * has no path restrictions, or includes the path of the requested action.
+   * The decision to serve an HTTP request. `operator` is the user's name, and is set only if the
+   * request may change the broker's state. For that, the user's entry in the password file must
+   * list the requested path, or have no path restrictions.
    */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
@@ -51,7 +51,10 @@ export type AccessDecision =
 
 const SERVED: AccessDecision = { served: true };
 
-/** The holder of the link that the broker printed at its start has every scope. */
+/**
+ * The user for requests that carry the token from the login link, which the broker prints at
+ * startup. This user has all permissions.
+ */
 const LINK_CALLER: Caller = {
   name: LINK_USER,
   scopes: ["/metrics", "/v1", "/api", ACTIONS, ...EXPLICIT_SCOPES],

@@ -31,7 +31,10 @@ export class Actions {
    */
   constructor(readonly on: boolean, private readonly log: Log, private readonly clock: Clock) {}
 
-  /** Returns true if actions and payloads are enabled for the user with this name. */
+  /**
+   * Returns true if the feature that allows administrative actions and the viewing of payloads is
+   * enabled for this user. The user's permissions must be checked separately.
+   */
   isOnFor(name: string | undefined): boolean {
     return this.on || name === LINK_USER;
   }
@@ -55,9 +58,9 @@ export class Actions {
   }
 
   /**
-   * Returns true if the user has permission to see message payloads, and logs the access in that
-   * case. Unlike `look`, this method ignores the setting `broker.operations.actions`. The routes
-   * below `/api` use it.
+   * Returns true if the user may see message payloads through the routes below `/api`, and logs
+   * that access. Only the user's permissions count. Unlike `look`, this method ignores the setting
+   * `broker.operations.actions`.
    */
   lookAs({ path, query }: HttpRequest, caller: Caller, scope = PAYLOAD_SCOPE): boolean {
     if (!scopesReach(caller.scopes, scope)) return false;

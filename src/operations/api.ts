@@ -27,8 +27,8 @@ export interface ApiRoute {
   readonly acts?: (body: JsonObject) => boolean;
   readonly showsPayloads?: boolean;
   /**
-   * Returns the name of a secret that the answer would show, such as `password hashes`. The caller
-   * must then be an operator who may see message payloads.
+   * Names the secret that the response would reveal, such as `password hashes`, or returns
+   * undefined if there is none. A secret is shown only to a user who may see message payloads.
    */
   readonly secret?: (names: Record<string, string>) => string | undefined;
   readonly answer: (

@@ -13,8 +13,8 @@ import type { AmqpView, BridgeRow } from "./views.ts";
 import { memory } from "../platform/memory/account.ts";
 
 /**
- * A storage provider is reported as nearly full above this fraction of its size limit. This
- * threshold and `GROUP_LATE_SECONDS` match the Prometheus alerts in `fixtures/prometheus`.
+ * Storage is reported as nearly full above this fraction of its size limit. This threshold and
+ * `GROUP_LATE_SECONDS` match the Prometheus alerts in `fixtures/prometheus`.
  */
 const NEARLY_FULL = 0.85;
 const GROUP_LATE_SECONDS = 300;
@@ -192,7 +192,10 @@ function* ofStats({ channels, groups, counters }: BrokerStats): Iterable<Problem
   }
 }
 
-/** Reports the ingest tables that had a misfit in the last hour. */
+/**
+ * Warns about each SQL table that, in the last hour, received a published value which did not fit
+ * its column.
+ */
 function* ofTables({ deps: { broker, ingest } }: Dashboard): Iterable<Problem> {
   const since = toMilliseconds(broker.context.clock.wall()) - 3_600_000;
   for (const table of ingest?.()?.tables ?? []) {

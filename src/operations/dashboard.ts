@@ -22,24 +22,33 @@ const FRESH_MS = 1_000;
 
 /**
  * The web page draws a separate chart for at most this many bridges. The same limit applies to
- * consumer groups and to storage providers.
+ * consumer groups and to storage backends.
  */
 const MOST_PLOTTED = 12;
 
 export interface DashboardDependencies {
   readonly broker: Broker;
   readonly configuration: Configuration;
-  /** The token of the link that the broker prints at its start, if there is one. */
+  /** The access token in the dashboard link that the broker prints at startup, if there is one. */
   readonly token?: string;
   /** Access to the AMQP queues, connections and counters. Undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
   /** Returns the status of each bridge to another broker. Undefined if no bridge is configured. */
   readonly bridges?: () => readonly BridgeRow[] | undefined;
-  /** Returns the positions of a bridge, or undefined if no bridge has the name. */
+  /**
+   * Returns the interface for moving a bridge's read positions, or undefined if there is no such
+   * bridge.
+   */
   readonly seekable?: (bridge: string) => SeekableBridge | undefined;
-  /** Returns the parked topics of a bridge, or undefined if no bridge has the name. */
+  /**
+   * Returns the topics that a bridge has paused (parked) because the remote broker refused a
+   * message. Returns undefined if there is no such bridge.
+   */
   readonly parked?: (bridge: string) => ParkedView | undefined;
-  /** Returns the ingest tables, or undefined while none is configured. */
+  /**
+   * Returns the SQL tables into which published messages are written, or undefined if none is
+   * configured.
+   */
   readonly ingest?: () => Ingest | undefined;
   /** Returns the problems that other parts of the process have found, such as a failed backup. */
   readonly problems?: () => readonly Problem[];

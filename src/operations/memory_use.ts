@@ -1,14 +1,20 @@
-/** Shows operators how full the process is, what holds the memory and whom the memory is held for. */
+/**
+ * Shows operators how much memory the broker uses, which of its parts use that memory, and for
+ * which clients or queues.
+ */
 import { memory, MEMORY_STATES } from "../platform/memory/account.ts";
 import type { Holdings } from "../platform/memory/holders.ts";
 import { type HttpResponse, jsonResponse } from "./http/message.ts";
 import type { Family } from "./metrics/exposition.ts";
 import { type Scrape, single } from "./metrics/family.ts";
 
-/** The number of owners that the route `memory` lists, and the number that the metric lists. */
+/**
+ * How many of the largest memory users (clients, queues and so on) are listed by the HTTP route
+ * `memory`, and how many by the Prometheus metric.
+ */
 const OWNERS = { route: 100, metric: 5 };
 
-/** Answers `GET /v1/operations/memory`. */
+/** Answers `GET /v1/operations/memory` with the broker's memory use. */
 export function memoryAnswer(): HttpResponse {
   const status = memory.status();
   const { holders, owners } = memory.holdings();
@@ -23,7 +29,10 @@ export function memoryAnswer(): HttpResponse {
   });
 }
 
-/** Returns one row for each holder, with its bytes and the number of requests that it refused. */
+/**
+ * Returns one row for each part of the broker that holds memory. A row has the bytes in use and the
+ * number of requests refused for lack of memory.
+ */
 export function holderRows(holders = memory.holdings().holders) {
   const bytesOf = new Map(holders.map(({ name, bytes }) => [name, bytes]));
   return [...new Set([...bytesOf.keys(), ...memory.refused.keys()])].map((holder) => ({
@@ -33,7 +42,10 @@ export function holderRows(holders = memory.holdings().holders) {
   }));
 }
 
-/** The holdings of each scrape, so that two metrics ask the holders only once. */
+/**
+ * Caches the memory estimates for each `/metrics` request. Two metrics use them, and they are
+ * computed only once.
+ */
 const holdingsOfScrape = new WeakMap<Scrape, Holdings>();
 
 function holdingsOf(scrape: Scrape): Holdings {

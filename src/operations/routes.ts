@@ -43,8 +43,8 @@ export interface RouteDependencies extends DashboardDependencies {
    */
   readonly timers: { readonly fired: number; readonly lateMs: number };
   /**
-   * The metrics of optional features (AMQP, ingest, bridges). `/metrics` lists them after the core
-   * metrics.
+   * The metrics of optional features: AMQP, bridges, and storing publishes in SQL tables.
+   * `/metrics` lists them after the core metrics.
    */
   readonly extensions?: () => readonly Family<Scrape>[];
   /** The routes below `/api`, which exist only if AMQP is configured. */

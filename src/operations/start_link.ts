@@ -1,20 +1,26 @@
 /**
- * The token in the link that the broker prints at its start. The holder of the token may see
- * payloads and run actions. The token exists only in memory, so each start has a new token.
+ * The access token in the dashboard link that the broker prints at startup. Anyone with the token
+ * may see payloads and run administrative actions. The token is not stored, so each start creates a
+ * new one.
  */
 import { Buffer } from "node:buffer";
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import type { Settings } from "../config/settings.ts";
 
 /**
- * The user name of the token's holder, in the log and on the page. No operator can have this name,
- * because a name in a password file cannot contain a colon.
+ * The user name shown in the log and on the dashboard for someone who used the login link printed
+ * at startup. No real user can have this name, because a name in a password file cannot contain a
+ * colon.
  */
 export const LINK_USER = "link:start";
 
 /**
- * Creates the token, or returns undefined if the configuration gets none. A complete configuration
- * file gets none, and neither does a configuration that writes `actions: false`.
+ * Creates the access token for the dashboard link that is printed at startup. Returns undefined in
+ * two cases:
+ *
+ * - The configuration explicitly sets `actions: false`.
+ * - The configuration file sets every key that saguin's first releases required. Such a file keeps
+ *   the defaults of those releases.
  */
 export function tokenFor(settings: Settings): string | undefined {
   const actions = settings.at("broker.operations.actions");

@@ -98,7 +98,7 @@ export type ChannelStats = AppendStats | LatestStats | QueueStats;
 export interface ProviderStats {
   readonly name: string;
   readonly type: "memory" | "sqlite" | "postgresql";
-  /** The storage provider's size limit in bytes, or undefined if it has no limit. */
+  /** The storage backend's size limit in bytes, or undefined if it has no limit. */
   readonly maxBytes: number | undefined;
   readonly statistics: ProviderStatistics;
 }
@@ -175,7 +175,7 @@ export class StatsCollector {
     return counts;
   }
 
-  /** Returns the statistics of each storage provider, sorted by name. */
+  /** Returns the statistics of each storage backend (provider), sorted by name. */
   providers(): ProviderStats[] {
     const { providers } = this.configuration.storage;
     return [...this.broker.providers.values()]

@@ -64,9 +64,9 @@ export interface AmqpQueueRow {
   readonly consumers: number;
   readonly dropped: number;
   /**
-   * The number of messages that this queue has missed since the broker started. A routed message is
-   * missed if the queue is full, or if the user who created the binding is no longer authorized for
-   * that binding.
+   * The number of messages that were routed to this queue but not added to it, since the broker
+   * started. This happens if the queue is full, or if the user who created the binding has lost
+   * permission for it.
    */
   readonly missed: number;
 }
@@ -105,8 +105,8 @@ export interface AmqpView {
    */
   delays(queue: string): boolean;
   /**
-   * Splits the name of a queue or an exchange, as the rows of this view spell it. The virtual host
-   * is empty for the default host.
+   * Splits the full name of a queue or an exchange into its virtual host and its own name. The
+   * default virtual host is returned as an empty string.
    */
   splitName(unique: string): [vhost: string, name: string];
   connections(): Iterable<object>;
@@ -114,36 +114,55 @@ export interface AmqpView {
   messages(queue: string): Retriable | undefined;
 }
 
-/** The topics of one bridge that wait, because the peer keeps refusing their next record. */
+/**
+ * Gives access to a bridge's parked topics. A topic is parked (paused) when the remote broker keeps
+ * refusing its next message.
+ */
 export interface ParkedView {
   list(): IteratorObject<object>;
-  /** Tries `topic` now, or all topics if it is undefined. Returns the number of topics. */
+  /**
+   * Retries a topic that the bridge has paused after the remote broker refused a message. Retries
+   * all paused topics if `topic` is undefined. Returns the number of topics retried.
+   */
   retry(topic: string | undefined): number;
   /**
-   * Gives up the refused record of `topic`, or all its waiting records. Returns their number.
+   * Unblocks a bridge's `topic` by skipping the message that the remote broker keeps refusing. If
+   * `all` is true, skips all waiting messages of that topic. Returns the number skipped.
    * @throws StorageFailure
    */
   skip(topic: string, all: boolean): Promise<number | "unknown" | "trying">;
 }
 
-/** The parts of a bridge that an operator needs to send records and values again. */
+/** The interface through which an operator makes a bridge resend stored messages. */
 export interface SeekableBridge {
-  /** The filters of the outbound rules. */
+  /** The topic filters of the bridge's outbound rules. */
   readonly filters: readonly string[];
-  /** The position of each outbound rule in each `append` channel that the rule reads. */
+  /**
+   * The bridge's read positions: one for each outbound rule and each message log (`append` channel)
+   * that the rule reads.
+   */
   readonly positions: readonly {
     readonly filter: string;
     readonly log: AppendStore;
-    /** @throws StorageFailure */
+    /**
+     * Moves this read position to `offset`.
+     * @throws StorageFailure
+     */
     seek(offset: number): Promise<void>;
   }[];
-  /** Sends the retained messages and `latest` values that the peer may lack. */
+  /**
+   * Makes the bridge send its remote broker the current values that it may be missing. These are
+   * the retained messages, and the last message of each topic in `latest` channels.
+   */
   refill(): void;
 }
 
 export interface BridgeRow {
   readonly parked_topics: number;
-  /** A sentence that names the configuration line that would make the bridge faster. */
+  /**
+   * A hint for the operator: which configuration setting would make the bridge faster. Null if
+   * there is no hint.
+   */
   readonly advice: string | null;
   readonly name: string;
   readonly state: string;

@@ -51,8 +51,8 @@ interface OffsetPeriod {
   readonly ms: number;
   readonly text: string;
   /**
-   * The local time that the zone's clocks had reached when they changed to this period's UTC
-   * offset, in milliseconds. For a change from 02:00 to 03:00, it is 02:00 on that day.
+   * The local time just before the clock change that began this period, in milliseconds. If the
+   * clocks jumped from 02:00 to 03:00, it is 02:00 on that day.
    */
   readonly shownBefore: number;
 }

@@ -21,10 +21,9 @@ export interface Clock {
    */
   wall(): Nanoseconds;
   /**
-   * Runs `work`. If the system time jumps in the meantime, this clock follows the jump only after
-   * `work` has finished.
+   * Runs `work` and hides any jump of the system time until `work` has finished.
    *
-   * This method is optional, so callers use the wrapper function `withoutStep`.
+   * A clock need not have this method, so call it through the function `withoutStep`.
    */
   holdStill?<T>(work: () => Promise<T>): Promise<T>;
 }

@@ -9,8 +9,8 @@ export type OrderSlot = (work: () => void) => void;
 interface OrderedEntry<Key> {
   readonly keys: readonly Key[];
   /**
-   * The number of callbacks that this callback is directly waiting for. It can run only when the
-   * number is 0.
+   * The number of earlier callbacks that this callback directly waits for. This callback can run
+   * when the number is 0.
    */
   before: number;
   readonly followers: OrderedEntry<Key>[];

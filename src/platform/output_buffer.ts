@@ -14,9 +14,12 @@ interface OutputSegment {
 
 /** Output that is encoded only when the socket is ready for it, one page at a time. */
 export interface LateOutput {
-  /** The number of bytes that have not been encoded yet. */
+  /** The number of bytes of this output that remain to be encoded. */
   readonly length: number;
-  /** Encodes the next bytes into `page`, which has the largest size. Returns their number. */
+  /**
+   * Encodes the next part of the output into the buffer `page`, which has `LARGEST_PAGE_BYTES`
+   * bytes. Returns the number of bytes written.
+   */
   fill(page: Uint8Array): number;
 }
 
@@ -124,7 +127,7 @@ export class OutputBuffer {
 
   /**
    * Appends `bytes` without copying them. They must not change until they have been written to the
-   * socket. Space that was reserved before this call must be reserved again.
+   * socket. After this call, call `reserve` again before writing to this buffer.
    */
   share(bytes: Uint8Array): void {
     this.#finishPage();
@@ -132,8 +135,8 @@ export class OutputBuffer {
   }
 
   /**
-   * Appends output that is encoded later. Space that was reserved before this call must be reserved
-   * again.
+   * Appends output that is encoded only when the socket is ready for it. After this call, call
+   * `reserve` again before writing to this buffer.
    */
   defer(output: LateOutput): void {
     this.#finishPage();

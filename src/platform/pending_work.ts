@@ -28,8 +28,8 @@ class Batch {
 export class PendingWork {
   #current = new Batch();
   /**
-   * Resolves when the tasks that callers are already waiting for have finished. Undefined if no
-   * such task is still running.
+   * The promise that `finished()` last returned, while its tasks are still running. Undefined once
+   * they have all finished.
    */
   #earlier: Promise<void> | undefined;
 

@@ -93,8 +93,8 @@ export class SteppingClock {
   #stepping: Promise<void> | undefined;
   readonly #holders = new Set<Promise<unknown>>();
   /**
-   * The size in milliseconds of a jump of the system time that this clock has detected but still
-   * ignores. The clock makes the jump when the broker starts to correct its stored timestamps.
+   * The size in milliseconds of a detected jump of the system time that this clock has not applied
+   * yet. It is applied when the broker starts to correct its stored timestamps.
    */
   #pendingMs = 0;
   /**
@@ -131,8 +131,8 @@ export class SteppingClock {
   };
 
   /**
-   * Starts detecting jumps of the system time. This clock ignores a detected jump until `follow`
-   * has registered a callback that corrects the stored timestamps.
+   * Starts detecting jumps of the system time. A detected jump is applied only after `follow` has
+   * been called to register a callback that corrects the stored timestamps.
    */
   watch(): void {
     const { wall, monotonic } = this.#reading();

@@ -9,7 +9,7 @@ import { Pace } from "./pace.ts";
  */
 export type Steps<T> = Generator<void, T, void>;
 
-/** Runs the work synchronously to its end. */
+/** Runs all of `steps` synchronously, without pauses, and returns the result. */
 export function atOnce<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();
@@ -17,7 +17,9 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-/** Runs the work a few milliseconds at a time, so that clients are served in between. */
+/**
+ * Runs `steps` for a few milliseconds at a time, and lets the event loop serve clients in between.
+ */
 export async function inSlices<T>(steps: Steps<T>): Promise<T> {
   const pace = new Pace(systemClock);
   for (;;) {

@@ -1,7 +1,6 @@
 /**
- * The minimum number of removals before a `TurnoverMap` copies its entries to a new Map. The
- * copying keeps V8's garbage collections short. It happens when the removals exceed this number
- * plus twice the number of entries.
+ * A `TurnoverMap` copies its entries to a new Map when its removals exceed this number plus twice
+ * its number of entries. The copying keeps V8's garbage collections short.
  */
 const FEWEST_REMOVALS = 64;
 

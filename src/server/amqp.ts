@@ -65,7 +65,10 @@ export class AmqpService {
     this.#definitions = definitions;
   }
 
-  /** Whether a password file or an ACL file decides who an AMQP client is, on any listener. */
+  /**
+   * True if an ACL file is configured, or if any AMQP listener has a password file or refuses
+   * anonymous clients.
+   */
   get #loginsByFile(): boolean {
     return this.identities.access.acl !== undefined ||
       this.#logins.some(({ listener }) =>
@@ -180,8 +183,8 @@ export class AmqpService {
   }
 
   /**
-   * The `acknowledge` setting of the storage provider that AMQP uses, which says how durable a
-   * confirmed message is. Empty if that provider keeps its data in memory.
+   * The `acknowledge` setting of the storage that AMQP uses. It says how durable a confirmed
+   * message is. Empty for in-memory storage.
    */
   get #acknowledge(): string {
     const provider = this.all.storage.providers.get(this.configuration.storage);

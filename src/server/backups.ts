@@ -1,4 +1,4 @@
-/** Makes the scheduled backups of SQLite providers, and reports their age. */
+/** Makes the scheduled backups of SQLite databases, and reports the age of the backups. */
 import { readdir } from "node:fs/promises";
 import type { Context } from "../broker/context.ts";
 import type { SqliteProviderConfiguration } from "../config/configuration.ts";
@@ -11,7 +11,10 @@ import type { Timer } from "../platform/timers.ts";
 import { BACKUP_WORKER, backupsAmong } from "../storage/backup/names.ts";
 import type { BackupNews, BackupRequest } from "../storage/backup/worker.ts";
 
-/** A backup waits at least this long after a start, because clients reconnect at that time. */
+/**
+ * The minimum delay between broker startup and the first backup. Clients reconnect during this
+ * time, so the broker is busy.
+ */
 const AFTER_START_MS = 60_000;
 
 /** A failed backup is tried again after this time, or after `backup_interval` if that is shorter. */
@@ -22,7 +25,7 @@ type BackupContext = Pick<Context, "clock" | "timers" | "log">;
 export class BackupService {
   readonly #schedules: readonly BackupSchedule[];
 
-  /** @param providers the providers that have a `backup_dir` */
+  /** @param providers the SQLite databases that have the setting `backup_dir` */
   constructor(
     providers: readonly SqliteProviderConfiguration[],
     context: BackupContext,
@@ -31,7 +34,7 @@ export class BackupService {
     this.#schedules = providers.map((provider) => new BackupSchedule(provider, context, spawn));
   }
 
-  /** Finds the newest backup of each provider, and plans the next one. */
+  /** Finds the newest backup of each database, and schedules the next backup. */
   start(): void {
     for (const schedule of this.#schedules) void schedule.start();
   }
@@ -41,7 +44,7 @@ export class BackupService {
     await Promise.all(this.#schedules.map((schedule) => schedule.stop()));
   }
 
-  /** Returns one item for the page for each provider whose last backup failed. */
+  /** Returns a dashboard warning for each database whose last backup failed. */
   problems(): Problem[] {
     return this.#schedules.filter(({ failing }) => failing).map(({ provider: { name } }) => ({
       kind: "backup",
@@ -72,11 +75,11 @@ export class BackupService {
   }
 }
 
-/** Makes the backups of one provider. Each backup has a worker thread that ends with the backup. */
+/** Runs the scheduled backups of one SQLite database. Each backup runs in its own worker thread. */
 class BackupSchedule {
   failures = 0;
   failing = false;
-  /** When the last good backup began, on the monotonic clock. */
+  /** The monotonic time at which the last successful backup began. */
   #goodAt: number;
   #timer: Timer | undefined;
   #reading: Promise<void> | undefined;

@@ -1,6 +1,6 @@
 /**
- * Writes the text that tells a person where a newly started broker is. The text goes to standard
- * error, so that standard output holds only log lines.
+ * Prints the startup banner, which shows the addresses that the broker listens on. The banner goes
+ * to standard error, so that standard output holds only log lines.
  */
 import type { Broker } from "../broker/broker.ts";
 import { isLoopback } from "../config/address.ts";
@@ -16,7 +16,7 @@ export interface BoundAddresses {
   readonly mqtt: readonly string[];
   readonly amqp: readonly string[];
   readonly operations: readonly string[];
-  /** The token that the link to the page carries, if there is one. */
+  /** The access token to put in the dashboard link, if there is one. */
   readonly token?: string;
 }
 
@@ -113,7 +113,10 @@ function recovered(broker: Broker): string {
   ].join(", ");
 }
 
-/** Returns the lines that explain how to let other machines connect, if they cannot yet. */
+/**
+ * If the broker accepts only local connections, returns startup hints on how to let other machines
+ * connect.
+ */
 function advice({ mqtt, file }: Configuration): string[] {
   if (!mqtt.listeners.every(isLocal)) return [];
   const hasLogin = mqtt.listeners.every((listener) => listener.passwordFile !== undefined);

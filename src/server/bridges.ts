@@ -55,14 +55,19 @@ const METRICS: readonly BridgeMetric[] = [
   ["parked_records", "Records that wait on parked topics.", (b) => b.parked_records],
 ];
 
-/** The delay in ms before the next attempt to open a bridge after a reload has failed to. */
+/**
+ * The delay in milliseconds before retrying a bridge that a configuration reload could not open.
+ */
 const REOPEN_MS = 5_000;
 
 export class BridgeService {
   #bridges: Bridge[] = [];
   #wanted: readonly BridgeConfiguration[];
   #broker!: Broker;
-  /** For each channel that a reload has added, the offset of its first record since then. */
+  /**
+   * For each channel that a configuration reload added, the offset of the first message stored
+   * after that reload.
+   */
   readonly #addedAt = new Map<Channel, Offset>();
   /** The channels that existed when each bridge was opened. */
   readonly #channelsOf = new WeakMap<Bridge, ReadonlySet<Channel>>();
@@ -104,7 +109,10 @@ export class BridgeService {
     await Promise.all(this.#bridges.map((bridge) => bridge.stop()));
   }
 
-  /** Takes the bridges of a reloaded configuration. Call it right after the channels are added. */
+  /**
+   * Records which bridges should run after a configuration reload; `update` applies the change.
+   * Call it right after the reload has added its channels.
+   */
   want(bridges: readonly BridgeConfiguration[]): void {
     this.#wanted = bridges;
     for (const channel of this.#broker.channels) {
@@ -118,7 +126,10 @@ export class BridgeService {
     return this.#wanted.some((each) => isDeepStrictEqual(each, settings));
   }
 
-  /** Removes, replaces and adds bridges until the wanted ones run. The promise never rejects. */
+  /**
+   * Removes, replaces and adds bridges so that the running bridges match the configuration. The
+   * promise never rejects.
+   */
   update(): Promise<void> {
     return this.#changes.run(async () => {
       const { log, timers } = this.#broker.context;
@@ -147,7 +158,10 @@ export class BridgeService {
     });
   }
 
-  /** Returns true if `bridge` runs with `settings`, and reads all channels that its rules match. */
+  /**
+   * Returns true if `bridge` can keep running after a configuration reload. That requires unchanged
+   * `settings`, and that no newly added channel matches the bridge's rules.
+   */
   #runsAs(bridge: Bridge, settings: BridgeConfiguration | undefined): boolean {
     if (bridge.deps.stopped || !isDeepStrictEqual(bridge.deps.settings, settings)) return false;
     const known = this.#channelsOf.get(bridge)!;
@@ -156,7 +170,10 @@ export class BridgeService {
     );
   }
 
-  /** Stops a bridge. A changed bridge still fills its outage buffers until it is replaced. */
+  /**
+   * Stops a bridge that a reload has changed or removed. A changed bridge keeps buffering outgoing
+   * messages until its replacement is ready.
+   */
   async #retire(bridge: Bridge, wanted: ReadonlyMap<string, BridgeConfiguration>): Promise<void> {
     const { name, notificationTopic } = bridge.deps.settings;
     await bridge.stop();
@@ -186,7 +203,9 @@ export class BridgeService {
     return bridge;
   }
 
-  /** Lets `bridge` take the place of `old` in one step, so that no publish falls between them. */
+  /**
+   * Replaces the bridge `old` with `bridge` in one step, so that every publish reaches one of them.
+   */
   #swap(old: Bridge | undefined, bridge: Bridge | undefined): void {
     const { copying } = this.#broker.publisher;
     for (const each of old?.copying ?? []) copying.splice(copying.indexOf(each), 1);
@@ -202,7 +221,10 @@ export class BridgeService {
     return this.#bridges.find(({ deps }) => deps.settings.name === name);
   }
 
-  /** Returns the positions of the bridge `name` that an operator can move, if the bridge exists. */
+  /**
+   * Returns the interface for moving the read positions of the bridge `name`, or undefined if there
+   * is no such bridge.
+   */
   seekable(name: string): SeekableBridge | undefined {
     const bridge = this.#named(name);
     return bridge && {
@@ -228,7 +250,10 @@ export class BridgeService {
     return this.#bridges.map(report);
   }
 
-  /** Returns the parked topics of the bridge `name`, or undefined if there is no such bridge. */
+  /**
+   * Returns the topics that the bridge `name` has paused (parked) because the remote broker refused
+   * a message. Returns undefined if there is no such bridge.
+   */
   parked(name: string): ParkedView | undefined {
     const bridge = this.#named(name);
     return bridge && parkedView(bridge.outbox.parking);

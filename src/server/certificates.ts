@@ -9,14 +9,16 @@ import { toMilliseconds } from "../platform/clock.ts";
 
 const CHECK_EVERY_MS = 6 * 3_600_000;
 
-/** Watches the certificates that the listeners serve at the moment. */
+/** Monitors the expiry dates of the TLS certificates that the listeners currently use. */
 export class CertificateWatch {
   constructor(
     private readonly listeners: readonly Listener[],
     private readonly context: Pick<Context, "clock" | "timers" | "log">,
   ) {}
 
-  /** Logs the warnings now, and again every six hours. */
+  /**
+   * Warns about certificates that have expired or expire soon. Repeats the check every six hours.
+   */
   start(): void {
     if (this.#certificates().length === 0) return;
     this.warn();
@@ -33,7 +35,7 @@ export class CertificateWatch {
     }
   }
 
-  /** Returns one item for the page for each certificate that has expired or expires soon. */
+  /** Returns a dashboard warning for each certificate that has expired or expires soon. */
   problems(): Problem[] {
     return this.#certificates().filter(({ state }) => state !== "valid").map((
       { listener, expires, state },
@@ -60,7 +62,10 @@ export class CertificateWatch {
     }];
   }
 
-  /** Names each listener by its configuration path, because two protocols can use the same name. */
+  /**
+   * Returns the expiry date and state of each listener's certificate. Listeners are identified by
+   * their configuration path, because an MQTT and an AMQP listener can have the same name.
+   */
   #certificates() {
     const now = toMilliseconds(this.context.clock.wall());
     return this.listeners.flatMap(({ configuration: { path }, validity }) =>

@@ -10,7 +10,7 @@ import type { Provider } from "../storage/contract.ts";
 const LOOK_EVERY_MS = 1_000;
 
 /**
- * Makes the storage providers correct their stored timestamps whenever the system clock is set to a
+ * Makes the storage backends correct their stored timestamps whenever the system clock is set to a
  * different time.
  */
 export function followClockSteps(providers: readonly Provider[], timers: Timers, log: Log): void {

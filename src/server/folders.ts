@@ -91,7 +91,10 @@ function cannotMake({ by, folder }: Needed, error: unknown): string {
   return `${by} needs the folder ${folder}, which cannot be made: ${reason(error)}`;
 }
 
-/** Returns one sentence for each missing folder. Creates nothing. */
+/**
+ * Returns a message for each folder that the configuration needs but that does not exist. Does not
+ * create the folders.
+ */
 export function missingFolders(configuration: Configuration): string[] {
   return [...neededBy(configuration)].flatMap((needed) => {
     const { by, folder } = needed;
@@ -132,7 +135,10 @@ export class MadeFolders {
     }
   }
 
-  /** Removes the created folders that are still empty, after a failed start. */
+  /**
+   * Cleans up after a failed startup. Removes the folders that the startup created, if they are
+   * still empty.
+   */
   abandon(): void {
     for (const folder of this.#made.splice(0).reverse()) {
       if ([...Deno.readDirSync(folder)].length === 0) Deno.removeSync(folder);

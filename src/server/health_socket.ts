@@ -1,7 +1,7 @@
 /**
- * Lets `saguin --health` find a waiting standby that has no operations listener. Such a standby has
- * no open listener, so it answers on an abstract Unix socket until it takes over. A broker that
- * serves clients opens only its configured listeners. Only Linux has abstract sockets.
+ * A socket through which `saguin --health` checks a standby broker that has no HTTP listener. A
+ * standby opens no MQTT listener either, so it answers on an abstract Unix socket (Linux only). The
+ * socket is closed when the standby takes over.
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path/posix";
@@ -9,8 +9,9 @@ import type { Configuration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log.ts";
 
 /**
- * Returns the name of the standby's socket, or undefined if this broker opens no such socket. The
- * name depends on the configuration's path and on the MQTT addresses, which tell brokers apart.
+ * Returns the name of the socket on which a standby broker answers health checks, or undefined if
+ * this broker has none. The name is derived from the configuration file's path and the MQTT
+ * addresses, so that different brokers get different names.
  */
 export function healthSocketName(configuration: Configuration): string | undefined {
   const { file, mqtt, operations, standby } = configuration;
@@ -44,7 +45,10 @@ export class HealthSocket {
     this.#listener = undefined;
   }
 
-  /** Answers one connection at a time, so that callers cannot use up the file descriptors. */
+  /**
+   * Answers health checks, one connection at a time, so that callers cannot use up the file
+   * descriptors.
+   */
   async #serve(listener: Deno.UnixListener): Promise<void> {
     while (this.#listener === listener) {
       try {
@@ -61,5 +65,8 @@ export class HealthSocket {
   }
 }
 
-/** The pause after a failed answer, for example when the process is out of file descriptors. */
+/**
+ * The delay before the health socket tries again after it failed to answer a check, for example
+ * because no file descriptor was free.
+ */
 const RETRY_MS = 100;

@@ -26,13 +26,16 @@ import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_r
  */
 export class Identities {
   /**
-   * The password checker that the MQTT and AMQP listeners share, so that one limit covers all their
-   * hashing.
+   * The password checker for all MQTT and AMQP listeners. It is shared so that one limit applies to
+   * all password hashing.
    */
   readonly checker = new PasswordChecker();
   readonly access: AccessControl;
   #credentials: Credentials;
-  /** The credentials at the start. They show which listeners a reload has closed to anonymous clients. */
+  /**
+   * The credentials that were loaded at startup. They are compared with the current ones to detect
+   * that a reload has disabled anonymous access on a listener.
+   */
   readonly #started: Credentials;
 
   /**
@@ -83,8 +86,8 @@ export class Identities {
   }
 
   /**
-   * Logs warnings about AMQP rights that users get by default because the ACL file has no AMQP rule
-   * for them. It runs at startup and after a reload.
+   * Warns if the ACL file has no AMQP rule for some users, because those users then get default
+   * AMQP rights. It runs at startup and after a reload.
    */
   #warnOfSilence(log: Log): void {
     const roles = rolesWithEveryAmqpName(this.configuration, this.access.acl);

@@ -28,7 +28,10 @@ export class IngestService {
     this.enter(broker);
   }
 
-  /** Prepares the tables and the payload decoders. No publish reaches a table before `enter`. */
+  /**
+   * Prepares the SQL tables for published messages, and the payload decoders. No message is written
+   * to the tables until the method `enter` is called.
+   */
   async open(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { storage } = this.configuration;
     // The system's temporary folder is often in memory, so the database's folder is preferred.
@@ -43,13 +46,16 @@ export class IngestService {
     await this.#ingest.loadRoutes();
   }
 
-  /** Makes the broker copy publishes into the tables from now on. */
+  /** Starts copying published messages into the configured SQL tables. */
   enter(broker: Broker): void {
     broker.publisher.copying.push(this.#ingest!);
     this.#logRoutes(broker, []);
   }
 
-  /** Prepares the routes of a reload, and returns the function that puts them into effect. */
+  /**
+   * During a configuration reload, prepares the new rules that map topics to SQL tables. Returns
+   * the function that applies those rules.
+   */
   async prepare(broker: Broker, next: IngestConfiguration): Promise<() => void> {
     const apply = await this.#ingest!.prepare(next);
     return () => {

@@ -1,4 +1,4 @@
-/** Starts the memory limit of a running broker, and logs when the broker comes near the limit. */
+/** Enforces the broker's memory limit, and logs when the broker comes near that limit. */
 import { liveQueues } from "../broker/broadcast/live_queue.ts";
 import type { Broker } from "../broker/broker.ts";
 import { countSessions, MEMORY_STORAGE } from "../broker/memory_use.ts";
@@ -8,15 +8,21 @@ import { memory, MEMORY_STATES, type MemoryStatus } from "../platform/memory/acc
 import type { Timer, Timers } from "../platform/timers.ts";
 import { defaultMemoryLimit, processMemory } from "../platform/memory/process_memory.ts";
 
-/** Estimates of the memory that one object needs without its messages, in bytes. */
+/**
+ * This constant and the next two estimate memory overhead in bytes, without messages. They are for
+ * one consumer group, one reader of a group and one job of a work queue.
+ */
 const GROUP_BYTES = 3_000;
 const GROUP_READER_BYTES = 4_000;
 const JOB_BYTES = 500;
 
-/** A shortage is logged as over when it has not returned for this long. */
+/** How long memory use must stay low before the broker logs that a memory shortage is over. */
 const RECOVERED_MS = 1_000;
 
-/** The number of holders, and of owners, that one log line names. */
+/**
+ * A low-memory warning names this many of the largest parts of the broker, and this many of the
+ * largest clients, queues or other memory users.
+ */
 const NAMED_IN_LOG = 3;
 
 /** Starts to enforce `broker.limits.memory`. Call it after the stored data has been loaded. */
@@ -40,7 +46,9 @@ export async function limitMemory(
   });
 }
 
-/** Registers the sessions, the providers and the caches of channels with the memory account. */
+/**
+ * Adds the sessions, the storage backends and the message caches to the broker's memory accounting.
+ */
 function countHolders(broker: Broker): void {
   countSessions(
     broker.sessions,
@@ -63,7 +71,7 @@ function countHolders(broker: Broker): void {
   });
 }
 
-/** Registers the shared subscriptions and the consumer groups with the memory account. */
+/** Adds the shared subscriptions and the consumer groups to the broker's memory accounting. */
 function countGroups({ shares, groups }: Broker): void {
   memory.add({
     name: "groups",
@@ -78,7 +86,10 @@ function countGroups({ shares, groups }: Broker): void {
   });
 }
 
-/** Registers the jobs that workers hold, wait for a retry or were read ahead with the account. */
+/**
+ * Adds the jobs of work queues to the broker's memory accounting. It counts jobs that are
+ * prefetched, assigned to a worker or waiting for a retry.
+ */
 function countJobs(broker: Broker): void {
   memory.add({
     name: "jobs",
@@ -93,7 +104,10 @@ function countJobs(broker: Broker): void {
   });
 }
 
-/** Returns a function that logs each worse state once, and the end of the shortage. */
+/**
+ * Returns a function that logs memory shortages. It logs once each time the shortage reaches a more
+ * severe level, and once when the shortage ends.
+ */
 function stateLogger(log: Log, timers: Timers): (status: MemoryStatus) => void {
   const quiet = MEMORY_STATES.indexOf("short");
   let worst = quiet;

@@ -23,7 +23,10 @@ export class OperationsService {
    */
   readonly #checker = new PasswordChecker();
   #dashboard: Dashboard | undefined;
-  /** The token for the link in the start banner. `serve` creates it, if the settings allow one. */
+  /**
+   * The access token in the dashboard link that is printed at startup. `serve` creates it, if the
+   * settings allow such a link.
+   */
   token: string | undefined;
 
   /**

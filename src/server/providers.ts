@@ -30,12 +30,13 @@ export interface ProviderOptions {
    * PostgreSQL.
    */
   readonly postgresql?: typeof PostgresqlProvider;
-  /** Called when a storage provider fails permanently. The broker then stops with an error. */
+  /** Called when a storage backend fails permanently. The broker then stops with an error. */
   readonly onFatal: (error: Error) => void;
 }
 
 /**
- * Loads the PostgreSQL provider and its client library, but only if the configuration uses them.
+ * Loads the PostgreSQL storage backend and its client library, but only if the configuration uses
+ * PostgreSQL.
  */
 export async function loadPostgresql(
   configuration: Configuration,
@@ -48,8 +49,8 @@ export async function loadPostgresql(
 }
 
 /**
- * Creates the storage providers that the configuration uses, without opening them. A provider that
- * is configured but unused is only mentioned in the log.
+ * Creates the storage backends (providers) that the configuration uses, without opening them. A
+ * backend that is configured but unused is not created, only logged.
  */
 export function makeProviders(
   configuration: Configuration,

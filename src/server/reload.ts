@@ -37,8 +37,8 @@ export interface PreparedReload {
 
 /**
  * Reads the new settings of one component for a reload, without applying them. `now` is the current
- * content of the configuration file. `next` is the configuration that is in force after the reload,
- * which leaves out the changes that need a restart.
+ * content of the configuration file. `next` is the same configuration without the changes that need
+ * a restart.
  *
  * @throws Error with one sentence naming the file or the listener; the component is then unchanged
  */
@@ -130,9 +130,9 @@ export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 
 /**
- * Returns the part of a configuration reload that changes `broker.log_level`. The reload itself is
- * logged at the more verbose of the old and new levels. Put this part last, because it ends by
- * switching to the new level.
+ * Returns the reload step that changes `broker.log_level`. It must be the last step. During the
+ * reload, the more verbose of the old and new levels applies. At its end, this step switches to the
+ * new level.
  */
 export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   let level = from.logLevel;

@@ -4,9 +4,11 @@ import type { BridgeService } from "./bridges.ts";
 import type { Prepare } from "./reload.ts";
 
 /**
- * Returns the part of a reload that adds, changes and removes bridges. Put it after the channels.
- * @param service returns the running service. There is none until the first bridge is configured.
- * @param created takes the service that a reload has created for the first bridge
+ * Returns the step of a configuration reload that adds, changes and removes bridges. It must run
+ * after the step for channels.
+ * @param service returns the running bridge service, or undefined if no bridge has been configured
+ *   yet
+ * @param created called with the new service when a reload adds the first bridge
  */
 export function reloadBridges(
   broker: () => Broker,

@@ -1,4 +1,7 @@
-/** The parts of a reload that add channels and ingest routes, and change retention. */
+/**
+ * The steps of a configuration reload that add channels, add topic-to-table (ingest) routes and
+ * change retention limits.
+ */
 import { isDeepStrictEqual } from "node:util";
 import type { Broker } from "../broker/broker.ts";
 import type { AddedChannels } from "../broker/lifecycle/added_channels.ts";
@@ -7,7 +10,9 @@ import type { IngestTable } from "../config/ingest_table.ts";
 import type { IngestService } from "./ingest.ts";
 import type { Prepare } from "./reload.ts";
 
-/** Returns the part of a reload that adds channels and changes their retention. */
+/**
+ * Returns the step of a configuration reload that adds channels and changes their retention limits.
+ */
 export function reloadChannels(broker: () => Broker): Prepare {
   return (_now, next) => {
     let added: AddedChannels | undefined;
@@ -29,15 +34,19 @@ export function reloadChannels(broker: () => Broker): Prepare {
 }
 
 /**
- * Returns the part of a reload that adds ingest routes and changes the retention of tables.
- * @param started receives the service that the reload creates for a broker's first ingest route
+ * Returns the step of a configuration reload that updates ingest, which writes publishes into SQL
+ * tables. The step adds topic-to-table routes and changes the tables' retention.
+ * @param started called with the new ingest service when a reload adds the first route
  */
 export function reloadIngest(
   broker: () => Broker,
   service: () => IngestService | undefined,
   started: (service: IngestService) => void,
 ): Prepare {
-  /** The tables that the provider has opened. A failed reload can leave tables that are not in use. */
+  /**
+   * The SQL tables for published messages that the database has opened. After a failed reload, some
+   * of them may be unused.
+   */
   let opened: readonly IngestTable[] | undefined;
   return (_now, { ingest: next, storage }) => {
     let apply = () => {};

@@ -1,7 +1,7 @@
 /**
  * Implements the setting `broker.standby`: at startup, the broker waits until no other broker is
- * using any of its storage providers. Without the setting, the broker waits only for the lease of a
- * broker that has gone.
+ * using any of its databases. Without the setting, it waits only until the database lock (lease) of
+ * a dead broker expires.
  */
 import { storesOf } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -10,7 +10,7 @@ import type { Provider } from "../storage/contract.ts";
 import { removePidFile, writePidFile } from "./pid_file.ts";
 
 /**
- * Waits until this broker has locked all its storage providers. Returns false if a stop was
+ * Waits until this broker has locked all its storage backends. Returns false if a stop was
  * requested while waiting.
  */
 export async function standBy(
@@ -34,8 +34,8 @@ export async function standBy(
 }
 
 /**
- * Waits until the leases of a killed broker have ended. A broker that is not a standby calls this.
- * Returns false if a stop was requested while waiting.
+ * Waits until the time-limited database locks (leases) of a killed broker have expired. It is used
+ * only when this broker is not a standby. Returns false if a stop was requested while waiting.
  */
 export function awaitLeases(
   providers: ReadonlyMap<string, Provider>,
@@ -48,8 +48,9 @@ export function awaitLeases(
 type Take = (provider: Provider, stop: AbortSignal) => Promise<void> | undefined;
 
 /**
- * Calls `take` for each provider. Every broker uses the same order, so two brokers cannot deadlock.
- * If the wait ends early, the leases that this broker has taken are released.
+ * Locks each storage backend by calling `take`. Every broker locks them in the same order, so two
+ * brokers cannot deadlock. If an error or a stop request interrupts this, the locks already taken
+ * are released.
  */
 async function takeEach(
   providers: ReadonlyMap<string, Provider>,

@@ -6,11 +6,12 @@
 import type { Nanoseconds } from "../platform/clock.ts";
 
 /**
- * A message in one durable queue.
+ * A message as it is stored in one durable queue. A message that is routed to several queues has
+ * one copy for each.
  *
- * Copies with the same `bodyId` share one stored body. Only the last of them in a write has the
- * body in its `content`, and the others have only their properties. No copy has the body if it is
- * stored already.
+ * Copies with the same `bodyId` share one stored body. When they are written together, only the
+ * last copy has the body in its `content`. The others have only their properties. If the body is
+ * already stored, no copy includes it.
  */
 export interface AmqpCopy extends Omit<StoredAmqpMessage, "body"> {
   /**
@@ -58,8 +59,8 @@ export interface AmqpDropRow extends AmqpPosition {
 export type AmqpRow = AmqpCopyRow | AmqpDropRow;
 
 /**
- * Begins the stored name of each queue and exchange outside the default virtual host. No client can
- * declare such a name, because `amq.` is reserved.
+ * The prefix of the stored names of queues and exchanges that are not in the default virtual host.
+ * No client can declare such a name, because `amq.` is reserved.
  */
 export const VHOST_PREFIX = "amq.vhost/";
 
@@ -105,11 +106,14 @@ export interface StoredBinding {
  * `value`.
  */
 export interface StoredDefinition {
-  /** The name of the virtual host. It is empty for the default host and for a user. */
+  /**
+   * The virtual host that this definition belongs to. It is empty for the default virtual host, and
+   * if the definition describes a user.
+   */
   readonly vhost: string;
   readonly kind: string;
   readonly name: string;
-  /** The content, as JSON text. */
+  /** The settings of this virtual host, policy, user or permission, as JSON text. */
   readonly value: string;
 }
 
@@ -147,7 +151,10 @@ export interface AmqpPosition {
 }
 
 export interface StoredAmqpMessage {
-  /** The sequence number. It increases in routing order and is never reused. */
+  /**
+   * The sequence number of this AMQP message. Numbers increase in the order in which messages are
+   * routed, and are never reused.
+   */
   readonly seq: number;
   readonly exchange: string;
   readonly routingKey: string;
@@ -166,7 +173,10 @@ export interface StoredAmqpMessage {
    * of these messages. It is undefined if the message has a body of its own.
    */
   readonly bodyId?: number;
-  /** The shared body. If it is present, `content` holds only the properties. */
+  /**
+   * The message body, if it is stored only once for several queues. In that case `content` holds
+   * only the message properties.
+   */
   readonly body?: Uint8Array;
 }
 
@@ -194,10 +204,16 @@ export type AmqpChange =
    */
   | { readonly change: "bind"; readonly binding: StoredBinding }
   | { readonly change: "unbind"; readonly binding: StoredBinding }
-  /** Stores a definition, or replaces the one with the same virtual host, kind and name. */
+  /**
+   * Stores a definition, such as a policy or a permission. It replaces any definition with the same
+   * virtual host, kind and name.
+   */
   | { readonly change: "define"; readonly definition: StoredDefinition }
   | { readonly change: "undefine"; readonly definition: Omit<StoredDefinition, "value"> }
-  /** Deletes all definitions of a virtual host. Its queues and exchanges are deleted earlier. */
+  /**
+   * Deletes the stored definitions (such as policies and permissions) of a virtual host. Its queues
+   * and exchanges must already have been deleted.
+   */
   | { readonly change: "delete-vhost"; readonly vhost: string };
 
 /**
@@ -213,8 +229,8 @@ export interface AmqpSettlement {
   readonly seqs: readonly number[];
   readonly fates: readonly Fate[];
   /**
-   * The dead-lettered copies of the messages that this batch deletes. A copy may refer to the
-   * shared body of a deleted message, which then stays stored.
+   * The dead letters to store for the messages that this batch deletes. If a dead letter shares the
+   * body of a deleted message, that body stays stored.
    */
   readonly copies: readonly AmqpCopy[];
 }

@@ -38,7 +38,7 @@ export type { Priority };
  */
 export type FailureKind = "full" | "failed";
 
-/** The base class of all errors that a storage provider reports. */
+/** The base class of all errors that a storage backend reports. */
 export class StorageFailure extends Error {
   constructor(readonly kind: FailureKind, message: string, options?: { cause?: unknown }) {
     super(message, options);
@@ -130,12 +130,12 @@ export interface Selection extends RecordPage {
 export type PublishRow = RecordRow | ReleaseRow | ExtensionRow;
 
 /**
- * A write that deletes a stored QoS 2 publish when its PUBREL arrives. The same transaction then
- * stores the message for delivery, and this write must be listed first. If the QoS 2 publish is not
+ * A write that deletes a stored QoS 2 publish when its PUBREL arrives. It must come first in its
+ * transaction. The following writes store the message for delivery. If the QoS 2 publish is not
  * found, none of these writes is applied.
  *
- * The broker has already accepted the message with PUBREC. These writes are therefore allowed to
- * use the reserved space of full storage, and are committed without a batching delay.
+ * The broker has already accepted the message with PUBREC. So these writes may use the reserved
+ * space when storage is full, and are committed without a batching delay.
  */
 export interface ReleaseRow {
   readonly kind: "release";
@@ -174,7 +174,7 @@ export type RecordRow =
   | { readonly kind: "hold"; readonly store: HoldStore; readonly hold: Hold; offset: Offset };
 
 /**
- * All writes that one publish makes to one storage provider. They are stored atomically. Publishes
+ * All writes that one publish makes to one storage backend. They are stored atomically. Publishes
  * that arrive while a commit is running are batched into the next transaction.
  */
 export interface PublishEntry {
@@ -192,10 +192,10 @@ export interface PublishEntry {
   readonly reach?: number;
   /**
    * Called exactly once with the result of storing this publish. `failure` is undefined if the
-   * publish was committed. Otherwise, nothing was stored.
+   * publish was committed. If `failure` is set, nothing was stored.
    *
-   * Publishes get this call in commit order. All publishes of one commit get it in the same
-   * event-loop turn, unless they have very many subscribers. In-memory storage makes the call
+   * The calls are made in commit order. The calls for one commit are made in the same event-loop
+   * turn, unless the publishes have very many subscribers. In-memory storage makes the call
    * synchronously.
    */
   settled(failure: StorageFailure | undefined): void;
@@ -307,8 +307,8 @@ export interface AppendStore extends RecordStore {
    */
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
   /**
-   * Deletes the records at `offsets`, which can be anywhere in the log. The start of the log then
-   * moves up to the lowest remaining offset.
+   * Deletes the records at `offsets`, which can be anywhere in the message log. Afterwards, the log
+   * starts at the lowest remaining offset.
    */
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
   /**
@@ -353,10 +353,10 @@ export interface Scan {
   next(max: number, maxBytes?: number): Promise<readonly StoredRecord[]>;
 }
 
-/** A topic filter whose stored values are read. */
+/** Selects the stored messages that a scan returns, by topic filter and offset. */
 export interface ScanFilter {
   readonly filter: string;
-  /** The lowest offset to deliver. Values with lower offsets are skipped. */
+  /** The lowest offset that the scan returns. Stored messages with lower offsets are skipped. */
   readonly from: Offset;
   /** True if the scan also returns tombstones, which mark that a topic's value was deleted. */
   readonly deletions: boolean;
@@ -381,8 +381,8 @@ export interface LatestStore extends RecordStore {
    */
   get(topic: string): Promise<StoredRecord | undefined>;
   /**
-   * Scans the values that match `filter` and have an offset of at least `from`. Deletion markers
-   * (tombstones of deleted values) are included only if `deletions` is true.
+   * Scans the last message of each topic that matches `filter`, skipping offsets below `from`.
+   * Deletion markers (tombstones) are included only if `deletions` is true.
    */
   scan(filter: string, from: Offset, deletions: boolean): Scan;
   /**
@@ -392,8 +392,8 @@ export interface LatestStore extends RecordStore {
    */
   readTogether?(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]>;
   /**
-   * Scans the topics that have a value and match none of the topic filters in `outside`. Topics
-   * whose value was deleted are skipped.
+   * Lists the stored topics, except those that match a topic filter in `outside`. Topics whose
+   * value was deleted are skipped.
    */
   topics(outside: readonly string[]): TopicScan;
   /**
@@ -401,11 +401,11 @@ export interface LatestStore extends RecordStore {
    * older than `deletionsBefore`. A time of 0n removes nothing.
    */
   trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed>;
-  /** Removes the values whose Message Expiry Interval has run out. */
+  /** Removes the stored messages whose Message Expiry Interval has run out. */
   removeExpired(now: Nanoseconds): Promise<Removed>;
   /**
-   * Removes the given values, each identified by topic and offset. If a topic has since received a
-   * newer value, with another offset, the newer value is kept.
+   * Removes the stored last messages of the given topics. A message is removed only if it still has
+   * the given offset, so a newer message on the topic is kept.
    */
   removeMany(values: readonly { topic: string; offset: Offset }[]): Promise<Removed>;
 }
@@ -431,7 +431,10 @@ export interface Offer extends Lease {
   readonly message: Message;
   /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
-  /** True if the last worker that was sent the job left without an answer. */
+  /**
+   * True if the last worker that received this job (a message in a work queue) left without
+   * acknowledging or rejecting it.
+   */
   readonly redelivered?: boolean;
 }
 
@@ -477,7 +480,10 @@ export interface QueueStore extends RecordStore {
   bytes(): number;
   /** Returns the number of jobs in the queue, including those that a worker is processing. */
   depth(): number;
-  /** Estimates the memory of the jobs that were read ahead, are leased or wait for a retry. */
+  /**
+   * Estimates the memory that the queue's loaded jobs use, in bytes. It counts jobs that are
+   * prefetched, assigned to a worker or waiting for a retry.
+   */
   memoryBytes(): number;
   setMaxBytes(bytes: number | undefined): void;
   setBackoff(backoff: Backoff): void;
@@ -489,15 +495,18 @@ export interface QueueStore extends RecordStore {
    */
   offer(now: number): Promise<Offer | undefined>;
   /**
-   * Chooses the same job as `offer`, but only if that job is already in memory. If the result is
-   * undefined, `offer` may still find a job.
+   * Chooses the next job to send to a worker, like `offer`, but never reads from storage. Returns
+   * undefined if that job is not in memory, so `offer` may still find one.
    */
   offerBuffered(now: number): Offer | undefined;
   /** Returns the monotonic time at which the next retry delay ends, or Infinity if no job waits. */
   nextRetryAt(): number;
   /** Sets the function that is called whenever a job returns to the queue. */
   onAvailable(listener: () => void): void;
-  /** Passes in a job that has just been committed, so that `offer` need not read the job back. */
+  /**
+   * Gives the queue an in-memory copy of a job that has just been committed. `offer` can then
+   * deliver the job without reading it from storage.
+   */
   stored(offset: Offset, message: Message): void;
   /**
    * Records that a worker has received a job, which counts as one delivery attempt. Returns false
@@ -622,7 +631,7 @@ export interface FileStatistics {
   readonly unflushedMs: number;
   /** True if the most recent flush to disk failed. */
   readonly flushFailing: boolean;
-  /** The number of worker threads that the storage provider runs. */
+  /** The number of worker threads that this storage backend runs. */
   readonly workers: number;
 }
 
@@ -632,7 +641,10 @@ export interface ProviderStatistics {
    * storage, it is the size that counts against `max_bytes`.
    */
   readonly bytes: number;
-  /** The part of `bytes` that holds no data. A SQLite file does not shrink when data is deleted. */
+  /**
+   * The unused bytes within the database's total size, `bytes`. They exist because a SQLite file
+   * does not shrink when data is deleted.
+   */
   readonly freeBytes?: number;
   /**
    * The estimated memory use in bytes: the stored data plus the overhead of the message objects.
@@ -644,7 +656,7 @@ export interface ProviderStatistics {
    * because of `max_bytes` are not counted.
    */
   readonly errors: number;
-  /** The database statistics. Undefined for a memory provider. */
+  /** The database statistics. Undefined for in-memory storage. */
   readonly file: FileStatistics | undefined;
   /**
    * The number of publishes that were passed to storage and still wait for their result. The next
@@ -674,8 +686,8 @@ export interface Provider {
    */
   standBy?(stop: AbortSignal, stores: readonly StoreSpec[]): Promise<void>;
   /**
-   * Waits until the lease of a previous broker has ended, and takes the storage. A broker that is
-   * not a standby calls this before it opens the storage.
+   * Waits until the previous broker's time-limited lock (lease) on the database has expired, and
+   * then takes the lock. A broker that is not a standby calls this before it opens the storage.
    * @throws if another broker is running, or if `stop` is aborted
    */
   awaitLease?(stop: AbortSignal): Promise<void>;
@@ -685,12 +697,12 @@ export interface Provider {
    */
   readonly unconfirmed?: boolean;
   /**
-   * The names of the stores that held data when a database was opened, but were not asked for. The
-   * names that begin with `$saguin/` are left out.
+   * The names of the message stores that have data in the database but were not passed to `open`.
+   * Internal stores, whose names begin with `$saguin/`, are left out.
    */
   readonly unopened?: readonly string[];
   /**
-   * Tells the storage provider that the broker is shutting down, so it must not wait forever for an
+   * Tells the storage backend that the broker is shutting down, so it must not wait forever for an
    * unresponsive database.
    */
   stopWaiting?(): void;
@@ -702,15 +714,16 @@ export interface Provider {
    */
   open(stores: readonly StoreSpec[]): Promise<void>;
   /**
-   * Opens further stores while the provider is in use, with the data that they held before. Skips
-   * a store that is open.
-   * @throws StorageFailure, for example if a store was stored with another type. No store is added.
+   * Opens more message stores while the storage is in use. Each store keeps any data that it
+   * already has. Stores that are already open are skipped.
+   * @throws StorageFailure, for example if a store already exists with another type. In that case
+   *   no store is added.
    */
   addStores(stores: readonly StoreSpec[]): Promise<void>;
   /**
-   * Creates or opens further ingest tables while the provider is in use. The tables follow the
-   * existing ones in `ingest().tables`. A memory provider does not have this method.
-   * @throws StorageFailure if a table cannot be created. No table is added to `ingest().tables`.
+   * Creates or opens more SQL tables for published messages while the storage is in use. They are
+   * appended to `ingest().tables`. In-memory storage does not have this method.
+   * @throws StorageFailure if a table cannot be created. In that case none is appended.
    */
   addTables?(tables: readonly IngestTable[]): Promise<void>;
   /**
@@ -720,10 +733,12 @@ export interface Provider {
   append(channel: string): AppendStore;
   latest(channel: string): LatestStore;
   queue(channel: string): QueueStore;
-  /** Returns the session store. Call it only on the provider that is configured for sessions. */
+  /**
+   * Returns the session store. Call it only on the storage backend that is configured for sessions.
+   */
   sessions(): SessionStore;
   /**
-   * Returns the store for durable AMQP state. Call it only on a database provider that was created
+   * Returns the store for durable AMQP state. Call it only on a database backend that was created
    * with AMQP tables.
    */
   amqp(): AmqpStore;
@@ -783,7 +798,7 @@ export interface Provider {
    */
   restamp(step: ClockStep): Promise<void>;
   statistics(): ProviderStatistics;
-  /** Reports the estimated memory of each channel. Only a memory provider has this method. */
+  /** Reports the estimated memory use of each channel. Only in-memory storage has this method. */
   measureMemory?(report: (bytes: number, channel: string) => void): void;
   /**
    * Closes the storage. It finishes the queued writes, writes a database checkpoint or the snapshot

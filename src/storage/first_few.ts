@@ -6,6 +6,7 @@ export class FirstFew<T> {
   readonly #kept: T[] = [];
 
   /**
+   * Creates a list that keeps only the smallest items added to it.
    * @param most the number of items to keep, at least 1
    * @param compare a comparator as for `Array.sort`
    */

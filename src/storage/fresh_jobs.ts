@@ -1,7 +1,10 @@
 import type { Job } from "./contract.ts";
 import { type Message, type Offset, ownedMessage, recordSize } from "./record.ts";
 
-/** The limits of the new jobs that one queue keeps in memory, in jobs and in bytes. */
+/**
+ * The maximum number of newly stored jobs that one queue caches in memory. `MOST_BYTES` limits
+ * their total size.
+ */
 const MOST_JOBS = 64;
 const MOST_BYTES = 64 * 1024;
 
@@ -10,10 +13,16 @@ const MOST_BYTES = 64 * 1024;
  * job for an idle worker then needs no read from the database.
  */
 export class FreshJobs {
-  /** Jobs with consecutive offsets, none of which has been delivered or removed. */
+  /**
+   * The cached queue jobs. Their offsets are consecutive, and no job has been delivered or removed
+   * yet.
+   */
   #jobs: Job[] = [];
   #bytes = 0;
-  /** The highest offset of a job that may have changed since its commit. */
+  /**
+   * The highest offset of a job that was already delivered or removed. Jobs up to this offset are
+   * not cached, because they may have changed since they were stored.
+   */
   #touched: Offset = 0;
 
   add(offset: Offset, message: Message): void {
@@ -26,7 +35,10 @@ export class FreshJobs {
     this.#jobs.push({ offset, message: ownedMessage(message), ...never });
   }
 
-  /** Removes and returns all jobs if the first one has the offset `from`. */
+  /**
+   * Empties the cache and returns its jobs, if the first cached job has the offset `from`.
+   * Otherwise returns undefined and changes nothing.
+   */
   take(from: Offset): readonly Job[] | undefined {
     const jobs = this.#jobs;
     if (jobs[0]?.offset !== from) return undefined;
@@ -34,7 +46,10 @@ export class FreshJobs {
     return jobs;
   }
 
-  /** Notes that the job at `offset` was delivered or removed, so that no old copy of it is used. */
+  /**
+   * Records that the queue job at `offset` was delivered or removed, so that this cache of new jobs
+   * never returns an outdated copy of it.
+   */
   touch(offset: Offset): void {
     this.#touched = Math.max(this.#touched, offset);
     if (this.#jobs.length > 0 && this.#jobs[0].offset <= offset) this.#clear();

@@ -20,8 +20,9 @@ export interface IngestRow {
   readonly table: number;
   readonly message: Message;
   /**
-   * True if the write before this one is a row of the same message in the same table. The `unique`
-   * columns never make such rows duplicates of each other.
+   * True if this row comes from the same message as the previous row, and goes to the same table.
+   * Rows of one message are never treated as duplicates of each other, even if their `unique`
+   * columns are equal.
    */
   readonly continues?: boolean;
   /**
@@ -51,7 +52,10 @@ export interface IngestPlace {
 export interface IngestQuery {
   readonly table: number;
   readonly topic?: string;
-  /** The range of receipt times in Unix milliseconds. `from` is inclusive and `to` is exclusive. */
+  /**
+   * Selects rows by the time when their message was received, in Unix milliseconds. `from` is
+   * inclusive and `to` is exclusive.
+   */
   readonly from?: number;
   readonly to?: number;
   /** The row at which the previous page ended. Only older rows are returned. */
@@ -103,11 +107,14 @@ export interface RowChoice {
 }
 
 export interface IngestScan extends RowChoice {
-  /** The name of an ingest table or of a rollup. */
+  /**
+   * The name of the table to scan. It is a table of published messages or a table of aggregates (a
+   * rollup).
+   */
   readonly table: string;
   /**
-   * The name of the numeric column to which the range `from` (inclusive) to `to` (exclusive)
-   * applies. It is a time column or `_id`. With `_id`, the rows are returned in id order.
+   * The name of the column that `from` (inclusive) and `to` (exclusive) are compared with. It is a
+   * time column or `_id`. With `_id`, the scan returns the rows in id order.
    */
   readonly time: string;
   readonly from?: number;
@@ -143,8 +150,8 @@ export interface RollupState {
 export interface RollupRow {
   readonly bucket: number;
   /**
-   * The values of this row's GROUP BY columns, in the order in which the configuration lists the
-   * columns. The aggregates in `figures` are also in configuration order.
+   * The values of this row's GROUP BY columns, in the order in which the configuration lists those
+   * columns. `figures` holds the row's aggregates, also in the configured order.
    */
   readonly group: readonly Cell[];
   readonly figures: readonly (Figures | undefined)[];
@@ -175,7 +182,10 @@ export interface IndexProgress {
 /** Stores and queries ingest tables. Every method rejects with a StorageFailure if it fails. */
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
-  /** The most bytes of a text in an indexed column, if the database has such a limit. */
+  /**
+   * The maximum length in bytes of a text value in an indexed column, if the database has such a
+   * limit.
+   */
   readonly longestIndexed?: number;
   /**
    * Deletes one batch of an ingest table's oldest rows, to enforce the retention period. Returns
@@ -206,8 +216,8 @@ export interface IngestStore {
    */
   readonly unfilled?: boolean;
   /**
-   * Does one step of the index building that was deferred at startup. Returns undefined when no
-   * work remains.
+   * Runs one short step of building the missing SQL indexes, which startup does not wait for.
+   * Returns the progress, or undefined when no work remains.
    */
   buildIndexes(): Promise<IndexProgress | undefined>;
 }

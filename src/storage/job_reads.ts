@@ -3,24 +3,30 @@ import { FreshJobs } from "./fresh_jobs.ts";
 import type { JobRows } from "./job_rows.ts";
 import { type Offset, recordSize } from "./record.ts";
 
-/** The limits of one read of jobs, in jobs and in bytes. */
+/**
+ * The maximum number of queue jobs in one read from storage. `READ_BYTES` is the maximum size of
+ * that read.
+ */
 const READ_JOBS = 256;
 export const READ_BYTES = 64 * 1024;
 
 /**
- * The next buffer is read in advance only if the current one has this many jobs. A shorter buffer
- * means that few jobs wait, or that the jobs are large.
+ * A queue reads its next batch of jobs in advance only if the current batch has at least this many
+ * jobs. A smaller batch means that few jobs are waiting, or that the jobs are large.
  */
 const BACKLOG_JOBS = 16;
 
 /** The result of one read of jobs from storage. */
 export interface JobBuffer {
   jobs: readonly Job[];
-  /** The index of the next job to consider for delivery. */
+  /** The index in `jobs` of the next job to consider for delivery. */
   at: number;
-  /** The offset at which the unused part of the buffer begins. */
+  /** The queue offset from which this buffer's jobs have not yet been considered for delivery. */
   from: Offset;
-  /** The offset after the buffer's last job. It is Infinity until the read has finished. */
+  /**
+   * The offset after the last queue job in this buffer. It is Infinity while the jobs are still
+   * being read from storage.
+   */
   end: Offset;
   /**
    * The offsets of the jobs that were finished, removed or requeued since the read began. The
@@ -35,21 +41,34 @@ export interface JobBuffer {
  */
 export class JobReads {
   readonly fresh = new FreshJobs();
-  /** The buffers that are told when a job changes. */
+  /**
+   * The buffers of prefetched jobs that are in use. When a job changes, it is marked as outdated in
+   * these buffers.
+   */
   readonly #open = new Set<JobBuffer>();
   #current: JobBuffer | undefined;
-  /** The read of the jobs that follow the current buffer. It resolves to false if it has failed. */
+  /**
+   * The next batch of jobs, which is read in advance. `filled` resolves to true when the read has
+   * finished, or to false if it failed.
+   */
   #following: { readonly buffer: JobBuffer; readonly filled: Promise<boolean> } | undefined;
 
   constructor(private readonly rows: JobRows) {}
 
-  /** The size of the jobs in all open buffers, in bytes. */
+  /**
+   * The total size in bytes of the queue jobs that were read from storage and are still buffered in
+   * memory.
+   */
   get bytes(): number {
     const jobs = this.#open.values().flatMap(({ jobs }) => jobs);
     return jobs.reduce((sum, { message }) => sum + recordSize(message), 0);
   }
 
-  /** Creates an empty buffer that collects the changed jobs from the offset `from`, until `close`. */
+  /**
+   * Creates an empty buffer for a read of jobs that starts at offset `from`. Until `close` is
+   * called, the buffer records which of those jobs change, so that outdated copies are not
+   * delivered.
+   */
   open(from: Offset): JobBuffer {
     const buffer = { jobs: [], at: 0, from, end: Infinity, ended: new Set<Offset>() };
     this.#open.add(buffer);
@@ -61,7 +80,10 @@ export class JobReads {
     if (buffer === this.#current) this.#current = undefined;
   }
 
-  /** Notes that the job at `offset` was finished, removed or requeued. */
+  /**
+   * Marks the buffered copies of the queue job at `offset` as outdated. Call it when the job is
+   * finished, removed or requeued.
+   */
   changed(offset: Offset): void {
     this.fresh.touch(offset);
     for (const { from, end, ended } of this.#open) {
@@ -69,14 +91,20 @@ export class JobReads {
     }
   }
 
-  /** Reads the first job at or after `offset`. The caller must close the buffer. */
+  /**
+   * Reads the first queue job at or after `offset`, and returns it in a new buffer. The caller must
+   * close that buffer.
+   */
   async one(offset: Offset): Promise<JobBuffer> {
     const buffer = this.open(offset);
     await this.#fill(buffer, 1);
     return buffer;
   }
 
-  /** Returns the current buffer if it has unused jobs that begin at the offset `from`. */
+  /**
+   * Returns the buffer of queue jobs that were already read from storage, if its remaining jobs
+   * begin at the offset `from`.
+   */
   buffered(from: Offset): JobBuffer | undefined {
     const current = this.#current;
     if (current?.from !== from || current.at >= current.jobs.length) return undefined;
@@ -86,8 +114,8 @@ export class JobReads {
   }
 
   /**
-   * Returns a buffer of the jobs from the offset `from`, and reads it if necessary. Only one call may
-   * run at a time.
+   * Returns a buffer with the queue's jobs that start at offset `from`. Reads them from storage
+   * unless they are already in memory. Only one call may run at a time.
    */
   async from(from: Offset): Promise<JobBuffer> {
     const buffered = this.buffered(from);

@@ -45,7 +45,10 @@ export interface JobRows extends RecordStore {
    * job did not exist.
    */
   remove(offset: Offset): Promise<boolean>;
-  /** Deletes a finished job as `remove` does, but may share one write with other finished jobs. */
+  /**
+   * Deletes a finished job from the queue. Unlike `remove`, it may batch several deletions into one
+   * write.
+   */
   finish?(offset: Offset): Promise<void>;
   /**
    * Moves a job to the dead-letter channel `into`, atomically. Returns undefined if the job does

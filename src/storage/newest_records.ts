@@ -4,12 +4,15 @@ import { type Message, type Offset, recordSize } from "./record.ts";
 const PAGE_RECORDS = 512;
 const PAGE_BYTES = 1024 * 1024;
 
-/** The part of one log that is not read yet. */
+/** The progress of reading one message log backwards, from its newest record to its oldest. */
 interface UnreadLog {
   readonly store: AppendStore;
-  /** The offset after the newest unread record. */
+  /** The log is read backwards. The records below this offset have not been read yet. */
   end: Offset;
-  /** The time of the oldest record that was read. It is Infinity before the first read. */
+  /**
+   * The timestamp of the oldest record read so far from this log. It is Infinity before the first
+   * read.
+   */
   time: number;
 }
 

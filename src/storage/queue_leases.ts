@@ -39,9 +39,9 @@ interface LeaseState {
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
   /**
-   * The time when this delivery was added to the job's number of attempts, or 0n if it was not
-   * added yet. It is kept here because a job's final attempt may be stored only later, when the job
-   * is dead-lettered.
+   * The time when this delivery was added to the job's count of attempts, or 0n if it has not been
+   * added yet. The time is kept in memory, because a job's last attempt may be stored only when the
+   * job is dead-lettered.
    */
   countedAt: Nanoseconds;
   /** Resolves when the job's current write has finished, whether it succeeded or failed. */
@@ -95,8 +95,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   /** Runs the searches for the next job to deliver one at a time. */
   readonly #scans = new Serial();
   /**
-   * The number of jobs that are being deleted from storage right now. Until a deletion finishes, it
-   * is unknown whether the queue depth still counts that job.
+   * The number of queue jobs that are being deleted from storage right now. The store's job count
+   * may or may not still include them.
    */
   #leaving = 0;
   readonly #reads: JobReads;
@@ -122,7 +122,10 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   depth(): number {
     return this.rows.depth();
   }
-  /** Returns the number of jobs that a worker has or that wait to be dead-lettered. */
+  /**
+   * Returns the number of jobs that workers are processing, plus those that wait to be
+   * dead-lettered.
+   */
   out(): number {
     return this.#out.size;
   }
@@ -194,8 +197,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Chooses the next job to deliver from the buffer of prefetched jobs `read`. Returns undefined if
-   * none of them is available, or if the buffer is out of date.
+   * Chooses the next job to deliver from `read`, a buffer of jobs that were read in advance.
+   * Returns undefined if no job in the buffer is available, or if the buffer is out of date.
    */
   #chooseOf(read: JobBuffer, now: number): Offer | undefined {
     while (read.at < read.jobs.length) {
@@ -281,12 +284,12 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Ends a delivery that the worker did not complete, and requeues the job. The job is available
-   * again after its retry delay, counted from the time `gapFrom`. Pass -Infinity for no delay, as
-   * for a job that was never sent.
+   * Ends a delivery that the worker did not complete, and requeues the job. The retry delay counts
+   * from the time `options.gapFrom`. Pass -Infinity there for no delay, for example if the job was
+   * never sent.
    *
    * A job with no attempts left is not requeued, and nothing is written. Its final attempt is
-   * stored when it is dead-lettered, and only if that succeeds.
+   * stored only when the job is successfully dead-lettered.
    */
   async release(
     lease: Lease,
@@ -381,10 +384,10 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Removes a job from the queue by running the storage callback `write`.
-   * @param lease the job's current delivery. It is required if a worker has the job.
-   * @return the result of `write`, or undefined without writing if `lease` is outdated or is
-   *   required but missing
+   * Removes a job from the queue by running the storage callback `write`, and returns the
+   * callback's result. If `lease` is outdated or wrongly left out, nothing is written and the
+   * result is undefined.
+   * @param lease identifies the job's current delivery. It is required if a worker has the job.
    */
   async #takeOut<T>(
     offset: Offset,

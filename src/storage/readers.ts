@@ -43,22 +43,22 @@ export function groupReader(group: string): string {
 }
 
 /**
- * The name of a special read position that sets the earliest offset at which new shared
- * subscriptions can start in a channel. No real subscription has this name, because it contains no
- * topic filter.
+ * The name under which a channel stores the earliest offset at which new shared subscriptions may
+ * start. The name has no topic filter, so no real subscription can have it.
  *
- * The position is written during an upgrade from the oldest storage format. That format did not
- * record how far the shared subscriptions of clean sessions had read. Without this position, they
- * would receive old messages again.
+ * This offset is stored during an upgrade from the oldest storage format, so that old messages are
+ * not delivered again. That format did not record how far the shared subscriptions of clean
+ * sessions had read.
  */
 export const GROUP_START = "group:$start";
 
 /**
- * Returns a special read position that makes new shared subscriptions start at the current end of a
- * channel. It is stored during an upgrade from the oldest storage format, so that old messages are
- * not delivered again.
+ * Returns the read position that keeps new shared subscriptions from receiving a channel's old
+ * messages. It points to the current end of the channel, and is stored during an upgrade from the
+ * oldest storage format.
  *
- * The list is empty unless the channel is a message log (`append`) that has messages.
+ * The result is a list with that one position. It is empty unless the channel is a message log
+ * (`append`) that has messages.
  */
 export function groupStartMark(
   { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },
@@ -85,9 +85,8 @@ export function clientOfReader(reader: string): string | undefined {
 }
 
 /**
- * Prepares a channel for saving. If it is the internal log of messages for offline sessions, the
- * result also has each session's read position, because those are saved with that log. Any other
- * channel is returned unchanged.
+ * Adds each session's read position to `channel` before it is saved, if `channel` is the internal
+ * log of messages for offline sessions. Any other channel is returned unchanged.
  */
 export function withSessionCursors<Channel extends ChannelImage>(
   channel: Channel,

@@ -64,9 +64,9 @@ export interface Message {
   readonly clientId: string;
   readonly qos: QoS;
   /**
-   * True if this message is a copy that was made for shared subscriptions. The original is stored
-   * in a channel. The copy is stored in the log of messages that wait for sessions.
-   * Together with `onlyFor`, the flag has another meaning (see `shared_payload.ts`).
+   * True if this is a copy of a channel's message, queued for delivery to shared subscriptions.
+   * There is one exception: if `onlyFor` is also set, true means that the record holds, or refers
+   * to, a payload that several sessions share (see `shared_payload.ts`).
    */
   readonly groupCopy: boolean;
   /**

@@ -12,7 +12,10 @@ export interface ReturnedJob {
   readonly offset: Offset;
   /** The earliest time at which the job may be delivered again, in monotonic milliseconds. */
   readonly readyAt: number;
-  /** True if the last worker that was sent the job left without an answer. */
+  /**
+   * True if the job was last sent to a worker that disconnected without acknowledging or rejecting
+   * it.
+   */
   readonly redelivered?: boolean;
 }
 
@@ -40,7 +43,10 @@ export class ReturnedJobs {
     return this.#byOffset.size;
   }
 
-  /** The earliest time at which one of the jobs may be delivered. It is Infinity without jobs. */
+  /**
+   * The earliest time at which a requeued job may be delivered again. It is Infinity if there are
+   * no requeued jobs.
+   */
   get nextReadyAt(): number {
     return (this.#ready[0] ?? this.#waiting[0])?.readyAt ?? Infinity;
   }

@@ -17,17 +17,27 @@ import { BROADCAST_LOG } from "./contract.ts";
 import { IN_BROADCAST_LOG } from "./in_flight.ts";
 import type { Message, Offset } from "./record.ts";
 
-/** Returns the record that stores the payload of `message` for all sessions. */
+/**
+ * Returns a record that holds the payload of `message`, so that the payload is stored only once.
+ * Each session's copy of the message then refers to this record.
+ */
 export function sharedPayloadOf(message: Message): Message {
   return { ...message, groupCopy: true, onlyFor: "-", qos: 0 };
 }
 
-/** Returns the record that stands for `copy`, whose payload is stored at `offset`. */
+/**
+ * Returns a small record to store in place of one session's copy of a message. The payload is
+ * stored once for all sessions, at `offset`. The returned record holds that offset instead of the
+ * payload.
+ */
 export function referenceOf(copy: Message, offset: Offset): Message {
   return { ...copy, groupCopy: true, payload: new TextEncoder().encode(String(offset)) };
 }
 
-/** Returns whether a record is a shared payload or a reference. */
+/**
+ * Returns true if a record holds a payload that several sessions share, or holds a reference to
+ * such a payload.
+ */
 export function isPayloadPart({ groupCopy, onlyFor }: Message): boolean {
   return groupCopy && onlyFor !== "";
 }
@@ -36,20 +46,26 @@ export function isSharedPayload(message: Message): boolean {
   return isPayloadPart(message) && message.qos === 0;
 }
 
-/** Returns the offset of the payload that a reference names, or undefined for any other record. */
+/**
+ * A stored message can hold a reference to a shared payload instead of the payload itself. Returns
+ * the offset of the record with that payload, or undefined if `message` holds no such reference.
+ */
 export function payloadOffsetOf(message: Message): Offset | undefined {
   if (!isPayloadPart(message) || message.qos === 0) return undefined;
   return Number(new TextDecoder().decode(message.payload));
 }
 
-/** Returns the message that a reference stands for. */
+/**
+ * Rebuilds a complete message from a stored record that only points to its payload (`reference`),
+ * and that payload.
+ */
 export function withPayload(reference: Message, payload: Uint8Array): Message {
   return { ...reference, groupCopy: false, payload };
 }
 
 /**
- * Returns an SQL query for the offsets of the shared payloads whose references are in flight. A
- * full provider must keep these payloads, as it keeps the messages that are in flight.
+ * Returns an SQL query for the offsets of the shared payloads that in-flight messages refer to.
+ * These payloads must not be deleted to make space when storage is full.
  * @param digits the SQL expression that reads the column `payload` as text
  */
 export function payloadsInFlightSql(digits: string): string {

@@ -23,9 +23,9 @@ const CACHED_TOPICS = 4096;
 const CACHED_TOPIC_LENGTH = 256;
 
 /**
- * A special entry on the stack that is used to search the tree of filters. It means that no more
- * specific filter matched, so the node's `#` filter is the result. All other entries are positions
- * in the topic, and are never negative.
+ * A marker in the stack that is used to search the tree of topic filters. It means: use this node's
+ * `#` filter, because no more specific filter matched. The other stack entries are positions in the
+ * topic, so they are never negative.
  */
 const TAKE_HASH = -1;
 
@@ -179,9 +179,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the owners (such as channels) of the topics that `filter` matches. A topic is owned by
-   * the most specific configured filter that matches it. Each owner is returned with the
-   * intersection of its own filter and `filter`.
+   * Returns the channels (or other owners) that hold topics which match `filter`. Each topic
+   * belongs to the owner with the most specific matching filter. Each result also has a filter for
+   * the topics that match both the owner's filter and `filter`.
    */
   holding(filter: string): FilterClaim<T>[] {
     const held: FilterClaim<T>[] = [];

@@ -13,17 +13,29 @@ export type Leaf = readonly unknown[];
 
 const ITEMS = 3;
 
-/** The maximum number of subscriptions in a leaf. A match compares the topic with each of them. */
+/**
+ * The maximum number of subscriptions in one flat array (a leaf) of the subscription tree. The
+ * array is searched linearly, so it must stay short.
+ */
 const MOST_SUBSCRIPTIONS = 16;
 
-/** The limits on the number and on the length of the suffixes that leaves share. */
+/**
+ * The maximum number of cached endings of topic filters. The cache saves memory, because filters
+ * with the same ending share one string.
+ */
 const SHARED_SUFFIXES = 1_024;
 const LONGEST_SHARED_SUFFIX = 128;
 
-/** The suffixes that were stored lately. The filters of a fleet's devices mostly end alike. */
+/**
+ * A cache of recently stored endings of topic filters, so that equal endings share one string. Many
+ * devices subscribe to filters that end in the same levels.
+ */
 const suffixes = new Map<string, string>();
 
-/** Returns a string equal to `suffix` that does not keep the whole filter in memory. */
+/**
+ * Returns an interned copy of `suffix`, the end of a topic filter. A plain substring would keep the
+ * whole filter string in memory.
+ */
 function shared(suffix: string): string {
   const known = suffixes.get(suffix);
   if (known !== undefined) return known;
@@ -39,7 +51,7 @@ export function isFull(leaf: Leaf): boolean {
   return leaf.length >= ITEMS * MOST_SUBSCRIPTIONS;
 }
 
-/** Returns the position of a subscription in the leaf, or -1 if the leaf does not have it. */
+/** Returns the index of a subscription in the array `leaf`, or -1 if it is not there. */
 export function placeIn(leaf: Leaf, suffix: string, key: unknown): number {
   for (let place = 0; place < leaf.length; place += ITEMS) {
     if (leaf[place + 1] === key && leaf[place] === suffix) return place;
@@ -47,12 +59,18 @@ export function placeIn(leaf: Leaf, suffix: string, key: unknown): number {
   return -1;
 }
 
-/** Returns the value of the subscription at `place`, or undefined if `place` is -1. */
+/**
+ * Returns the value of the subscription at index `place` in the array `leaf`, or undefined if
+ * `place` is -1.
+ */
 export function valueAt<V>(leaf: Leaf, place: number): V | undefined {
   return place < 0 ? undefined : leaf[place + 2] as V;
 }
 
-/** Returns a leaf in which the subscription is added, or replaced if `place` is not -1. */
+/**
+ * Returns a copy of the subscription array `leaf` with one subscription set. If `place` is -1, the
+ * subscription is appended. Otherwise the value of the subscription at `place` is replaced.
+ */
 export function withSubscription(
   leaf: Leaf,
   place: number,
@@ -74,9 +92,10 @@ export function* subscriptionsIn<V, K>(leaf: Leaf): Generator<[suffix: string, k
 }
 
 /**
- * Calls `visit` for each subscription in the leaf whose filter matches `topic`.
- * @param prefix the text that all filters of the leaf have before their suffixes
- * @param end the position in the topic at which the leaf's own level ends
+ * Calls `visit` for each subscription in `leaf` that matches `topic`. A leaf is a short list of
+ * subscriptions whose filters begin with the same levels.
+ * @param prefix those common levels
+ * @param end the position in `topic` at which the common levels end
  */
 export function matchLeaf<V>(
   leaf: Leaf,

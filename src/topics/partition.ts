@@ -53,7 +53,7 @@ function fold(shift: number): void {
   words[HIGH] ^= words[HIGH] >>> shift;
 }
 
-/** Multiplies the hash by a 64-bit factor, modulo 2^64. */
+/** Multiplies the 64-bit hash in `words` by a 64-bit factor, in place and modulo 2^64. */
 function multiply(factorHigh: number, factorLow: number): void {
   const low = words[LOW];
   const low0 = low & 0xffff;

@@ -1,10 +1,14 @@
-/** Builds and parses the topic filters with which MQTT workers subscribe to a queue channel. */
+/**
+ * The prefix of the topic filter with which an MQTT worker subscribes to a work queue. The queue's
+ * name follows it.
+ */
 
 export const QUEUE_FORM = "$saguin/queue/";
 
 /**
- * The end of a worker's filter that asks for topics which match the filter. Some clients, such as
- * Node-RED, discard a message whose topic matches none of their filters.
+ * An optional suffix of a queue subscription, as in `$saguin/queue/jobs/#`. If a worker uses it,
+ * the topic of each delivered job is changed to match the worker's filter. This is for clients such
+ * as Node-RED, which discard a message whose topic matches none of their filters.
  */
 export const MATCHING_TOPICS = "/#";
 

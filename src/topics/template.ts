@@ -39,7 +39,10 @@ export function templateFault(filter: string, template: string): string | undefi
     : undefined;
 }
 
-/** Returns the template that gives every topic of `filter` unchanged. */
+/**
+ * Returns a topic rewrite template that leaves each topic matched by `filter` unchanged. For
+ * example, `a/+/#` gives `a/$1/$#`.
+ */
 export function templateOf(filter: string): string {
   let captures = 0;
   return filter.replace(
@@ -51,14 +54,17 @@ export function templateOf(filter: string): string {
 /** A topic filter, and the template that rewrites the topics which it matches. */
 export class TopicMapping {
   /**
-   * The parsed template. A string is literal text, and a number is the index of the topic level to
-   * insert.
+   * The parts of the template that rewrites a topic. A string is literal text. A number is the
+   * index of a level to copy from the original topic.
    */
   readonly #pieces: readonly (string | number)[];
   /** The number of levels in the filter, not counting a final `#`. */
   readonly #depth: number;
   readonly #hasTail: boolean;
-  /** True if the configuration itself puts a `$` at the start of the new topics. */
+  /**
+   * True if the configured rewrite rule begins with a literal `$`, as in `$aws/things`. Only such a
+   * rule may produce topics that begin with `$`.
+   */
   readonly #namesDollar: boolean;
 
   /**
@@ -79,9 +85,12 @@ export class TopicMapping {
   }
 
   /**
-   * Rewrites a topic with the template. The topic must match this mapping's filter. Returns
-   * undefined if the new topic would be empty or belong to a broker itself. Also returns undefined
-   * if the new topic begins with a `$` that the publisher chose, and not the configuration.
+   * Rewrites a topic, which must match this mapping's filter. Returns undefined if the new topic is
+   * not allowed:
+   *
+   * - It is empty.
+   * - It is under `$SYS`, `$saguin` or `$share`.
+   * - It begins with a `$` that came from the original topic and not from the configured rule.
    */
   map(topic: string): string | undefined {
     const made = this.#fill(topic);

@@ -12,11 +12,14 @@ import {
 } from "./leaf.ts";
 
 /**
- * The number of subscriptions from which a tree stores new filters in leaves (see `leaf.ts`). A
- * smaller tree uses only nodes, which are a little faster to match.
+ * When the tree has this many subscriptions, it stores new ones in compact arrays (see `leaf.ts`)
+ * to save memory. A smaller tree uses only ordinary nodes, which are a little faster to match.
  */
 const LEAVES_FROM = 1_024;
-/** The number of topic levels at which a leaf can begin. It limits the work of splitting a leaf. */
+/**
+ * To save memory, the subscription tree stores small subtrees as flat arrays (see `leaf.ts`), but
+ * only down to this depth. The limit bounds the work of splitting an array that is full.
+ */
 const LEAF_LEVELS = 16;
 
 /**
@@ -87,18 +90,31 @@ class TreeNode<V, K> {
   plus: TreeNode<V, K> | undefined;
   here: Subscribers<V, K> | undefined;
   hash: Subscribers<V, K> | undefined;
-  /** The children that are leaves, by topic level. A level has either a leaf or a node. */
+  /**
+   * The children of this node that are stored as short lists of subscriptions (leaves) and not as
+   * full nodes. The key is the next topic level. A level has either a leaf or a child node, never
+   * both.
+   */
   leaves: Map<string, Leaf> | undefined;
-  /** The text of a filter before the level of a leaf. It is set with the first leaf. */
+  /**
+   * The prefix of all filters below this node, such as `a/b/`. It is empty until the first entry is
+   * added to `leaves`.
+   */
   path = "";
-  /** The position in a filter at which the level of this node's children begins. */
+  /**
+   * The character index at which the next topic level begins, in any filter that passes through
+   * this node.
+   */
   readonly childrenAt: number;
 
   constructor(readonly parent: TreeNode<V, K> | undefined, readonly level: string) {
     this.childrenAt = parent === undefined ? 0 : parent.childrenAt + level.length + 1;
   }
 
-  /** Replaces the leaf that would hold `filter`. An empty leaf is removed. */
+  /**
+   * Stores a short list of subscriptions (`leaf`) as a child of this node. Its key is the topic
+   * level of `filter` that follows this node. An empty list removes the child.
+   */
   setLeaf(filter: string, leaf: Leaf): void {
     const level = this.levelOf(filter);
     if (leaf.length > 0) {
@@ -107,12 +123,18 @@ class TreeNode<V, K> {
     } else if (this.leaves?.delete(level) && this.leaves.size === 0) this.leaves = undefined;
   }
 
-  /** Returns the part of `filter` that a leaf below this node stores. */
+  /**
+   * Returns the rest of `filter` after the topic level that follows this node. For the node `a` and
+   * the filter `a/b/c`, this is `/c`.
+   */
   suffixOf(filter: string): string {
     return filter.slice(levelEnd(filter, this.childrenAt));
   }
 
-  /** Returns the leaf below this node that would hold `filter`, which must pass this node. */
+  /**
+   * Returns the compact list of subscriptions (leaf) under this node in which `filter` belongs. The
+   * list is empty if there is none. `filter` must begin with this node's topic levels.
+   */
   leafOf(filter: string): Leaf {
     if (this.leaves === undefined || this.childrenAt > filter.length) return EMPTY_LEAF;
     return this.leaves.get(this.levelOf(filter)) ?? EMPTY_LEAF;
@@ -123,7 +145,10 @@ class TreeNode<V, K> {
     return filter.slice(this.childrenAt, levelEnd(filter, this.childrenAt));
   }
 
-  /** Returns this node's subscribers of `filter`. The result is undefined if `filter` goes deeper. */
+  /**
+   * Returns the subscribers of `filter`, if they are stored in this node. For the node `a/b`, those
+   * are the filters `a/b` and `a/b/#`. Returns undefined for a longer filter.
+   */
   subscribersOf(filter: string): Subscribers<V, K> | undefined {
     if (this.childrenAt > filter.length) return this.here;
     return filter[this.childrenAt] === "#" ? this.hash : undefined;
@@ -167,7 +192,10 @@ class TreeNode<V, K> {
   }
 }
 
-/** A leaf that a topic leads to, with the arguments that `matchLeaf` needs. */
+/**
+ * A compact list of subscriptions (leaf) that was found while matching a topic. `prefix` and `end`
+ * are the arguments for `matchLeaf`, which tests each subscription in the list.
+ */
 type ReachedLeaf = readonly [leaf: Leaf, prefix: string, end: number];
 
 /**
@@ -184,7 +212,10 @@ export class SubscriptionTree<V, K = string> {
   #now: TreeNode<V, K>[] = [];
   #next: TreeNode<V, K>[] = [];
   #hits: Subscribers<V, K>[] | undefined;
-  /** The leaves that the last call of `#collect` reached. Undefined if it reached none. */
+  /**
+   * The compact subscription lists (leaves) that the latest topic match found, or undefined if it
+   * found none. `#collect` sets this field.
+   */
   #reached: ReachedLeaf[] | undefined;
 
   constructor(private readonly leavesFrom = LEAVES_FROM) {}
@@ -281,7 +312,7 @@ export class SubscriptionTree<V, K = string> {
     return valueAt(leaf, place);
   }
 
-  /** Removes `node` and its ancestors, as far as they have no subscriptions. */
+  /** Removes `node` if it is empty, and then each ancestor that has become empty as a result. */
   #prune(node: TreeNode<V, K>): void {
     for (let gone = node; gone.bare && gone.parent !== undefined; gone = gone.parent) {
       gone.parent.detach(gone);
@@ -307,8 +338,8 @@ export class SubscriptionTree<V, K = string> {
   }
 
   /**
-   * Returns the deepest node on the path of `filter`. A final `#` has no node of its own, so
-   * `a/b/#` gives at most the node of `a/b`.
+   * Follows the levels of `filter` down the tree, and returns the last node that exists. A final
+   * `#` has no node of its own, so the search for `a/b/#` ends at `a/b` or earlier.
    */
   #descend(filter: string): TreeNode<V, K> {
     let node = this.#root;

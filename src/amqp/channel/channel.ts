@@ -50,9 +50,8 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   /** True if the client and the broker sent channel.close at the same time. */
   #crossed = false;
   /**
-   * Tells when this channel's latest ack or reject has reached storage. The broker numbers its
-   * pending storage writes, and this is the number to wait for. The channel sends no reply until
-   * then.
+   * The sequence number of the storage write for this channel's latest ack or reject. The channel
+   * sends no reply until that write has finished.
    */
   #settled = 0;
   readonly deliveries: Deliveries;
@@ -117,7 +116,10 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     }
   }
 
-  /** True if both sides have closed the channel and the broker has sent its close-ok. */
+  /**
+   * True if the client and the broker sent channel.close at the same time, and the broker has
+   * already answered with close-ok.
+   */
   get answered(): boolean {
     return this.#crossed && this.#state === "closing";
   }

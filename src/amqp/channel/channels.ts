@@ -21,7 +21,10 @@ export class AmqpChannels {
     return [...this.#open.values()];
   }
 
-  /** Whether no channel uses publisher confirms or has unacknowledged deliveries. */
+  /**
+   * Whether the client only publishes, without confirms. That is, no channel uses publisher
+   * confirms, and none has unacknowledged deliveries.
+   */
   get onlyPublish(): boolean {
     return this.#open.values().every((channel) => channel.onlyPublishes);
   }

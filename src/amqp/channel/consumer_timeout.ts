@@ -3,7 +3,10 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { ConsumerSource } from "../queues/source.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 
-/** The time between two checks that follow each other. Each check reads all open deliveries. */
+/**
+ * The minimum time between two checks for a consumer timeout. The pause is needed because each
+ * check scans all unacknowledged deliveries of the channel.
+ */
 const CHECK_PAUSE_MS = 250;
 
 /** A delivery that the client has not acknowledged or rejected yet. */
@@ -28,7 +31,10 @@ export interface TimeoutLink {
 /** The parts of an AMQP channel that the consumer timeout uses. */
 export interface TimedChannel {
   readonly link: TimeoutLink;
-  /** True if requests of the client wait for storage. An acknowledgement may be among them. */
+  /**
+   * True while some of the client's requests wait for storage. One of them may be an
+   * acknowledgement that has not been processed yet.
+   */
   readonly waitsForStorage: boolean;
   /** Resolves when all requests that the channel has received so far have finished. */
   finished(): Promise<void>;
@@ -51,7 +57,10 @@ export class ConsumerTimeout {
     private readonly unacked: Iterable<[tag: number, TimedDelivery]>,
   ) {}
 
-  /** Starts the timeout of a delivery from `source`, and returns the value for its `sentAt`. */
+  /**
+   * Starts the acknowledgement timeout for a delivery from the queue `source`. Returns the current
+   * monotonic time in ms, or undefined if the queue has no timeout.
+   */
   start(source: ConsumerSource): number | undefined {
     const timeoutMs = this.#timeoutOf(source);
     if (timeoutMs === Infinity) return undefined;
@@ -76,13 +85,19 @@ export class ConsumerTimeout {
     this.#timer = timers.after(Math.ceil(delayMs), check);
   }
 
-  /** Postpones the check until the broker has had time to read from the client again. */
+  /**
+   * Postpones the check for a consumer timeout while the connection is blocked. The broker must
+   * first have time to read the client's pending acknowledgements.
+   */
   #checkWhenUnblocked(): void {
     if (!this.channel.link.blocked) return this.#checkIn(CHECK_PAUSE_MS);
     this.#checkIn(CHECK_PAUSE_MS, () => this.#checkWhenUnblocked());
   }
 
-  /** Postpones the check until the requests that the channel has received so far have finished. */
+  /**
+   * Postpones the check for a consumer timeout until the channel's pending requests have finished.
+   * One of them may be the missing acknowledgement.
+   */
   #checkAfterRequests(): void {
     // A basic.get of a client that does not read never finishes, so the timer keeps running too.
     this.#checkIn(CHECK_PAUSE_MS);

@@ -41,7 +41,7 @@ export class Publishes implements AmqpPublisher {
     return this.replyQueue?.deleted ? undefined : this.replyQueue?.name;
   }
 
-  /** QueueTurns on publisher confirms. Calling it again has no effect. */
+  /** Turns on publisher confirms. Calling it again has no effect. */
   selectConfirms(): AmqpRefusal | undefined {
     const { channel } = this;
     if (this.transaction) {
@@ -124,8 +124,9 @@ export class Publishes implements AmqpPublisher {
   }
 
   /**
-   * Returns true if a publish needs no write, and this broker's lease on its storage has ended.
-   * Another broker may then have the queues and consumers, and no write would reveal that.
+   * Returns true if a publish that needs no storage write must fail, because this broker's
+   * exclusive lock (lease) on the database has ended. Another broker may have taken over the
+   * queues. Other publishes need no such check, because their storage write fails.
    */
   #lacksLease({ rows, handOver, notes }: Publication): boolean {
     return rows.length === 0 && (handOver === undefined || !notes.persistent) &&

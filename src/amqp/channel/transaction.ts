@@ -41,7 +41,10 @@ export class Transaction {
     private readonly client: string,
   ) {}
 
-  /** Reserves the memory that the commit needs. Returns undefined if there is no room. */
+  /**
+   * Reserves the memory that is needed to commit this transaction. Returns undefined if there is
+   * not enough memory.
+   */
   reserveForCommit(pace: MemoryPace, provider: Provider): Reservation | undefined {
     const objects = this.publishes.length * COMMIT_BYTES;
     const contents = this.#bytes - this.publishes.length * PUBLISH_BYTES;
@@ -74,8 +77,8 @@ export class Transaction {
   }
 
   /**
-   * Stops the visibility timeouts of the jobs that this transaction has acknowledged, until the
-   * transaction ends. Returns a refusal if such a job has timed out already.
+   * Keeps the jobs that this transaction has acknowledged from timing out (`visibility_timeout`)
+   * until the transaction ends. Returns a refusal if one of them has already timed out.
    */
   pinJobs(): AmqpRefusal | undefined {
     for (

@@ -5,11 +5,14 @@ import type { ConsumerSource } from "../queues/source.ts";
 /** The longest time that other queues wait while a job queue reads a job from storage. */
 const LONGEST_TURN_MS = 250;
 
-/** The parts of a consumer that decide which queue delivers next. */
+/** A consumer, as seen by the scheduler that lets the queues of one connection deliver in turns. */
 export interface TurnTaker {
   readonly source: ConsumerSource;
   readonly hasCapacity: boolean;
-  /** The number of the consumer's last delivery, counted over the whole connection. */
+  /**
+   * The sequence number of the last delivery to this consumer. All consumers of a connection share
+   * one sequence.
+   */
   servedAt: number;
 }
 
@@ -19,13 +22,21 @@ export interface TurnTaker {
  * all capacity that becomes free.
  */
 export class QueueTurns {
-  /** The order in which the job queues have delivered the unfinished jobs of the connection. */
+  /**
+   * Records the order in which this connection received its unfinished jobs, across all job queues.
+   */
   readonly jobOrder = new JobOrder();
-  /** The queues that have messages and wait for their turn, each with its consumers. */
+  /**
+   * The queues that have messages and wait for their turn to deliver to this connection. Each queue
+   * maps to its consumers on the connection.
+   */
   readonly #waiting = new Map<ConsumerSource, Set<TurnTaker>>();
-  /** The queue that may deliver now. */
+  /** The queue whose turn it is to deliver messages to this connection. */
   #current: ConsumerSource | undefined;
-  /** The timer that ends the turn of a job queue. It is undefined unless a job queue has its turn. */
+  /**
+   * Queues take turns to deliver to a connection. This timer limits the length of a job queue's
+   * turn. It is undefined at all other times.
+   */
   #timer: Timer | undefined;
   #deliveries = 0;
 
@@ -33,18 +44,27 @@ export class QueueTurns {
     private readonly host: { readonly timers: Timers; schedule(work: { pump(): void }): void },
   ) {}
 
-  /** Returns true if `source` must wait for its turn before it delivers to this connection. */
+  /**
+   * Queues take turns to deliver to a connection. Returns true if the queue `source` must wait for
+   * its turn.
+   */
   holdsBack(source: ConsumerSource): boolean {
     return this.#waiting.size > 0 && source !== this.#current && this.#waiting.has(source);
   }
 
-  /** Records a delivery to `taker`. The delivery ends the turn of a job queue. */
+  /**
+   * Records a delivery to the consumer `taker`. Queues deliver to a connection in turns, and a job
+   * queue's turn ends with its first delivery.
+   */
   served(taker: TurnTaker): void {
     taker.servedAt = ++this.#deliveries;
     if (this.#timer !== undefined && taker.source === this.#current) this.#endJobTurn();
   }
 
-  /** Resumes delivery to consumers whose shared capacity has become free. */
+  /**
+   * Resumes delivery to consumers that were stopped by a limit that they share, such as a global
+   * prefetch limit.
+   */
   wake(takers: Iterable<TurnTaker>): void {
     const waiting = this.#waiting;
     for (const taker of takers) {
@@ -76,7 +96,10 @@ export class QueueTurns {
     this.#dismissAll();
   }
 
-  /** Lets a job queue look for a job. Returns true if the other queues must wait for the result. */
+  /**
+   * Gives a job queue its turn to deliver to this connection. Returns true if the queue has begun
+   * to search for a job. The other queues must then wait for the result.
+   */
   #beginJobTurn(source: ConsumerSource): boolean {
     const hasCapacity = this.#waiting.get(source)!.values().some((taker) => taker.hasCapacity);
     const search = hasCapacity ? source.offerJobs?.() : undefined;
@@ -97,7 +120,10 @@ export class QueueTurns {
     this.host.schedule(this);
   }
 
-  /** Removes a queue from the waiting queues, so that the queue may deliver at any time again. */
+  /**
+   * Removes a queue from the list of queues that take turns to deliver to this connection. The
+   * queue may then deliver at any time.
+   */
   #dismiss(source: ConsumerSource): void {
     this.#waiting.delete(source);
     source.wake();

@@ -211,8 +211,11 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   }
 
   /**
-   * Whether reading may stop until there is memory. Otherwise the publishes are refused, because
-   * the client gets a nack or because its later acknowledgements or commit would free memory.
+   * Whether the broker may stop reading from this connection while memory is short. That is allowed
+   * only if the client does nothing but publish, without confirms.
+   *
+   * The broker keeps reading from all other clients, and refuses their publishes instead. They can
+   * be told with a nack, or may send acknowledgements or a commit that free memory.
    */
   get #mayWaitForMemory(): boolean {
     return this.consumers.count === 0 && this.partial.bytes === 0 && this.channels.onlyPublish;

@@ -1,8 +1,9 @@
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * Limits how many requests of one connection can wait for storage. The broker stops reading from
- * the connection at this number times the setting `publish_batch`.
+ * Limits how many requests of one connection can wait for storage. The limit is this number
+ * multiplied by the setting `publish_batch`. At the limit, the broker stops reading from the
+ * connection.
  */
 const WAITING_BATCHES = 4;
 const WAITING_BYTES = 8 * 1024 * 1024;

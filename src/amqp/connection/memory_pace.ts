@@ -8,15 +8,19 @@ import type { Provider } from "../../storage/contract.ts";
 const CHECK_MS = 100;
 
 /**
- * How many checks a large message waits for memory before it is refused. It waits longer while
- * other large messages are on their way, because they give their memory back.
+ * How long a large message may wait for memory before it is refused, as a number of `CHECK_MS`
+ * intervals. The longer limit applies while other large messages are in progress, because they will
+ * free their memory.
  */
 const MOST_CHECKS = { alone: 30, behindOthers: 600 };
 
 /** A large message that has partly arrived, and the memory that is reserved for it. */
 export interface LargeContent {
   readonly bytes: number;
-  /** The number of bytes that have arrived. They are already part of the measured memory. */
+  /**
+   * The number of bytes of the message that have arrived so far. The broker's measured memory use
+   * already includes them.
+   */
   arrived: number;
   reservation: Reservation | undefined;
 }
@@ -24,29 +28,39 @@ export interface LargeContent {
 /** The parts of an AMQP connection that the memory limit acts on. */
 export interface PacedConnection {
   readonly name: string;
-  /** The provider that stores the connection's messages. */
+  /** The storage backend that stores the connection's messages. */
   readonly provider: Provider;
-  /** Sends connection.blocked with the reason, or connection.unblocked without one. */
+  /**
+   * Sends connection.blocked with `reason`. If `reason` is undefined, sends connection.unblocked.
+   */
   tell(reason: string | undefined): void;
-  /** Makes the paused read loop ask again whether it may read. */
+  /**
+   * Wakes the connection's paused read loop, which then checks again whether it may read from the
+   * socket.
+   */
   wake(): void;
   /** Closes the connection for lack of memory. */
   refuse(): void;
 }
 
 /**
- * Slows down one AMQP connection near the memory limit.
+ * Slows down one AMQP connection while the broker is near its memory limit.
  *
- * - A connection that sends much rests between its reads.
- * - A large message is read only when memory is reserved for it.
- * - A publisher gets connection.blocked while it feeds one of the largest queues.
+ * - The broker pauses between socket reads if the client sends much data.
+ * - A large message is read only after memory is reserved for it.
+ * - The client gets connection.blocked while it publishes to one of the queues that use the most
+ *   memory.
  */
 export class MemoryPace {
   #rest: { readonly timer: Timer; end(): void } | undefined;
   #checkTimer: Timer | undefined;
-  /** The large queue that this connection has published to. It is "" if all memory is full. */
+  /**
+   * Set if this connection's publishes add to a memory shortage. It is the name of a queue that
+   * uses much memory and that the connection has published to. It is "" if the broker's memory as a
+   * whole is full.
+   */
   #feeds: string | undefined;
-  /** The large messages that wait for a reservation. */
+  /** The large incoming messages that are waiting until memory can be reserved for them. */
   readonly #waiting = new Set<LargeContent>();
   readonly #reservations = new Set<Reservation>();
   #checks = 0;
@@ -55,8 +69,8 @@ export class MemoryPace {
   constructor(private readonly connection: PacedConnection, private readonly timers: Timers) {}
 
   /**
-   * Counts the bytes of one socket read. Returns a promise if the connection must rest before it
-   * decodes them.
+   * Counts the bytes of one socket read. If the broker is near its memory limit, it may return a
+   * promise. The connection must wait for that promise before it decodes the bytes.
    */
   read(bytes: number): Promise<void> | undefined {
     const restMs = memory.restAfter(bytes);
@@ -69,7 +83,10 @@ export class MemoryPace {
     return this.#waiting.size > 0;
   }
 
-  /** Whether the connection's publishes add to a shortage of memory. */
+  /**
+   * Whether the connection is blocked because memory is short and the connection publishes to a
+   * queue that uses much of it.
+   */
   get blocked(): boolean {
     if (memory.full) this.feeds("");
     return this.#feeds !== undefined;
@@ -82,10 +99,11 @@ export class MemoryPace {
   }
 
   /**
-   * Reserves memory for a large message. Without memory, reading pauses until there is some.
+   * Reserves memory for a large incoming message. If there is not enough, the connection stops
+   * reading until there is.
    *
-   * Call this method for each frame of the message. Other clients can take the reserved memory while
-   * the message arrives. The message then loses its reservation and waits for a new one.
+   * Call this method for each frame of the message. Other clients can use up the reserved memory
+   * while the message arrives. The message then loses its reservation and waits for a new one.
    */
   reserve(content: LargeContent): void {
     if (this.#waiting.has(content)) return;
@@ -99,7 +117,10 @@ export class MemoryPace {
     this.#block();
   }
 
-  /** Stops waiting for the memory of a message that is complete or discarded. */
+  /**
+   * Removes a large message from the list of those that wait for memory. Called when the message is
+   * complete or discarded.
+   */
   forget(content: LargeContent): void {
     if (this.#waiting.delete(content)) this.connection.wake();
   }
@@ -117,8 +138,9 @@ export class MemoryPace {
   }
 
   /**
-   * Reserves memory for work of this connection. Returns undefined if there is no room.
-   * @param onHeap how many of the bytes are JavaScript objects
+   * Reserves `bytes` of memory for this connection, without waiting. Returns undefined if not
+   * enough memory is free.
+   * @param onHeap the part of `bytes` that is on the JavaScript heap
    */
   reserveNow(bytes: number, onHeap: number): Reservation | undefined {
     const { name } = this.connection;

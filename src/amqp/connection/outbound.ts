@@ -23,11 +23,14 @@ export interface OutboundEvents {
 }
 
 /**
- * The output counts as full at this number times the setting `broker.amqp.outbound_high_water`.
+ * The output buffer counts as full when it holds this multiple of
+ * `broker.amqp.outbound_high_water`.
  */
 const FULL_AT = 2;
 
-/** The broker always reads from a client that has fewer bytes of unsent replies than this. */
+/**
+ * The minimum size of unsent replies, in bytes, at which the broker may stop reading from a client.
+ */
 const LEAST_REPLY_BYTES = 64 * 1024;
 
 /** The maximum size of one socket write. TLS copies each write, so a large frame goes in parts. */
@@ -85,9 +88,12 @@ export class Outbound implements WriteEvents {
   }
 
   /**
-   * Returns a promise if the broker must stop reading from the client, because the replies after
-   * the last delivery fill the output. Deliveries do not count, since they have their own limit.
-   * A worker can therefore publish and acknowledge while a large message waits for it.
+   * Returns a promise if the broker must stop reading from the client, because too many replies are
+   * unsent.
+   *
+   * Only replies that were buffered after the last delivery are counted, because deliveries have
+   * their own limit. This lets a consumer publish and acknowledge while it is still receiving a
+   * large message.
    */
   untilRoomForReplies(): Promise<void> | undefined {
     if (!this.full) return undefined;

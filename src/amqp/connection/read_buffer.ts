@@ -11,7 +11,7 @@ const SMALLEST_BYTES = 512;
  * second.
  */
 const LARGEST_BYTES = 16 * 1024;
-/** Near the memory limit, a buffer of this size grows no further. */
+/** While the broker is near its memory limit, a read buffer stops growing once it has this size. */
 const LARGEST_WHILE_SHORT = 8 * 1024;
 
 /**

@@ -1,4 +1,4 @@
-/** Describes AMQP methods for the trace. */
+/** Formats AMQP methods for the packet trace, which logs the traffic of selected clients. */
 import { packetTrace } from "../../broker/trace.ts";
 import type { LogFields } from "../../platform/log.ts";
 import { filterOf, topicOf } from "../crossing/names.ts";
@@ -23,7 +23,7 @@ const LOGGED = Object.entries({
   replyText: "reason",
 });
 
-/** The names under which a trace can follow an AMQP connection. */
+/** The values by which an operator can select an AMQP connection for packet tracing. */
 export interface AmqpTraceNames {
   readonly address: string;
   readonly user: string;

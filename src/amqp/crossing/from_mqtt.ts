@@ -85,11 +85,10 @@ export class FromMqtt implements Copying {
   }
 
   /**
-   * Returns the full AMQP queues to skip for an MQTT publish. These are the queues of users with
-   * read-only access to the topic. A full queue normally makes the publish fail, but such users
-   * must not be able to block publishers.
+   * Returns the full AMQP queues that an MQTT publish may skip instead of failing. These are queues
+   * whose user may only read the topic. Such a user must not be able to block publishers.
    *
-   * Returns undefined if no queue is full, or if only full queues would receive the message.
+   * Returns undefined if no queue is full, or if full queues are the message's only receivers.
    */
   #fullReadersQueues(
     { topic, payload, retain }: Pick<OfferedMessage, "topic" | "payload" | "retain">,

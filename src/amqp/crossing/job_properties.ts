@@ -1,7 +1,7 @@
 /**
- * Keeps the AMQP properties of a job while it is in a queue channel. A job is stored as an MQTT
- * message, which has no place for properties such as `type`, or for headers that are not text.
- * Those properties are stored in one reserved header, as JSON with base64 values.
+ * Preserves the AMQP properties of a message that is published to a job queue. A job is stored as
+ * an MQTT message, which has no place for properties such as `type`, or for headers that are not
+ * text. Those properties are stored in one reserved header, as JSON with base64 values.
  */
 import { AMQP_PROPERTIES_HEADER } from "../../broker/session/delivery.ts";
 import { decodeBase64, encodeBase64 } from "../../storage/database/base64.ts";
@@ -11,7 +11,10 @@ import { readHeaders } from "../wire/headers.ts";
 import { type BasicProperties, propertiesOf, type PropertyName } from "../wire/properties.ts";
 import { encodeTable, type FieldTable, textField } from "../wire/table.ts";
 
-/** The properties that the conversion to MQTT drops or rounds. */
+/**
+ * The AMQP properties that are stored separately with a job, because the conversion to MQTT would
+ * drop or round them.
+ */
 const KEPT: readonly PropertyName[] = [
   "content_encoding",
   "priority",
@@ -25,8 +28,9 @@ const KEPT: readonly PropertyName[] = [
 ];
 
 /**
- * The size of the largest table of headers that is kept unchanged. The stored header must fit an
- * MQTT string of 65,535 bytes, because subscribers of the dead-letter channel receive it.
+ * The size limit for an AMQP header table that is stored unchanged with a job. The table is stored
+ * as base64 in one MQTT User Property, which holds at most 65,535 bytes. MQTT subscribers receive
+ * that property if the job is dead-lettered.
  */
 const MOST_TABLE_BYTES = 44 * 1024;
 

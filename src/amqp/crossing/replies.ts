@@ -16,10 +16,11 @@ type Sent = Pick<AcceptedPublish, "message" | "user">;
  */
 export class Replies {
   /**
-   * For each AMQP queue, the users who have published to it through the default exchange. An MQTT
-   * client could try to steal their messages by using the queue's name as its Response Topic. So
-   * their later messages stay in the queue, unless they carry the correlation id of an MQTT
-   * request.
+   * For each AMQP queue, the users who have published to it through the default exchange.
+   *
+   * An MQTT client could steal a queue's messages by using the queue's name as its Response Topic.
+   * The messages would then look like replies to that client. To prevent this, a message from one
+   * of these users counts as a reply only if it has the correlation id of an MQTT request.
    */
   readonly #senders = new WeakMap<AmqpQueue, Set<string | null>>();
 
@@ -62,12 +63,11 @@ export class Replies {
   }
 
   /**
-   * Does the bookkeeping for a publish to the default exchange that was not forwarded to MQTT.
+   * Handles a publish to the default exchange that was not forwarded to MQTT.
    *
-   * - For a normal message to a queue, it remembers the sender. An MQTT client then cannot steal
-   *   that sender's messages by using the queue's name as its Response Topic.
-   * - For an answer to an MQTT request that the ACL blocked, it updates a metric and writes a log
-   *   entry.
+   * - If it is a normal message for a queue, the sender is remembered. This stops an MQTT client
+   *   from stealing that sender's messages by using the queue's name as its Response Topic.
+   * - If it is a reply to an MQTT request and the ACL blocked it, this is counted and logged.
    */
   stayedInAmqp({ message, user }: Sent): void {
     const { host } = this;

@@ -34,9 +34,9 @@ export interface ResponseTopic {
    */
   readonly receivers: Set<string | null>;
   /**
-   * The routing key of the request that named this Response Topic. It is set only if the request
-   * was restored from storage after a restart. The request's sender is then unknown, and the key
-   * shows which users could have sent it.
+   * The routing key of the MQTT request that named this Response Topic. It is set only if the
+   * request was restored from storage, which does not record the sender. The broker uses the key to
+   * work out which users could have sent the request.
    */
   readonly restoredKey: string | undefined;
 }
@@ -100,8 +100,8 @@ export class ResponseTopics {
   }
 
   /**
-   * Records that an AMQP user has received a message. If the message is an MQTT request, the user's
-   * answers to it are then forwarded to MQTT.
+   * Records that an AMQP user has received a message. If it is an MQTT request, the user's replies
+   * are then forwarded to its MQTT Response Topic.
    * @param restored true if the message was stored before a restart. Its Response Topic is then
    *   registered again.
    */

@@ -22,7 +22,10 @@ import { mqttProperties } from "./properties.ts";
 import { Replies } from "./replies.ts";
 import { encodeJobProperties } from "./job_properties.ts";
 
-/** The maximum total size of the copies that `CC` and `BCC` of one message make for MQTT. */
+/**
+ * Each routing key in a `CC` or `BCC` header creates one more MQTT copy of a message. This is the
+ * size limit for all such copies of one message.
+ */
 const MOST_COPIED_BYTES = 64 * 1024 * 1024;
 
 /**
@@ -148,8 +151,9 @@ export class ToMqtt implements Elsewhere {
   }
 
   /**
-   * Publishes a message to several topics. All topics are checked before anything is stored. The
-   * copies for AMQP queues are stored with the first topic.
+   * Publishes an AMQP message to several MQTT topics. All topics are checked before anything is
+   * stored. If the message also goes to AMQP queues, it is stored in them together with the publish
+   * to the first topic.
    */
   #publishAll(
     requests: readonly PublishRequest[],
@@ -185,7 +189,10 @@ export class ToMqtt implements Elsewhere {
     return [...new Set(keys.map(topicOf))];
   }
 
-  /** Returns a refusal if the MQTT copies of a message with `CC` or `BCC` are too large together. */
+  /**
+   * Returns a refusal if forwarding a message to MQTT would copy too many bytes. Each routing key
+   * in its `CC` and `BCC` headers adds one copy.
+   */
   #copiesRefusal(publish: AcceptedPublish): AmqpRefusal | undefined {
     const bytes = publish.message.propertyBytes + bodyBytes(publish.message);
     if (publish.keys.length === 1 || publish.keys.length * bytes <= MOST_COPIED_BYTES) return;

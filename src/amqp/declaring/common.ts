@@ -19,7 +19,10 @@ import { AMQP_BYTES, AMQP_OBJECTS, NO_AMQP_MEMORY } from "../memory_use.ts";
  */
 export interface Asker {
   readonly user: string | null;
-  /** True for an import of definitions, which never changes the owner of an existing object. */
+  /**
+   * True if the declaration must not change the owner of an existing queue or exchange. It is set
+   * when a definitions file is imported.
+   */
   readonly keepsOwners?: boolean;
 }
 

@@ -6,7 +6,10 @@
  * pattern `^(?!amq\.)` needs lookahead.
  */
 
-/** The maximum size of an expression: its characters, and its parts after repetitions are copied. */
+/**
+ * The size limit for a regular expression. It applies to the length in characters, and to the
+ * number of compiled parts. For example, `a{100}` is compiled as 100 copies of `a`.
+ */
 const MAX_EXPRESSION_SIZE = 4096;
 
 /** The maximum depth of nested groups. The compiler is recursive, so the depth needs a limit. */
@@ -21,16 +24,25 @@ export class UnsupportedExpression extends Error {}
 /** Tests the position `at` of a text. Position 0 is before the first character. */
 type PositionTest = (text: string, at: number) => boolean;
 
-/** A state reads one character, tests a position, or only leads to other states. */
+/**
+ * One state of the automaton that matches a regular expression. It reads one character, tests a
+ * position in the text, or only leads to other states.
+ */
 interface State {
   readonly reads?: (character: string) => boolean;
   readonly holds?: PositionTest;
   readonly next: State[];
-  /** The number of the last step that reached this state. */
+  /**
+   * The number of the last matching step that visited this automaton state. It prevents a second
+   * visit in the same step.
+   */
   reachedIn: number;
 }
 
-/** Builds the states of one part of an expression in front of `next`, and returns the first state. */
+/**
+ * Compiles one part of a regular expression into automaton states that lead to the state `next`.
+ * Returns the first of the new states.
+ */
 type Part = (next: State, backward: boolean) => State;
 
 /** Splits an expression into group openings, quantifiers, classes, escapes and single characters. */
@@ -53,7 +65,10 @@ function stateOf(next: State[], reads?: State["reads"], holds?: PositionTest): S
   return { reads, holds, next, reachedIn: 0 };
 }
 
-/** Returns true if every match must pass `^` before it reads a character or ends. */
+/**
+ * Returns true if a regular expression is anchored with `^`, so that it can match only at the start
+ * of the text.
+ */
 function isAnchored(first: State): boolean {
   // The set grows during the loop.
   const states = new Set([first]);
@@ -99,12 +114,15 @@ function scan(
   return false;
 }
 
-/** Turns the text of a valid expression into states. */
+/** Compiles a valid regular expression into the states of a finite automaton. */
 class Compiler {
   /** The tokens that have not been parsed yet, in reverse order. */
   readonly #tokens: string[];
   #depth = 0;
-  /** The number of parts that have been built. */
+  /**
+   * The size of the compiled regular expression so far, as a number of parts such as characters and
+   * groups.
+   */
   size = 0;
 
   constructor(source: string, private readonly flags: string) {
@@ -153,7 +171,10 @@ class Compiler {
     return (next) => stateOf([next], (character) => single.test(character));
   }
 
-  /** Parses a lookahead or lookbehind. One scan of a text finds all positions where its body matches. */
+  /**
+   * Parses a lookahead or lookbehind assertion. For speed, the compiled assertion scans each text
+   * only once and caches all positions that match.
+   */
   #lookaround(opening: string): Part {
     const ahead = !opening.includes("<");
     const wanted = opening.endsWith("=");
@@ -202,7 +223,10 @@ export class Automaton {
   readonly bytes: number;
   readonly #first: State;
   readonly #anchored: boolean;
-  /** The last text and its result. A publisher tests the same exchange name for every message. */
+  /**
+   * Caches the last text that was matched against the regular expression, and the result. This
+   * helps because a publisher's exchange name is checked again for every message.
+   */
   #lastText: string | undefined;
   #lastResult = false;
 

@@ -1,7 +1,7 @@
 /** Reads a `definitions.json` and checks its overall form. `import.ts` checks each entry. */
 import { ApiError, type Json } from "../management/json.ts";
 
-/** The lists of a definitions file. */
+/** The top-level keys of a RabbitMQ definitions file whose values are lists. */
 const LISTS = [
   "users",
   "vhosts",
@@ -15,12 +15,15 @@ const LISTS = [
   "bindings",
 ] as const;
 
-/** Matches the top-level keys that only describe the export. */
+/**
+ * Matches the top-level keys of a definitions file that hold only metadata, such as the RabbitMQ
+ * version.
+ */
 const ABOUT_THE_EXPORT =
   /^(rabbit(mq)?_version|product_(name|version)|rabbitmq_definition_format|original_(cluster|vhost)_name|explanation|description|metadata)$/;
 
 export type DefinitionsFile = Readonly<Record<typeof LISTS[number], readonly Json[]>> & {
-  /** The top-level keys that saguin does not know. */
+  /** The top-level keys of the definitions file that saguin does not know. */
   readonly unknownKeys: readonly string[];
 };
 

@@ -9,7 +9,10 @@ import type { AmqpQueue } from "../queues/queue.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import type { DefinitionTable } from "./table.ts";
 
-/** Returns the entries of one of a host's tables, such as its policies. `key` holds each name. */
+/**
+ * Returns one kind of a virtual host's definitions, such as its policies, as JSON objects.
+ * @param key the JSON field that holds the name of each definition
+ */
 export function rowsOf(host: VirtualHost, table: DefinitionTable<unknown>, key = "name"): Json[] {
   return [...table.all().map(({ name, json }) => ({ vhost: host.name, [key]: name, ...json }))];
 }
@@ -34,12 +37,18 @@ export function parameterRows({ name: vhost, definitions }: VirtualHost): Json[]
   ];
 }
 
-/** Whether a queue can be declared again by name. Other queues belong to one connection. */
+/**
+ * Whether a queue is included in an export of definitions. Exclusive queues and server-named queues
+ * are left out, because they belong to one connection.
+ */
 function isExported({ exclusive, name }: AmqpQueue): boolean {
   return !exclusive && !isServerNamed(name);
 }
 
-/** Returns the lists that both forms of an export contain. */
+/**
+ * Returns the policies, parameters, queues, exchanges and bindings of a virtual host, for an export
+ * of one host or of all hosts.
+ */
 function objectsOf(host: VirtualHost) {
   const { name: vhost, permissions, definitions } = host;
   // The ACL file limits a binding or a dead-letter route to what its owner may do. Without the

@@ -5,10 +5,14 @@ import { Automaton, UnsupportedExpression } from "./automaton.ts";
 /** The escapes that mean the same in RabbitMQ (PCRE) and in JavaScript. */
 const SAME_ESCAPE = /^\\(?:[dDwWsSbBnrtf]|x[0-9a-fA-F]{2}|[^0-9A-Za-z])/;
 
-/** The anchors of PCRE that JavaScript writes differently. */
+/** Maps the anchors of RabbitMQ's regular expressions (PCRE) to their JavaScript equivalents. */
 const ANCHORS: Readonly<Record<string, string>> = { "\\A": "^", "\\z": "$", "\\Z": "$" };
 
-/** Finds the escapes, the POSIX classes and the classes that begin with `]`. */
+/**
+ * Matches the parts of a regular expression that may mean different things in RabbitMQ and in
+ * JavaScript. These are backslash escapes, POSIX classes such as `[:alpha:]`, and classes that
+ * begin with `]`.
+ */
 const SPECIAL = /\\x[0-9a-fA-F]{2}|\\.|\[:\^?[a-z]+:\]|\[\^?\]/gs;
 
 /**

@@ -14,28 +14,40 @@ export type HostJson = {
   readonly tags: readonly string[];
   /** The type of a durable queue that is declared without `x-queue-type`. */
   readonly default_queue_type: string;
-  /** True if only users who have a stored permission may use the host. */
+  /** True if a user needs a RabbitMQ-style permission entry to use this virtual host. */
   readonly restricted: boolean;
   readonly limits: Readonly<Partial<Record<HostLimit, number>>>;
 };
 
-/** For each verb, the expression that matches the permitted names. */
+/**
+ * A user's permissions in a virtual host. For each of `configure`, `write` and `read`, a regular
+ * expression matches the permitted queue and exchange names.
+ */
 type Permission = Readonly<Record<AmqpVerb, Automaton>>;
 
 const DEFAULT_SETTINGS = settingsFrom({}).value;
 
-/** The expressions of a topic permission that match every routing key. */
+/**
+ * Recognizes regular expressions such as `.*` and `^.*$`. A topic permission with such an
+ * expression allows every routing key.
+ */
 const EVERY_KEY = /^\^?\.\*\$?$/;
 
 /** The settings, policies and stored permissions of one virtual host. */
 export class HostDefinitions {
-  /** The host's own settings. They are the table's only entry, which has an empty name. */
+  /**
+   * The settings of the virtual host. This table has only one entry, whose name is the empty
+   * string.
+   */
   readonly host = new DefinitionTable("vhost", settingsFrom);
   readonly policies = new DefinitionTable("policy", policyFrom);
   readonly operatorPolicies = new DefinitionTable("operator_policy", policyFrom);
   /** The permissions, by user name. */
   readonly permissions = new DefinitionTable("permission", permissionFrom);
-  /** The topic permissions, under the names that `topicPermissionName` builds. */
+  /**
+   * The topic permissions of this virtual host. The key of each entry is built by
+   * `topicPermissionName`.
+   */
   readonly topicPermissions = new DefinitionTable("topic_permission", topicPermissionFrom);
   readonly tables: readonly DefinitionTable<unknown>[] = [
     this.host,
@@ -120,8 +132,9 @@ function permissionFrom(json: Json): Parsed<Permission> {
 }
 
 /**
- * Reads a topic permission, and returns the verbs that it limits to some routing keys. The broker
- * does not match routing keys against these expressions, so it refuses these verbs completely.
+ * Reads a RabbitMQ topic permission. Returns the actions (`write`, `read`) that it allows only for
+ * some routing keys. The broker cannot enforce such a limit by key, so it denies these actions
+ * completely.
  */
 function topicPermissionFrom({ write, read }: Json): Parsed<readonly AmqpVerb[]> {
   if (typeof write !== "string" || typeof read !== "string") {

@@ -1,6 +1,6 @@
 /**
- * Imports RabbitMQ's definitions. An import adds and replaces entries, but deletes none. An entry
- * that saguin cannot carry over is reported, and the import goes on.
+ * Imports a RabbitMQ definitions file. An import adds and replaces entries, but deletes none. An
+ * entry that saguin does not support is reported, and the import continues.
  */
 import { AMQP_VERBS } from "../../auth/acl/document.ts";
 import { Pace } from "../../platform/pace.ts";
@@ -30,13 +30,16 @@ export interface NotCarried {
 }
 
 export interface ImportOptions {
-  /** The host that receives the entries of a single host's export. Users and permissions are then left out. */
+  /**
+   * The virtual host to import into, if the file is the export of a single host. Such an import
+   * cannot contain users or permissions.
+   */
   readonly into?: VirtualHost;
-  /** True if a password file or an ACL file decides who an AMQP client is. */
+  /** True if AMQP logins are controlled by a password file or an ACL file. */
   readonly loginsByFile: boolean;
 }
 
-/** Records why the current entry, or a part of it, is not carried over. */
+/** Records why an entry of a definitions file, or a part of the entry, was not imported. */
 type NoteLoss = (reason: string) => void;
 
 /** The global parameters that only identify a RabbitMQ cluster. */
@@ -48,7 +51,7 @@ const CLUSTER_IDENTITY = [
 ];
 
 /**
- * Imports definitions, and logs and returns the entries that were not carried over.
+ * Imports a RabbitMQ definitions file. Logs and returns the entries that have no effect in saguin.
  * @throws StorageFailure if the database fails
  * @throws ApiError if the broker has no room for an entry. The entries before it stay imported.
  */
@@ -70,7 +73,10 @@ export async function importDefinitions(
 class Import {
   readonly notCarried: NotCarried[] = [];
   readonly #pace: Pace;
-  /** The names of the hosts that only users with a stored permission may use. */
+  /**
+   * The names of the restricted virtual hosts. A user needs a RabbitMQ-style permission entry to
+   * use such a host.
+   */
   readonly #restricted = new Set<unknown>();
   /** The topic permissions of the file that could not be stored. */
   readonly #lostTopicPermissions = new Set<Json>();
@@ -84,8 +90,8 @@ class Import {
   }
 
   /**
-   * Imports everything. Permissions come before the queues that they protect, so an interrupted
-   * import leaves nothing open.
+   * Imports the whole definitions file. Permissions are imported before queues, so that an
+   * interrupted import leaves no queue unprotected.
    */
   async all(): Promise<void> {
     const { file } = this;
@@ -146,7 +152,10 @@ class Import {
     }
   }
 
-  /** Runs `step` for each entry. A refusal is recorded and does not end the import. */
+  /**
+   * Runs `step` for each entry in one list of a definitions file. If an entry is refused, the
+   * reason is recorded and the import continues.
+   */
   async #each(
     kind: string,
     entries: readonly Json[],
@@ -317,12 +326,19 @@ class Import {
   }
 }
 
-/** Returns who declares an entry: the owner that an export of saguin names, or else the operator. */
+/**
+ * Returns the user in whose name an imported queue, exchange or binding is declared. This is the
+ * `owner` field, which saguin adds to its exports. Without that field the user is null, which means
+ * the operator.
+ */
 function askerOf({ owner }: Json): Asker {
   return { user: owner === undefined ? null : shortFrom(owner, "owner"), keepsOwners: true };
 }
 
-/** Returns a JSON object. RabbitMQ writes some objects as lists of pairs, or as empty lists. */
+/**
+ * Converts a value from a RabbitMQ definitions file to an object. RabbitMQ writes some objects as
+ * lists of pairs, or as empty lists.
+ */
 function objectOf(value: unknown): Json {
   if (Array.isArray(value)) return Object.fromEntries(value.filter(Array.isArray));
   return isObject(value) ? value : {};

@@ -13,7 +13,10 @@ const APPLY_TO = ["all", "queues", "exchanges", "classic_queues", "quorum_queues
 
 export const ALTERNATE_EXCHANGE = "alternate-exchange";
 
-/** The keys that set a limit. If a queue argument sets the same limit, the lower value applies. */
+/**
+ * The policy keys that set a limit. If a queue argument sets the same limit, the lower value
+ * applies.
+ */
 const LIMIT_KEYS = [
   "message-ttl",
   "expires",
@@ -23,7 +26,10 @@ const LIMIT_KEYS = [
   "consumer-timeout",
 ];
 
-/** The keys that set a queue argument. The argument's name is the key with `x-` before it. */
+/**
+ * The policy keys that correspond to queue arguments. For example, the key `max-length` sets the
+ * argument `x-max-length`.
+ */
 const QUEUE_KEYS = [
   ...LIMIT_KEYS,
   "overflow",
@@ -32,10 +38,13 @@ const QUEUE_KEYS = [
   "dead-letter-strategy",
 ];
 
-/** The keys that apply only to quorum queues. */
+/** The policy keys that apply only to quorum queues. */
 const QUORUM_KEYS = ["delivery-limit", "dead-letter-strategy"];
 
-/** Matches the keys that tune RabbitMQ's storage and replication. They change nothing here. */
+/**
+ * Matches the policy keys that tune RabbitMQ's storage and replication. They have no effect in
+ * saguin.
+ */
 export const TUNING_KEY =
   /^(ha-.+|queue-(mode|version|master-locator|leader-locator)|target-group-size|max-in-memory-.+)$/;
 
@@ -144,7 +153,11 @@ export function effectiveArguments(args: FieldTable, applied: AppliedPolicies): 
   return effective;
 }
 
-/** Whether `field` applies instead of `stronger`, which is the same key's value from a stronger source. */
+/**
+ * Decides between two values for the same key, such as a policy's value (`field`) and a queue
+ * argument (`stronger`). Returns true if `field` wins: either `stronger` is not set, or the key is
+ * a limit and `field` is lower.
+ */
 function replaces(key: string, field: FieldValue, stronger: FieldValue | undefined): boolean {
   return stronger === undefined || LIMIT_KEYS.includes(key) && limitOf(field) < limitOf(stronger);
 }

@@ -13,7 +13,7 @@ export interface Parsed<T> {
 
 export interface DefinitionEntry<T> extends Parsed<T> {
   readonly name: string;
-  /** The JSON text that is stored. */
+  /** The definition as JSON text, in the form in which it is stored. */
   readonly text: string;
 }
 

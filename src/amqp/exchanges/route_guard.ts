@@ -89,8 +89,12 @@ export class RouteGuard {
   }
 
   /**
-   * Whether the ACL lets a message enter `amq.topic` from another exchange or as a dead letter.
-   * Each routing key must be allowed for the publisher or for `owner`, and denied for neither.
+   * Whether the ACL lets a message enter `amq.topic` from another exchange or as a dead letter. For
+   * each routing key, both conditions must hold:
+   *
+   * - The publisher or `owner` has permission to write it.
+   * - No deny rule of these two users matches it.
+   *
    * @param owner the user who set up the forwarding to `amq.topic`, for example by creating a
    *   binding
    */
@@ -180,12 +184,12 @@ export class RouteGuard {
   }
 
   /**
-   * Whether the ACL lets a message reach a destination that is chosen by its exact routing key, as
-   * in a direct exchange.
+   * Whether the ACL lets a message follow a route that matches its routing key exactly, as in a
+   * direct exchange.
    *
-   * The result is true unless the message has an MQTT topic with a dot. A topic such as `a.b/c`
-   * could reach a destination meant for `a/b/c`, because both become the key `a.b.c`. The publisher
-   * then needs permission for that key too.
+   * Only a message whose MQTT topic contains a dot can be refused. The topics `a.b/c` and `a/b/c`
+   * both become the key `a.b.c`, so a message on `a.b/c` could reach a queue meant for `a/b/c`. Its
+   * publisher therefore needs permission for the key as well as for the topic.
    */
   passesByName(key: string, destination: string): boolean {
     const { topic } = this.author;

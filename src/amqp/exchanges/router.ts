@@ -184,8 +184,8 @@ function walk(
   const queues: AmqpQueue[] = [];
   const names = [message.exchange];
   /**
-   * The names of the exchanges that the message has reached so far. Each name maps to true if the
-   * message came to that exchange by way of `amq.topic`.
+   * Maps the name of each exchange that the message has reached to a flag. The flag is true if the
+   * message passed through `amq.topic` on its way there.
    */
   let asked: Map<string, boolean> | undefined;
   let headers: ComparableHeaders | undefined;

@@ -20,7 +20,10 @@ import {
 import { splitName } from "./names.ts";
 import { SharedState } from "./shared.ts";
 
-/** The number of objects that an empty virtual host counts as: itself and its `amq.` exchanges. */
+/**
+ * An empty virtual host counts as this many objects towards `broker.amqp.max_objects`: the host
+ * itself and its `amq.` exchanges.
+ */
 const HOST_OBJECTS = 6;
 
 /**
@@ -29,10 +32,13 @@ const HOST_OBJECTS = 6;
  * refusal, and a StorageFailure if the database fails.
  */
 export class VirtualHosts {
-  /** The host that `broker.amqp.vhost` names. MQTT and the queue channels belong to this host. */
+  /**
+   * The default virtual host, which `broker.amqp.vhost` names. Only this host has access to MQTT
+   * topics and to the configured job queues.
+   */
   readonly default: VirtualHost;
   readonly shared: SharedState;
-  /** The users that a definitions file brought, with their password hashes. */
+  /** The users that were imported from a RabbitMQ definitions file, with their password hashes. */
   readonly users = new DefinitionTable("user", userFrom);
   readonly #hosts = new Map<string, VirtualHost>();
   /** Runs the changes to hosts and definitions one at a time. */
@@ -97,7 +103,10 @@ export class VirtualHosts {
     );
   }
 
-  /** Creates a host in memory, without storing it. The recovery uses this for stored hosts. */
+  /**
+   * Creates a virtual host in memory, without storing it. It is used at startup for hosts that are
+   * already in storage.
+   */
   restore(name: string): VirtualHost {
     const host = this.#build(name);
     this.#hosts.set(name, host);

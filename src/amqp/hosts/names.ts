@@ -4,12 +4,18 @@
  */
 import { type AmqpChange, VHOST_PREFIX } from "../../storage/amqp.ts";
 
-/** Returns the text that begins the unique names of a virtual host other than the default host. */
+/**
+ * Returns the prefix that makes the queue and exchange names of a virtual host unique across the
+ * broker. Do not use it for the default host, which has no prefix.
+ */
 export function prefixOf(vhost: string): string {
   return `${VHOST_PREFIX}${vhost.replaceAll("%", "%25").replaceAll("/", "%2F")}/`;
 }
 
-/** Splits a unique name into its two parts. The virtual host is empty for the default host. */
+/**
+ * Splits the broker-wide name of a queue or exchange into its virtual host and its name in that
+ * host. The returned `vhost` is empty for the default host.
+ */
 export function splitName(unique: string): [vhost: string, name: string] {
   const end = unique.startsWith(VHOST_PREFIX) ? unique.indexOf("/", VHOST_PREFIX.length) : -1;
   if (end <= VHOST_PREFIX.length) return ["", unique];
@@ -17,7 +23,10 @@ export function splitName(unique: string): [vhost: string, name: string] {
   return [vhost.replaceAll("%2F", "/").replaceAll("%25", "%"), unique.slice(end + 1)];
 }
 
-/** Returns a storage change in which `prefix` begins every name of a queue or an exchange. */
+/**
+ * Returns a copy of a storage operation with a virtual host's `prefix` added to every queue and
+ * exchange name.
+ */
 export function withPrefix(prefix: string, change: AmqpChange): AmqpChange {
   switch (change.change) {
     case "declare-exchange":

@@ -7,7 +7,7 @@ import { AmqpCounters } from "../counters.ts";
 import { Removals } from "../queues/removals.ts";
 import { Residence } from "../queues/residence.ts";
 
-/** The state that all virtual hosts share, because they use one database and one memory. */
+/** The state that all virtual hosts share. They use the same database and the same memory limit. */
 export class SharedState {
   readonly counters = new AmqpCounters();
   readonly residence = new Residence();

@@ -3,8 +3,8 @@ import type { Elsewhere } from "../publishing/publishing.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 
 /**
- * Replaces the forwarding to MQTT in a virtual host other than the default host. No message leaves
- * such a host, and its `amq.topic` is an ordinary exchange.
+ * Returns a stub that forwards nothing to MQTT. It is used for every virtual host except the
+ * default host. In those hosts, `amq.topic` is an ordinary exchange.
  */
 export function withoutMqtt({ permissions }: VirtualHost): Elsewhere {
   return {

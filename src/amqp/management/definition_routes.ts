@@ -16,7 +16,9 @@ import { type Call, CREATED, DONE, found, type Handlers, listed } from "./call.t
 import { ApiError, type Json, wordFrom } from "./json.ts";
 import type { Views } from "./views.ts";
 
-/** @param loginsByFile returns true if a password file or an ACL file decides who an AMQP client is */
+/**
+ * @param loginsByFile returns true if AMQP logins are controlled by a password file or an ACL file
+ */
 export function definitionRoutes(
   hosts: VirtualHosts,
   views: Views,

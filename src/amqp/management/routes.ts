@@ -24,7 +24,9 @@ import { DEFAULT_EXCHANGE_SHOWN, propertiesKey, Views } from "./views.ts";
 
 const GET_MESSAGES = "POST queues/{vhost}/{name}/get";
 
-/** @param loginsByFile returns true if a password file or an ACL file decides who an AMQP client is */
+/**
+ * @param loginsByFile returns true if AMQP logins are controlled by a password file or an ACL file
+ */
 export function managementRoutes(amqp: Amqp, brokerId: string, loginsByFile: () => boolean) {
   const { hosts } = amqp;
   const views = new Views(hosts, brokerId);

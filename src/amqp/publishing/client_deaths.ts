@@ -1,7 +1,9 @@
 /**
- * Tells the `x-death` entries that a client published from the entries that the broker wrote. The
- * ACL check of a dead letter trusts only the broker's entries. The client's entries are always the
- * last ones, so one header with their number is enough. The header survives a restart.
+ * Distinguishes the `x-death` entries that a client published from those that the broker wrote. The
+ * ACL check for dead letters trusts only the broker's entries.
+ *
+ * A client's entries are always at the end of the list. An extra header holds their number, and is
+ * stored with the message.
  */
 import { Buffer } from "node:buffer";
 import type { AmqpMessage } from "../message.ts";
@@ -13,7 +15,10 @@ export const CLIENT_DEATHS_HEADER = "x-death-from-client";
 
 const DEATH_NAME = Buffer.from("x-death");
 
-/** The entries of an `x-death` header, newest first. */
+/**
+ * The entries of an `x-death` header, newest first. They are divided into those that the broker
+ * wrote and those that a client published.
+ */
 export interface Deaths {
   readonly byBroker: readonly FieldTable[];
   readonly byClient: readonly FieldTable[];
@@ -28,12 +33,18 @@ export function deathsOf(headers: FieldTable): Deaths {
   return { byBroker: all.slice(0, end), byClient: all.slice(end) };
 }
 
-/** Returns the value of the header for `count` entries. Without entries there is no header. */
+/**
+ * Returns the value for the `x-death-from-client` header, which counts the `x-death` entries that a
+ * client wrote. Returns undefined if `count` is 0, because the header is then omitted.
+ */
 export function clientDeathsField(count: number): FieldValue | undefined {
   return count === 0 ? undefined : integerField(count);
 }
 
-/** Returns a published message with a header that marks all its `x-death` entries as the client's. */
+/**
+ * Marks all `x-death` entries of a newly published message as written by the client, not by the
+ * broker. Returns the message with this mark in an extra header.
+ */
 export function withClientDeaths(message: AmqpMessage): AmqpMessage {
   const { content, propertyBytes } = message;
   // Both header names contain this text. The search is faster than decoding the headers.

@@ -22,7 +22,7 @@ const LONGEST_RETRY_MS = 60_000;
 
 /**
  * Dead letters may fill a queue up to this multiple of the broker's queue size limit. Without the
- * extra space, two full queues that dead-letter to each other would block each other forever.
+ * extra space, two full queues that dead-letter to each other would deadlock.
  */
 const SLACK = 2;
 
@@ -86,8 +86,8 @@ export class DeadLetters {
   }
 
   /**
-   * Stops moving dead letters, after waiting for the batches in progress. Expired messages that
-   * were not moved are dead-lettered after the next broker start.
+   * Stops moving dead letters to their dead-letter exchanges, after waiting for the batches in
+   * progress. Expired messages that were not moved are dead-lettered after the next broker start.
    */
   async stop(): Promise<void> {
     this.#stopped = true;
@@ -118,7 +118,10 @@ class DeadLetterBacklog {
    */
   #most = Infinity;
   #sinceTurn = 0;
-  /** The last result of `#diedIn`. Messages that took the same path share one list. */
+  /**
+   * Caches the last result of `#diedIn`, which lists the queues that have dead-lettered a message.
+   * To save memory, messages that passed through the same queues share one list.
+   */
   #path: { before: QueueEntry["diedIn"]; after: readonly string[] } | undefined;
   #stopped = false;
 
@@ -136,8 +139,9 @@ class DeadLetterBacklog {
   }
 
   /**
-   * Waits until the broker has tried to route the first `mark` dead letters of this queue. Returns
+   * Waits until the broker has tried to route a queue's dead letters up to a given point. Returns
    * undefined instead of a promise if there is nothing to wait for.
+   * @param mark the value that the counter `added` had at that point
    */
   tried(mark: number): Promise<void> | undefined {
     return this.#tried >= mark ? undefined : this.#batch?.then(() => this.tried(mark));

@@ -73,8 +73,9 @@ export function deadLetterOf(
 }
 
 /**
- * Adds `death` to the entries of a message's `x-death` header. If an entry with the same queue and
- * reason exists, its count is increased instead. Of a client's entry, only the count is kept.
+ * Adds the entry `death` to a message's `x-death` history. If an entry with the same queue and
+ * reason exists, its count is increased instead. If a client wrote that entry, `death` replaces all
+ * its fields except the count.
  */
 function history({ byBroker, byClient }: Deaths, death: FieldTable): Deaths {
   const same = [...byBroker, ...byClient].find((each) =>

@@ -1,6 +1,6 @@
 /**
- * Finds the queues that are bound for a message but do not receive it, because of missing
- * permissions or because they are full.
+ * Finds the queues that miss a message although one of their bindings matches it. The cause is a
+ * missing permission or a full queue.
  */
 import { topicOf } from "../crossing/names.ts";
 import { type Binding, CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
@@ -54,12 +54,14 @@ export function behindSuspendedBindings(
 }
 
 /**
- * Whether `queue` rejects publishes when full and belongs to a user with read-only access to the
- * message's topic. It belongs to a user who declared it, or who created a binding that the message
- * needs to reach it.
+ * Whether `queue` could let a read-only user block publishers. This is true if both conditions
+ * hold:
  *
- * A read-only user must not be able to block publishers. So when such a queue is full, the caller
- * skips it, provided that the message has another receiver.
+ * - The queue rejects publishes when it is full.
+ * - A user who may not publish to the message's topic declared the queue, or created a binding that
+ *   the message needs to reach it.
+ *
+ * The caller skips such a queue when it is full, provided that the message has another receiver.
  */
 export function isReadersBoundedQueue(
   host: Topology & {

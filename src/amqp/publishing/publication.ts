@@ -20,7 +20,10 @@ import { keepsBlindKeys } from "./death.ts";
  */
 const ROW_BYTES = 64;
 
-/** A body below this size takes less space than a reference to a shared body and its index entry. */
+/**
+ * The smallest message body that is stored once and shared between queues. For a smaller body, a
+ * reference and its index entry would take more space than a copy.
+ */
 const SMALLEST_SHARED_BYTES = 64;
 
 const NO_ROWS: readonly AmqpCopyRow[] = [];
@@ -84,9 +87,15 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   denied: AmqpRefusal | undefined;
   /** The name of a destination queue that is among the largest users of memory, if any. */
   largeQueue: string | undefined;
-  /** The queues that a dead letter must not enter again. Set it before the message is offered. */
+  /**
+   * The queues that have already dead-lettered this message. To prevent a loop, the message must
+   * not enter them again. Set this field before calling `offer()`.
+   */
   diedIn: QueueEntry["diedIn"];
-  /** The number of MQTT publishes of this message that have no result yet. */
+  /**
+   * An AMQP message can also be published to MQTT topics. This counts those MQTT publishes that are
+   * not yet accepted or refused.
+   */
   unanswered = 1;
   #refusal: MqttRefusal | undefined;
   #full: Full[] | undefined;
@@ -96,9 +105,9 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   #joined: Map<AmqpMessage, Uint8Array> | undefined;
 
   /**
-   * @param notes the message's parsed properties, whose `expiration` must be valid
-   * @param storedBody the id of the message's body, if the body is stored already and stays stored
-   *   until the rows of this publication are written
+   * @param notes the message's parsed properties. Their `expiration` must be valid.
+   * @param storedBody the storage id of the body, if the body is already stored. That body must
+   *   stay in storage until this publish has been written.
    */
   constructor(
     private readonly published: AmqpMessage,
@@ -218,8 +227,11 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * Prepares the rows for one more row. If sharing the body saves enough space, it removes the body
-   * from the existing rows and returns the id of the shared body. The new row carries the body.
+   * Decides whether the destination queues share one stored copy of the message body. Each queue
+   * has its own database row. Call this before adding another row.
+   *
+   * If sharing saves enough space, the body is removed from the earlier rows and its id is
+   * returned. The caller must then put the body in the new row.
    */
   #shareBody(bytes: number): number | undefined {
     const rows = this.rows as AmqpCopyRow[];

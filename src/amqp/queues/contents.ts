@@ -13,7 +13,10 @@ const RESIDENT_BYTES_PER_QUEUE = 4 * 1024 * 1024;
 const BATCH_MESSAGES = 256;
 const BATCH_BYTES = 512 * 1024;
 
-/** The size of a batch when the queues together have read enough ahead, in bytes. */
+/**
+ * The size limit in bytes for one read from storage while memory is short or the message cache of
+ * all queues is full.
+ */
 const SMALL_BATCH_BYTES = 16 * 1024;
 
 /**
@@ -47,8 +50,10 @@ export class Contents {
   }
 
   /**
-   * Returns the memory that the stored or the unstored messages of this queue take. Queues that
-   * share a body each count an equal part of it.
+   * Returns the memory that this queue's messages use, in bytes. A body that several queues share
+   * is divided equally among them.
+   * @param stored true to count the messages that are also in storage, and false to count those
+   *   that are only in memory
    */
   ownBytes(stored: boolean): number {
     let bytes = stored ? this.cachedBytes : this.unstoredBytes;
@@ -60,7 +65,10 @@ export class Contents {
     return bytes;
   }
 
-  /** Evicts the contents of those of `entries` that are in storage. */
+  /**
+   * Removes the cached contents of `entries` from memory. Only messages that are also in storage
+   * are affected.
+   */
   dropCached(entries: Iterable<QueueEntry>): void {
     for (const entry of entries) {
       if (this.cachedBytes === 0) return;
@@ -101,7 +109,10 @@ export class Contents {
         this.host.residence.full);
   }
 
-  /** Returns the first of the `ready` entries, as many as the queue may read from storage at once. */
+  /**
+   * Returns the next batch of messages to load from storage. It takes entries from the front of
+   * `ready` until the batch reaches its size limit.
+   */
   nextBatch(ready: Iterable<QueueEntry>): QueueEntry[] {
     const most = this.host.residence.mayReadAhead ? Infinity : SMALL_BATCH_BYTES;
     const batch: QueueEntry[] = [];

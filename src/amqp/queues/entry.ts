@@ -27,8 +27,8 @@ export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implement
    */
   expiresAt: number | undefined = undefined;
   /**
-   * The id of the stored body that the message shares with other messages. After a start it is
-   * known only when the message has been read from storage.
+   * The storage id of the message's body, if several messages share that body. After a broker
+   * restart, the id is undefined until the message is read from storage.
    */
   bodyId: number | undefined = undefined;
   /**

@@ -66,8 +66,9 @@ class AmqpWorker implements Worker {
 }
 
 /**
- * Marks the oldest job among the unacknowledged deliveries of a lost connection as the cause of the
- * loss. Call it before the deliveries are requeued.
+ * Called when a connection is lost while it has unacknowledged jobs. Marks the oldest of these jobs
+ * as the likely cause, so that only this job counts a failed attempt. Call it before the jobs are
+ * requeued.
  */
 export function blameOldestJob(items: Iterable<QueueItem>): void {
   let oldest: QueueItem["lease"];
@@ -185,9 +186,10 @@ export class JobQueue implements ConsumerSource {
 
   /**
    * Puts delivered jobs back into the queue.
-   * @param failed true if the consumer sent a nack or reject, and false if it disconnected. A nack
-   *   or reject counts as a failed attempt if the setting `requeueCountsAttempt` is on. A
-   *   disconnect counts only for the job that `blameOldestJob` has marked.
+   * @param failed true if the consumer sent a nack or reject, and false if it disconnected.
+   *
+   * A nack or reject counts as a failed attempt if the setting `requeueCountsAttempt` is on. A
+   * disconnect counts as a failed attempt for one job at most, which `blameOldestJob` selects.
    */
   requeue(items: readonly QueueItem[], failed = false): void {
     const counts = failed && this.host.settings.requeueCountsAttempt;

@@ -139,9 +139,11 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Returns the user who needs permission to write to the dead-letter exchange. Returns null if an
-   * operator chose the destination with a policy. An operator who names the default exchange without
-   * a routing key chooses no destination, because the publisher's keys then name the queues.
+   * Returns the user whose permissions apply when this queue dead-letters a message. This is the
+   * user who declared the queue, or null if an operator's policy sets the destination.
+   *
+   * A policy that names only the default exchange, without a routing key, does not count as setting
+   * the destination. The reason is that the message's own routing keys still select the queues.
    */
   deadLettersSetBy({ deadLetterExchange, deadLetterKey }: QueuePolicy): string | null {
     const open = deadLetterExchange === "" && deadLetterKey === undefined;
@@ -253,12 +255,18 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
       this.#entryBytes + this.contents.unstoredBytes < SMALL_OWNER_BYTES;
   }
 
-  /** Whether memory is near its limit and this queue is among the largest users. */
+  /**
+   * Whether the broker is near its memory limit and this queue is one of the largest users of
+   * memory.
+   */
   get isLarge(): boolean {
     return memory.isLarge(AMQP_MESSAGES, "queue", this.uniqueName) && !this.#passesOn;
   }
 
-  /** The estimated memory of the queue's messages in bytes, without cached stored contents. */
+  /**
+   * The estimated memory of the queue's messages, in bytes. It excludes cached contents that are
+   * also in storage.
+   */
   get memoryBytes(): number {
     return this.contents.ownBytes(false) + this.#entryBytes;
   }
@@ -574,8 +582,9 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Returns the id of the shared body that a message keeps in storage. A write that moves the
-   * message can refer to this body. The deletion of a queue may already have removed its bodies.
+   * Returns the storage id of a message's shared body, so that the message can be moved without
+   * storing the body again. Returns undefined if this queue was deleted, because the body may be
+   * gone too.
    */
   storedBodyOf(entry: QueueEntry): number | undefined {
     return this.deleted ? undefined : entry.bodyId;

@@ -14,13 +14,22 @@ const COMPACT_AT = 1024;
  */
 const FEW = 8;
 
-/** A quorum queue treats every message with at least this `priority` as urgent. */
+/**
+ * A quorum queue has two priority levels. A message with at least this `priority` gets the high
+ * level.
+ */
 const URGENT_FROM = 5;
 
-/** In a quorum queue, one in this many deliveries takes the oldest message, urgent or not. */
+/**
+ * In a quorum queue, one in this many deliveries takes the oldest message, whatever its priority.
+ * This keeps messages of normal priority from starving.
+ */
 const OLDEST_EVERY = 3;
 
-/** Converts a message's `priority` to one of the two levels of a quorum queue. */
+/**
+ * Converts a message's `priority` to one of a quorum queue's two priority levels: 0 (normal) or 1
+ * (high).
+ */
 export function quorumRank(priority: number): number {
   return priority >= URGENT_FROM ? 1 : 0;
 }
@@ -35,10 +44,16 @@ export class ReadyEntries {
   #struck = 0;
   count = 0;
   bytes = 0;
-  /** The number of messages that have left the front of the queue, modulo `OLDEST_EVERY`. */
+  /**
+   * Counts the messages that have left the queue, modulo `OLDEST_EVERY`. A quorum queue uses the
+   * count to deliver its oldest message at regular intervals, whatever the priority.
+   */
   #turn = 0;
 
-  /** @param quorum true if normal messages get a share of the deliveries beside urgent messages */
+  /**
+   * @param quorum true for a quorum queue. Such a queue also delivers some normal messages while
+   *   high-priority messages are waiting.
+   */
   constructor(private readonly quorum: boolean) {}
 
   push(entry: QueueEntry): void {
@@ -76,7 +91,10 @@ export class ReadyEntries {
     return this.quorum && turn % OLDEST_EVERY === OLDEST_EVERY - 1;
   }
 
-  /** Returns the first ready message of one priority, and discards the unused entries before it. */
+  /**
+   * Returns the first ready message in the list of one priority. Entries before it belong to
+   * messages that were already removed, and are discarded.
+   */
   #firstOf(lane: PriorityLevel | undefined): QueueEntry | undefined {
     for (;;) {
       const entry = lane?.first();
@@ -114,7 +132,10 @@ export class ReadyEntries {
     }
   }
 
-  /** Yields the urgent and the normal messages of a quorum queue in delivery order. */
+  /**
+   * Yields the messages of a quorum queue in delivery order, which interleaves high-priority and
+   * normal messages.
+   */
   *#interleaved(): Generator<QueueEntry> {
     const lanes = [0, 1].map((rank) =>
       Iterator.from<QueueEntry>(this.#lanes[rank] ?? []).filter(({ state }) => state === "ready")

@@ -4,39 +4,53 @@ import { type AmqpMessage, WORTH_SHARING_BYTES } from "../message.ts";
 /** The size of the in-memory cache of stored messages for all queues together, in bytes. */
 const RESIDENT_BYTES = 64 * 1024 * 1024;
 
-/** Queues read whole batches ahead until the cache and the running reads have this size. */
+/**
+ * The memory limit for loading messages from storage before consumers need them. It covers the
+ * message cache and the reads in progress. Above it, queues read only small batches.
+ */
 const READ_AHEAD_UP_TO_BYTES = RESIDENT_BYTES + 16 * 1024 * 1024;
 
 /** The estimated memory overhead of one message in one queue, in bytes. */
 export const OBJECT_BYTES = 256;
 
 /**
- * Sums the messages that all queues hold in memory. A large body counts once, however many queues
- * hold it.
+ * Tracks the total size of the messages that all queues hold in memory. A large body that several
+ * queues share is counted once.
  */
 export class Residence {
   /** The total size of the messages in memory. */
   bytes = 0;
-  /** The part of `bytes` that is not in storage. */
+  /** The total size of the messages that exist only in memory. It is included in `bytes`. */
   unstoredBytes = 0;
   /** The size of the messages that are being read from storage. */
   readingBytes = 0;
-  /** For each buffer with a large body, the number of stored messages that use the buffer. */
+  /**
+   * Several messages can share the buffer of one large body. For each such buffer, this counts the
+   * messages that use it and are also saved in storage.
+   */
   readonly #storedUsers = new Map<ArrayBufferLike, number>();
   readonly #unstoredUsers = new Map<ArrayBufferLike, number>();
 
-  /** Whether stored messages must leave memory until a consumer needs them. */
+  /**
+   * Whether the message cache is too large or the broker is short of memory. Messages that are also
+   * in storage are then evicted until a consumer needs them.
+   */
   get full(): boolean {
     return this.bytes > RESIDENT_BYTES || memory.short;
   }
 
-  /** Whether a queue may read a whole batch ahead of its consumers. */
+  /**
+   * Whether a queue may load a full batch of messages from storage before its consumers need them.
+   */
   get mayReadAhead(): boolean {
     const cached = this.bytes - this.unstoredBytes + this.readingBytes;
     return cached < READ_AHEAD_UP_TO_BYTES && !memory.short;
   }
 
-  /** Counts a message that one queue begins (`sign` 1) or ceases (`sign` -1) to hold. */
+  /**
+   * Updates the memory totals when a queue adds a message to memory (`sign` is 1) or removes one
+   * (`sign` is -1).
+   */
   count({ content, body }: AmqpMessage, stored: boolean, sign: 1 | -1): void {
     let bytes = OBJECT_BYTES + this.#changeOf(content, stored, sign);
     if (body !== undefined) bytes += this.#changeOf(body, stored, sign);
@@ -44,7 +58,10 @@ export class Residence {
     if (!stored) this.unstoredBytes += sign * bytes;
   }
 
-  /** Returns the memory that one more user of `bytes` takes, or that one user fewer frees. */
+  /**
+   * Returns how much memory is added or freed when one more or one fewer message refers to the
+   * buffer `bytes`. A large shared buffer counts only once.
+   */
   #changeOf(bytes: Uint8Array, stored: boolean, sign: 1 | -1): number {
     if (bytes.length < WORTH_SHARING_BYTES) return bytes.length;
     const { buffer } = bytes;
@@ -55,7 +72,10 @@ export class Residence {
     return before === 0 || before + sign === 0 ? buffer.byteLength : 0;
   }
 
-  /** Returns one queue's part of a message's memory. Queues that share a body get equal parts. */
+  /**
+   * Returns how many bytes of a message's memory are charged to one queue. A body that several
+   * queues share is divided equally among them.
+   */
   partOf({ content, body }: AmqpMessage, stored: boolean): number {
     const users = stored ? this.#storedUsers : this.#unstoredUsers;
     const part = (bytes: Uint8Array) =>

@@ -16,7 +16,8 @@ export class Ring {
 
   /**
    * @param single true if the queue has `x-single-active-consumer`
-   * @param quorum true if a consumer of higher priority replaces the active consumer
+   * @param quorum true for a quorum queue. There, a consumer of higher priority replaces the active
+   *   consumer.
    */
   constructor(private readonly single: boolean, private readonly quorum: boolean) {}
 

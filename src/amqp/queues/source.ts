@@ -50,8 +50,9 @@ export interface ConsumerSource {
    */
   deliverOne?(): boolean;
   /**
-   * Starts a job queue's search for jobs. Returns a promise that resolves when the search has ended,
-   * or undefined if no search is needed. An ordinary AMQP queue lacks this method.
+   * Makes a job queue look for jobs to deliver to its consumers. Returns a promise that resolves
+   * when the search has ended, or undefined if no search is needed. Only job queues have this
+   * method.
    */
   offerJobs?(): Promise<void> | undefined;
   /**
@@ -88,7 +89,10 @@ export interface QueueItem {
   readonly deliveryCount?: number;
   /** True if the message is saved in storage, so that an acknowledgement must delete it there. */
   readonly durable: boolean;
-  /** The lease of a job from a queue channel. Messages of ordinary AMQP queues have none. */
+  /**
+   * Set only if the message is a job from one of the broker's job queues. It holds the job, which
+   * is reserved for one consumer for a limited time, and its queue.
+   */
   readonly lease?: { readonly job: LeasedJob; readonly channel: QueueChannel };
 }
 
@@ -97,7 +101,10 @@ export interface QueueConsumer {
   /** The consumer's authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
   readonly exclusive: boolean;
-  /** The unfinished jobs of the consumer's connection, from all `queue` channels. */
+  /**
+   * The jobs that the consumer's connection has received and not finished, from all of the broker's
+   * job queues.
+   */
   readonly jobOrder: JobOrder;
   /**
    * The consumer's `x-priority`. A consumer is served only while no consumer of higher priority has

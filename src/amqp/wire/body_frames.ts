@@ -2,13 +2,16 @@ import type { LateOutput } from "../../platform/output_buffer.ts";
 import { FRAME_END, FRAME_OVERHEAD_BYTES, FrameType } from "./frames.ts";
 
 /**
- * Cuts a large body into small body frames while the socket takes them. A client with a small
- * `frame_max` therefore costs no copy of the whole body.
+ * Splits a large message body into frames, a few at a time as the socket is ready for them. This
+ * avoids copying the whole body for a client with a small `frame_max`.
  */
 export class BodyFrames implements LateOutput {
   #at = 0;
 
-  /** @param most the size of the body in one frame. A frame must fit into the largest page. */
+  /**
+   * @param most the maximum number of body bytes in one frame. A whole frame must fit into the
+   *   largest page of the output buffer.
+   */
   constructor(
     private readonly channel: number,
     private readonly body: Uint8Array,

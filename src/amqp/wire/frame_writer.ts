@@ -47,7 +47,10 @@ export class FrameWriter {
   readonly output = new OutputBuffer(sharedPages, SMALLEST_PAGE_BYTES);
   /** The maximum frame size that the client accepts. It is updated after connection.tune-ok. */
   frameMax = FRAME_MIN_BYTES;
-  /** Hears of each method that is written while packets are traced. */
+  /**
+   * A callback that is called for each AMQP method that is sent. It is set only while packet
+   * tracing is on.
+   */
   traced: ((channel: number, name: MethodName, args: object) => void) | undefined = undefined;
 
   /** The number of encoded bytes that have not yet been passed to the socket. */

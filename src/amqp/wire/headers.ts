@@ -1,6 +1,6 @@
 /**
  * Reads and changes the `headers` property of an AMQP message. The structure of the headers was
- * validated when the message arrived. That check does not ensure that header names are valid UTF-8.
+ * validated when the message arrived, but a header name may still be invalid UTF-8.
  */
 import type { AmqpMessage } from "../message.ts";
 import { WireFault } from "./fault.ts";

@@ -35,7 +35,10 @@ export class AccessControl {
     this.#open = everythingAllowed(aclContext);
   }
 
-  /** Sets the channels that a client may use if there is no ACL file. A reload can add channels. */
+  /**
+   * Rebuilds the permissions that clients have if there is no ACL file. Call it after a
+   * configuration reload, which can add channels (groups of stored topics).
+   */
   setChannels(aclContext: AclContext): void {
     this.#open = everythingAllowed(aclContext);
     this.#version++;

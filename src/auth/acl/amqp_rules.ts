@@ -29,7 +29,10 @@ const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
  */
 export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
 
-/** A virtual host. Rules without `vhost:` and implicit permissions apply only to the default host. */
+/**
+ * The virtual host for which ACL rules are evaluated. A rule without `vhost:` applies only to the
+ * default host, and so do a user's default permissions.
+ */
 export interface RuledHost {
   readonly name: string;
   readonly isDefault: boolean;
@@ -115,8 +118,8 @@ export class AmqpRules {
   }
 
   /**
-   * The roles to warn about, because the ACL file probably lacks rules for them. Their users get
-   * default AMQP permissions, while other AMQP users in the same file are restricted by rules.
+   * The roles that get default AMQP permissions, although the ACL file has explicit rules for other
+   * AMQP users. This is probably a mistake, so the broker warns about these roles.
    */
   get implicitBesideRules(): string[] {
     if (!this.document.implicitAmqpRights) return [];
@@ -128,9 +131,9 @@ export class AmqpRules {
   }
 
   /**
-   * Returns how much AMQP access a user gets by default, which depends on the kinds of rules that
-   * the ACL file lacks. It does not check whether the setting `implicit_amqp_rights` turns this
-   * default access off.
+   * Returns the level of AMQP permissions that a user gets by default. The level depends on whether
+   * the user, and the ACL file as a whole, have `amqp:` rules and topic rules. The setting
+   * `implicit_amqp_rights`, which can turn these permissions off, is not checked here.
    */
   implicitLevel({ roles }: UserEntry): Implicit {
     if (roles.some((role) => this.#byRole.get(role)?.length)) return Implicit.Nothing;
@@ -150,9 +153,9 @@ export class AmqpRules {
   }
 
   /**
-   * Whether a user may bind queues to `amq.topic` for any topic, without an ACL rule that allows
-   * it. This is true if the ACL file has no `amqp:` rule and the user has no topic rule.
-   * @param limit the highest level of default permissions that the user may get. Any level below
+   * Whether a user's default permissions allow binding queues to every topic of `amq.topic`. This
+   * is true if the ACL file has no `amqp:` rule and the user has no topic rule.
+   * @param limit the highest level of default permissions that the user may have. Any level below
    *   `EveryTopic` makes the result false.
    */
   bindsEveryTopic(entry: UserEntry | undefined, limit: Implicit = Implicit.EveryTopic): boolean {
@@ -190,8 +193,9 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the ACL file lets the user open a virtual host. The default host is closed only to a
-   * user who has no topic rule and whose `amqp:` rules all name other hosts.
+   * Whether the ACL file lets the user open a virtual host. A user may open every host that one of
+   * the user's `amqp:` rules applies to. The default host is also open to users who have a topic
+   * rule, and to users without `amqp:` rules.
    */
   opens(entry: UserEntry | undefined, user: string, host: RuledHost): boolean {
     const roles = entry?.roles ?? [];
@@ -263,9 +267,9 @@ export function isTopicGrant(rule: Rule): rule is ChannelRule | TopicRule {
 }
 
 /**
- * Returns the first level of an ACL topic filter, such as `replies` for `replies/#`. If that level
- * contains `%u` (user name) or `%c` (client id), it is not a fixed name. The result is then `%/`
- * and the second level, such as `%/replies` for `%u/replies`.
+ * Returns the fixed topic level by which an ACL filter is recognised. This is normally the first
+ * level: `replies/#` gives `replies`. If the first level contains `%u` (user name) or `%c` (client
+ * id), the result is `%/` and the second level: `%u/replies` gives `%/replies`.
  */
 function branchOf(filter: string): string {
   const [first, second] = filter.split("/");

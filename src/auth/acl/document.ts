@@ -78,7 +78,7 @@ export interface AmqpRule {
    */
   readonly written: string;
   /**
-   * The pattern for the names of the virtual hosts that the rule applies to. It is undefined if the
+   * The name pattern of the virtual hosts that this ACL rule applies to. If it is undefined, the
    * rule applies to the default host.
    */
   readonly vhost?: string;
@@ -142,8 +142,9 @@ export interface AclDocument extends Assignments {
   readonly file: string;
   readonly roles: ReadonlyMap<string, Role>;
   /**
-   * The role assignments of the MQTT listeners that have their own, by listener name. On such a
-   * listener they replace the file's default assignments.
+   * An MQTT listener can assign roles to users differently from the rest of the ACL file. This
+   * holds those assignments, by listener name. They replace the file's default assignments on that
+   * listener.
    */
   readonly listeners: ReadonlyMap<string, Assignments>;
   /**

@@ -32,8 +32,8 @@ export class RoleGrants {
   readonly #topics: Reaches = new Map();
   readonly #denied = new Set<Feature>();
   /**
-   * The topics that the role denies. It is undefined if the role denies none, which is the usual
-   * case.
+   * The topics that the role's deny rules forbid. It is undefined if the role has no such rule,
+   * which is the usual case.
    */
   deniedTopics: Reaches | undefined;
   /**

@@ -15,18 +15,19 @@ export const Implicit = {
   /** No default permissions. The user has `amqp:` rules, and may do only what they allow. */
   Nothing: 0,
   /**
-   * The user may use the queues and exchanges that it declares. This level applies if only other
-   * users have `amqp:` rules.
+   * A level of default AMQP permissions at which the user may use the queues and exchanges that it
+   * declares. It applies if the ACL file has `amqp:` rules, but none for this user.
    */
   OwnNames: 1,
   /**
-   * The user may use every queue and exchange. This level applies if the ACL file has no `amqp:`
-   * rule.
+   * A level of default AMQP permissions at which the user may use every queue and exchange. It
+   * applies if the ACL file has no `amqp:` rule.
    */
   EveryName: 2,
   /**
-   * The user may use every queue and exchange, and may bind to every topic of `amq.topic`. This
-   * level applies if the ACL file has no `amqp:` rule and the user has no topic rule.
+   * The highest level of default AMQP permissions. The user may use every queue and exchange, and
+   * may bind to every topic of `amq.topic`. It applies if the ACL file has no `amqp:` rule and the
+   * user has no topic rule.
    */
   EveryTopic: 3,
 } as const;
@@ -52,9 +53,9 @@ export class ImplicitLimits {
   readonly #patterns = new PatternIndex<Pattern>();
 
   /**
-   * Returns the highest level of default AMQP permissions that `user` may get after the ACL file is
-   * reloaded. This limit stops a reload from raising them. For a user whom no earlier ACL file
-   * matched, it returns the top level.
+   * Returns the highest level of default AMQP permissions that `user` may have. The limit comes
+   * from the ACL files that were loaded earlier, so that a reload cannot raise these permissions. A
+   * user who was in none of those files has no limit, and gets the top level.
    */
   of(user: string): Implicit {
     const exact = this.#byName.get(user);

@@ -27,8 +27,9 @@ export function splitAtDots(topicOrFilter: string): string {
 export function matchesKey(filter: string, topic: string, whole: WholeLevels): boolean {
   const words: string[] = [];
   /**
-   * For each topic level that one `+` may match as a whole, maps the index of its first word to the
-   * index after its last word.
+   * The word ranges of the topic levels that one `+` may match as a whole. For example, the level
+   * `a.b` is two words. The key is the index of the first word, and the value is the index after
+   * the last word.
    */
   const ends = new Map<number, number>();
   topic.split("/").forEach((level, index) => {

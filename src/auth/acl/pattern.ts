@@ -101,9 +101,9 @@ export class PatternIndex<T> {
   }
 
   /**
-   * Yields the values that were stored for the wildcard patterns that might match a name. Only the
-   * start and the end of each pattern are compared, so the caller must still test the full pattern.
-   * To look up a name, pass it as both arguments.
+   * Looks up the wildcard patterns that might match a name, and yields the value stored with each.
+   * Pass the name as both arguments. Only the start and the end of each pattern are compared, so
+   * the caller must still test the full pattern.
    * @param first the text to compare with the part of a pattern before its first `*`
    * @param last the text to compare with the part of a pattern after its last `*`
    */
@@ -115,9 +115,9 @@ export class PatternIndex<T> {
 }
 
 /**
- * The maximum number of patterns that one pattern is compared with in each lookup for ambiguous
- * patterns in an ACL file. The limit keeps validation fast. A file that reaches it is rejected
- * anyway, with fewer of its errors listed.
+ * Limits the search for ambiguous patterns in an ACL file, so that validation stays fast. One
+ * lookup compares a pattern with at most this many others. A file that reaches the limit is invalid
+ * anyway, so the only effect is a shorter list of errors.
  */
 const MOST_RIVALS = 64;
 

@@ -116,7 +116,10 @@ export class RuleReader {
     return vhost === undefined ? undefined : { kind: "amqp", place, written, vhost, verbs };
   }
 
-  /** Reads the name pattern under `key`. `named` says what the names belong to. */
+  /**
+   * Reads a name pattern, such as `orders*`, from the field `key` of an ACL rule.
+   * @param named the kind of object that the pattern names, for error messages
+   */
   #namePattern(
     fields: ReadonlyMap<string, MapEntry>,
     key: string,

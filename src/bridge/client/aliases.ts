@@ -1,8 +1,14 @@
 /** The maximum number of Topic Aliases that a bridge uses on one connection. */
 const MOST_ALIASES = 1_024;
-/** An alias goes to another topic if it was not used for this many publishes. */
+/**
+ * A Topic Alias may be reassigned to another topic after it has been unused for this many
+ * publishes.
+ */
 const IDLE_PUBLISHES = 2_048;
-/** The property takes three bytes, so an alias saves nothing for a topic of this length or less. */
+/**
+ * A topic of at most this many bytes gets no Topic Alias. The alias property itself takes three
+ * bytes, so it would save nothing.
+ */
 const SHORT_TOPIC = 3;
 
 export interface PeerAlias {
@@ -17,9 +23,9 @@ export interface PeerAlias {
 }
 
 /**
- * Assigns the Topic Aliases of one connection to a peer (MQTT 5, section 3.3.2.3.4). A topic keeps
- * its alias while it is in use. If there are more topics than aliases, taking turns would cost
- * bytes and save none.
+ * Assigns MQTT 5 Topic Aliases (section 3.3.2.3.4) on a bridge's connection. A topic keeps its
+ * alias as long as the topic is in use, even if other topics get none. Reassigning aliases all the
+ * time would cost bytes and save none.
  */
 export class PeerAliases {
   /** The alias of each topic, least recently used first. */

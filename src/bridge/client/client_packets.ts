@@ -61,8 +61,8 @@ export function connectPacket(
 
 /**
  * Builds a SUBSCRIBE packet.
- * @param again asks for the retained messages even if the subscription exists. Only a saguin peer
- *   can also send deletions.
+ * @param again if set, asks for the retained messages even if the subscription already exists.
+ *   `"with deletions"` also asks which values were deleted. Only a saguin broker supports that.
  */
 export function subscribePacket(
   level: 4 | 5,

@@ -33,9 +33,12 @@ export interface Terms {
   readonly window: number;
   readonly maxQos: QoS;
   readonly retains: boolean;
-  /** True if the peer is a saguin broker, which detects duplicate records by their id. */
+  /** True if the remote broker is a saguin broker, which detects duplicate messages by their id. */
   readonly relays: boolean;
-  /** The extensions that both brokers know. The set is empty unless the peer is a recent saguin. */
+  /**
+   * The saguin bridge extensions that both brokers support. The set is empty unless the remote
+   * broker is a recent version of saguin.
+   */
   readonly features: BridgeFeatures;
 }
 
@@ -112,7 +115,10 @@ export class PeerConnection {
   readonly #input: ServerPackets;
   #batch: BatchWriter | undefined;
   #aliases = new PeerAliases(0);
-  /** The aliases that the peer has not confirmed, by the packet identifier that defines each. */
+  /**
+   * The Topic Aliases that the remote broker has not confirmed yet. The key is the packet
+   * identifier of the PUBLISH that introduced the alias.
+   */
   readonly #defining = new Map<number, PeerAlias>();
   /**
    * The error text to report if the peer disconnects before its CONNACK. It is set when the
@@ -236,9 +242,9 @@ export class PeerConnection {
   }
 
   /**
-   * Sends a message in the smallest form that the peer understands. Returns false if the message is
-   * larger than the peer's Maximum Packet Size.
-   * @param labels undefined if the message is sent without the broker's properties
+   * Sends a message in the most compact encoding that the remote broker supports. Returns false if
+   * the message exceeds that broker's Maximum Packet Size.
+   * @param labels the metadata that saguin adds to a forwarded message, or undefined to add none
    */
   publish(delivery: Delivery, labels: RelayLabels | undefined, id: number, dup: boolean): boolean {
     if (labels !== undefined) {

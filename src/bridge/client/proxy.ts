@@ -39,8 +39,8 @@ export async function openTunnel(
 }
 
 /**
- * Reads the head of the proxy's answer. No byte of the peer can follow it yet, because the client
- * speaks first in MQTT, TLS and WebSocket.
+ * Reads the status line and headers of the HTTP proxy's response. No data from the remote broker
+ * can follow them yet, because the client sends first in MQTT, TLS and WebSocket.
  */
 function readHead(socket: Socket): Promise<string> {
   let bytes = Buffer.alloc(0);

@@ -17,7 +17,7 @@ export interface PeerAcknowledgement {
   readonly packetId: number;
   /** The reason code. For a SUBACK it is the code of the first filter. */
   readonly code: number;
-  /** For a SUBACK, the reason codes of the further filters. */
+  /** For a SUBACK, the reason codes of all topic filters after the first. */
   readonly moreCodes?: readonly number[];
   readonly sessionPresent: boolean;
   readonly properties: Readonly<PacketProperties>;
@@ -60,7 +60,10 @@ const SECTIONS = new Map<number, number>([
  * decoded packets do not share memory with the buffer.
  */
 export class ServerPackets {
-  /** Set if the server is a saguin broker that may send batches. */
+  /**
+   * The decoder for batches, which pack several messages into one packet. It is set only if the
+   * remote broker is a saguin broker that may send them.
+   */
   batches: BatchReader | undefined;
   readonly #reader: PacketReader = new PacketReader();
   #bytes = new Uint8Array(READ_BYTES);

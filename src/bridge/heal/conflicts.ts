@@ -11,54 +11,88 @@ import { type IsPending, pendingOn } from "./pending.ts";
 import type { PeerQueries } from "./queries.ts";
 import { localVersion, peerVersion, replaces } from "./versions.ts";
 
-/** Two changes of a topic that are closer in time than this may have crossed on the link. */
+/**
+ * If both brokers change a topic within this many ms, the two messages may have passed each other
+ * on the network. Each broker could then end up with the other's value.
+ */
 const CROSSING_MS = 1_000;
-/** The maximum number of topics in each list of this file. */
+/**
+ * The maximum number of topics in each set or map that tracks conflicts between local messages and
+ * the remote broker's messages.
+ */
 const MOST_TOPICS = 65_536;
-/** Two clocks that differ by at most this many ms count as correct. */
+/** The bridge trusts the clocks of the two brokers if they differ by at most this many ms. */
 const AGREEING_MS = 2_000;
 const UUID_V7 = /^([0-9a-f]{8})-([0-9a-f]{4})-7/;
 
 interface LostChanges {
-  /** The topic on this broker. */
+  /** The local name of the topic, which can differ from its name at the remote broker. */
   readonly topic: string;
-  /** The time of the newest change that has lost. */
+  /**
+   * The bridge drops this topic's unsent messages up to this timestamp, because they lost a
+   * conflict with the remote broker's message.
+   */
   readonly upTo: Nanoseconds;
 }
 
 /**
- * Settles the conflicts that arise when both brokers change one topic, or when the peer sends an
- * old value again. The newer value wins. If the peer gives no time, an unsent local change wins.
+ * Decides which message a topic keeps when this broker and the remote broker disagree. This happens
+ * when both publish to the topic, or when the remote broker resends an old message. The newer
+ * message wins. If the remote message has no timestamp, an unsent local message wins.
  */
 export class Conflicts {
   /**
-   * The topics that both brokers have changed, if the peer cannot compare values. The bridge sends
-   * the winning value of each topic again, because the losing value may have reached the peer last.
+   * The topics on which both brokers have published conflicting messages. The bridge sends the
+   * winning message of each topic again, because the losing one may have reached the remote broker
+   * last. The set is used only if the remote broker cannot compare retained messages by checksum.
    */
   readonly contested = new Set<string>();
-  /** For an inbound message, the test for the local changes that were unsent when it arrived. */
+  /**
+   * Maps each message from the remote broker to a test function. The function tells whether a local
+   * message was still waiting to be sent when the remote message arrived.
+   */
   readonly #pendingAtArrival = new WeakMap<PublishRequest, IsPending>();
   #peer: PeerQueries | undefined;
-  /** Resolves when the difference between the two clocks is known. */
+  /**
+   * Resolves when the bridge has measured the difference between the local clock and the remote
+   * broker's clock.
+   */
   #clocks: Promise<unknown> = Promise.resolve();
   #wasPending: IsPending = () => false;
   #connectedMs = 0;
-  /** True while the peer sends the messages that waited for the bridge. */
+  /**
+   * True after a connect, while the remote broker is still sending the messages that it queued for
+   * the bridge.
+   */
   #settling = false;
-  /** For each topic at the peer, the unsent local changes that have lost against the peer. */
+  /**
+   * The unsent local messages that must be dropped, because they lost a conflict with the remote
+   * broker's message on the same topic. The key is the topic at the remote broker.
+   */
   readonly #lost = new Map<string, LostChanges>();
   /**
-   * True until the backlog from before the start is checked against the peer's deletions. The
-   * backlog may come from a backup.
+   * True while the bridge's unsent messages may be outdated, because this broker may have been
+   * restored from a backup. It becomes false once the bridge has checked whether the remote broker
+   * has deleted the retained messages of those topics.
    */
   #mayBeRestored = true;
-  /** The hash of each value that the peer has sent since the connect, until the backlog ended. */
+  /**
+   * After a connect, the remote broker sends the messages that it queued for the bridge. This maps
+   * the topic of each such message to the hash of its payload.
+   */
   readonly #heard = new Map<string, string>();
-  /** The monotonic time at which a rule with `direction: both` last sent a value. */
+  /**
+   * The monotonic time at which the bridge last sent a retained message for a two-way rule
+   * (`direction: both`).
+   */
   #sentAt = -Infinity;
   readonly #both: boolean;
 
-  /** @param doubt asks for a comparison, because the two brokers may have swapped their values */
+  /**
+   * @param doubt a callback that asks the bridge to compare retained messages with the remote
+   *   broker. It is called when both brokers may have published to one topic at the same time. Each
+   *   may then have kept the other's message.
+   */
   constructor(
     private readonly deps: BridgeContext,
     private readonly broker: Broker,
@@ -77,12 +111,18 @@ export class Conflicts {
     this.#heard.clear();
   }
 
-  /** Called when the peer has sent the messages that waited for the bridge. */
+  /**
+   * Called after a connect, when the remote broker has sent all the messages that it queued for the
+   * bridge.
+   */
   settled(): void {
     this.#settling = false;
   }
 
-  /** Called when no local change waits to be sent. */
+  /**
+   * Clears the list of outbound messages that must be dropped because the remote broker has newer
+   * ones. Called when the bridge has nothing left to send.
+   */
   delivered(): void {
     this.#lost.clear();
   }
@@ -94,17 +134,27 @@ export class Conflicts {
     }
   }
 
-  /** True if an unsent change may lose against a value of the peer. */
+  /**
+   * True if a message that waits to be sent may conflict with the remote broker's last message on
+   * the same topic.
+   */
   get possible(): boolean {
     return this.#doubtfulRules.length > 0;
   }
 
-  /** Returns true if the peer has sent this very value since the connect. */
+  /**
+   * Returns true if the remote broker has sent the same payload on the same topic since the bridge
+   * connected.
+   */
   peerHas({ topic, payload }: Message): boolean {
     return this.#heard.get(topic) === payloadHash(payload);
   }
 
-  /** Measures the peer's clock, and marks the unsent changes for which the peer has newer values. */
+  /**
+   * Finds the unsent local messages for which the remote broker has a newer message on the same
+   * topic, and marks them to be dropped. It first measures the clock difference between the two
+   * brokers.
+   */
   async find(peer: PeerQueries): Promise<void> {
     const { name, rules } = this.deps.settings;
     const doubtful = this.#doubtfulRules;
@@ -116,7 +166,10 @@ export class Conflicts {
     // The caller reports a failure. Until the next connect, the clocks then count as equal.
     this.#clocks = Promise.allSettled([clocks]);
     await clocks;
-    /** The local topic and the rule of each unsent value, by its topic at the peer. */
+    /**
+     * The topics whose last message still waits to be sent. Maps the topic's name at the remote
+     * broker to its local name and its bridge rule.
+     */
     const unsent = new Map<string, readonly [string, OutboundRule]>();
     for (const rule of doubtful) {
       for await (const value of this.broker.values.scan(rule.filter, true)) {
@@ -145,7 +198,11 @@ export class Conflicts {
     this.#mayBeRestored = false;
   }
 
-  /** Called when an inbound message arrives, before any later acknowledgement is handled. */
+  /**
+   * Records which local messages are still unsent when a message arrives from the remote broker, to
+   * detect conflicts between them. Call it before handling any later acknowledgement from that
+   * broker.
+   */
   arrived(request: PublishRequest): void {
     const source = this.#both && this.#isValue(request) && this.#sourceOf(request.topic);
     if (source && source.lag > 0) {
@@ -153,7 +210,10 @@ export class Conflicts {
     }
   }
 
-  /** Returns true if `keepsLocal` must be asked before an inbound message is stored. */
+  /**
+   * Returns true if a message from the remote broker may conflict with the last local message of
+   * its topic. The caller must then call `keepsLocal()` before it stores the message.
+   */
   concerns(request: PublishRequest): boolean {
     if (!this.#settling && !this.#both) return false;
     if (!this.#isValue(request)) return false;
@@ -163,7 +223,10 @@ export class Conflicts {
       (source.lag > 0 || this.deps.context.clock.monotonic() - this.#sentAt < CROSSING_MS);
   }
 
-  /** Returns true if the local value `mine` wins against the inbound message `request`. */
+  /**
+   * Returns true if a topic keeps its local message (`mine`), so that the conflicting message from
+   * the remote broker (`request`) is dropped.
+   */
   async keepsLocal(request: PublishRequest, mine: Message | undefined): Promise<boolean> {
     const { topic, payload } = request;
     const hash = payloadHash(payload);
@@ -201,8 +264,9 @@ export class Conflicts {
   }
 
   /**
-   * Returns true if `request`, a value that this broker once sent to the peer, must be stored here
-   * again. The broker then has no value for the topic or an older one, as after a restore.
+   * Returns true if this broker must store again a retained message (`request`) that it once sent
+   * to the remote broker. That is the case if the topic's local message (`mine`) is missing or
+   * older, for example after a restore from a backup.
    */
   hasForgotten(request: PublishRequest, mine: Message | undefined): boolean {
     const { topic } = request;
@@ -212,7 +276,10 @@ export class Conflicts {
     return (timeOf(request) ?? -Infinity) > heldMs;
   }
 
-  /** Returns `doubts`. If it is true, asks for a round that makes the values of `topic` equal. */
+  /**
+   * If `doubts` is true, asks the bridge to synchronize the last message of `topic` with the remote
+   * broker, because the two may differ. Returns `doubts` unchanged.
+   */
   #doubted(topic: string, doubts: boolean): boolean {
     if (!doubts) return false;
     const resent = this.#peer === undefined && this.#sourceOf(topic) !== undefined;
@@ -221,7 +288,10 @@ export class Conflicts {
     return true;
   }
 
-  /** The rules whose unsent changes must be compared with the peer's values before they are sent. */
+  /**
+   * The bridge rules whose unsent messages may conflict with the remote broker's last messages on
+   * the same topics. The bridge compares them before it sends.
+   */
   get #doubtfulRules(): OutboundRule[] {
     return this.rules.filter(({ settings, valueSources }) =>
       (settings.direction === "both" || this.#mayBeRestored) &&
@@ -229,7 +299,10 @@ export class Conflicts {
     );
   }
 
-  /** Returns the source that sends the values of `topic`, if its rule has `direction: both`. */
+  /**
+   * Returns the local source from which the bridge reads the messages of `topic` that it sends.
+   * Returns undefined if the topic is not bridged in both directions (`direction: both`).
+   */
   #sourceOf(topic: string): BridgeSource | undefined {
     const rule = this.#both ? this.rules.find((each) => each.carries(topic)) : undefined;
     if (rule?.settings.direction !== "both") return undefined;
@@ -244,7 +317,11 @@ export class Conflicts {
     if (this.#lost.size < MOST_TOPICS) this.#lost.set(remote, { topic, upTo: timestamp });
   }
 
-  /** Returns true if `message`, which already has its topic at the peer, must not be sent. */
+  /**
+   * Returns true if an outbound message must be dropped, because it lost a conflict with the remote
+   * broker's message on the same topic. The message's topic must already be mapped to the remote
+   * topic.
+   */
   #hasLost({ topic, timestamp, retain }: Message): boolean {
     if (this.#lost.size === 0) return false;
     const lost = this.#lost.get(topic);
@@ -254,8 +331,9 @@ export class Conflicts {
 }
 
 /**
- * Returns the Unix time in ms at which the first broker received an inbound message, if it is
- * known. A saguin writes that time into the id of a message, and every MQTT 5 broker forwards ids.
+ * For a message that arrives over the bridge, returns the Unix time in ms at which its original
+ * broker received it. Returns undefined if that time is unknown. A saguin broker writes the time
+ * into the message id, which every MQTT 5 broker forwards.
  */
 function timeOf({ arrival }: PublishRequest): number | undefined {
   if (arrival?.receivedMs !== undefined) return arrival.receivedMs;
@@ -263,8 +341,9 @@ function timeOf({ arrival }: PublishRequest): number | undefined {
 }
 
 /**
- * Returns the Unix time in ms at which the first broker received a stored message that came over a
- * bridge, if it is known. The local time of arrival says nothing about the order at the peer.
+ * For a stored message that came over a bridge, returns the Unix time in ms at which its original
+ * broker received it. Returns undefined if that time is unknown. The local arrival time cannot be
+ * used, because it does not show the order at the remote broker.
  */
 function originMsOf({ headers, messageId, bridge: mark }: Message): number | undefined {
   // Without a trail in its mark, the message got its id from this broker.

@@ -10,24 +10,43 @@ import { type Message, ownedMessage } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
 import { cameOver, type OutboundRule } from "../outbound/rule.ts";
 
-/** The maximum number and total size of the values that wait to be sent again. */
+/**
+ * Limits on the retained messages that wait to be resent to the remote broker: their number, and
+ * their total size in bytes.
+ */
 const MOST_VALUES = 1_024;
 const MOST_BYTES = 4 * 1024 * 1024;
 
-/** Copies single values to and from the peer, outside the usual flow of a bridge's rules. */
+/**
+ * Copies the last message of single topics to or from the remote broker. A bridge uses this to
+ * repair differences between the two brokers. It is separate from the normal forwarding of
+ * messages.
+ */
 export class ValueCopier {
-  /** The number of values that were queued for the peer, and the number that were fetched. */
+  /**
+   * Counts the retained messages that the bridge has copied to make both brokers agree: `out` to
+   * the remote broker, and `in` from it.
+   */
   readonly copied = { out: 0, in: 0 };
   #values = 0;
   #bytes = 0;
-  /** The topic whose value is being read. It is cleared if the topic changes meanwhile. */
+  /**
+   * The topic whose last message is being read from local storage. It is cleared if the topic gets
+   * a new message during the read.
+   */
   #reading: string | undefined;
-  /** The local topics whose values are being fetched. A topic is removed if it changes meanwhile. */
+  /**
+   * The local topics whose last message the bridge is fetching from the remote broker. A topic that
+   * changes during the fetch is removed from the set.
+   */
   fetching = new Set<string | undefined>();
 
   constructor(private readonly deps: BridgeContext, private readonly broker: Broker) {}
 
-  /** True while the peer has not acknowledged all values that were queued for it. */
+  /**
+   * True until the remote broker has acknowledged all retained messages that the bridge has queued
+   * to synchronize it.
+   */
   get sending(): boolean {
     return this.#values > 0;
   }
@@ -41,15 +60,18 @@ export class ValueCopier {
     return this.#values < MOST_VALUES && this.#bytes < MOST_BYTES;
   }
 
-  /** Called when a message of `topic` is on its way to the peer, or has come from the peer. */
+  /**
+   * Records that the bridge has sent or received a new message on `topic`. If the topic's previous
+   * message is being read or fetched right now, that result is outdated and is discarded.
+   */
   changed(topic: string): void {
     if (this.#reading === topic) this.#reading = undefined;
     this.fetching.delete(topic);
   }
 
   /**
-   * Returns the local value of `topic`, or "changed" if the topic changed during the read. Only one
-   * read may run at a time.
+   * Returns the last message that this broker stores for `topic`, or "changed" if the topic changed
+   * during the read. Only one read may run at a time.
    * @throws StorageFailure
    */
   async read(topic: string): Promise<Message | undefined | "changed"> {
@@ -59,8 +81,10 @@ export class ValueCopier {
   }
 
   /**
-   * Queues a local value for the peer, behind the rule's other messages of the topic.
-   * @param renamed true to send the value with a new id, so that the peer takes it for no duplicate
+   * Queues a topic's last local message to be sent to the remote broker, after earlier messages of
+   * the same topic.
+   * @param renamed true to give the message a new id, so that the remote broker does not drop it as
+   *   a duplicate
    */
   send(rule: OutboundRule, value: Message, renamed: boolean): void {
     const { settings, context } = this.deps;
@@ -92,7 +116,10 @@ export class ValueCopier {
     source.lane.add({ message: addressed, perishable: true, done, replacedBy });
   }
 
-  /** Publishes a value of the peer on the local `topic`. Returns the refusal, if there is one. */
+  /**
+   * Publishes a message that was fetched from the remote broker on the local `topic`. Returns a
+   * refusal if the local publish fails.
+   */
   store(topic: string, value: CopiedValue): Promise<Refusal | undefined> {
     const { name, localUser } = this.deps.settings;
     const { publisher, access } = this.broker;

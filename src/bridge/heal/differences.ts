@@ -8,30 +8,58 @@ import {
 import type { Message } from "../../storage/record.ts";
 import type { PeerQueries } from "./queries.ts";
 
-/** The number of values that a bucket holds on average. */
+/**
+ * Two bridged brokers compare their retained messages by checksums over groups of topics, called
+ * buckets. This is the target number of topics in one bucket.
+ */
 const VALUES_PER_BUCKET = 8;
-/** The number of topics that are compared and held in memory in one step. */
+/**
+ * The number of topics that the bridge compares with the remote broker in one batch. A whole batch
+ * is held in memory.
+ */
 const TOPICS_AT_ONCE = 2_048;
-/** The size in bytes of a bucket's number in a query. */
+/**
+ * Two bridged brokers compare checksums over groups of topics, called buckets. This is the size in
+ * bytes of one bucket number in such a request.
+ */
 const BUCKET_BYTES = 5;
 
-/** Yields the local values of a rule, each with its topic at the rule's destination. */
+/**
+ * Yields the last stored message of each local topic that a bridge rule covers. Each message is
+ * paired with its topic's name at the destination broker.
+ */
 export type LocalValues = (deletions: boolean) => AsyncIterable<readonly [string, Message]>;
 
-/** The buckets whose values differ between the two brokers, as far as one step covers them. */
+/** One batch of topics whose last message may differ between this broker and the remote broker. */
 export interface Difference {
-  /** The local topics in these buckets, by their topics at the destination. */
+  /**
+   * The local topics whose last message may differ between the two brokers. The key is the topic's
+   * name at the destination broker, and the value is its local name.
+   */
   readonly local: ReadonlyMap<string, string>;
-  /** The peer's values and deletions in these buckets, or none if they were not asked for. */
+  /**
+   * The remote broker's list of its last messages and deletions on the topics that are being
+   * compared. It is empty if the bridge did not request the list.
+   */
   readonly listed: readonly TopicVersion[];
 }
 
-/** Finds the topics of one rule whose values may differ between this broker and a saguin peer. */
+/**
+ * Finds the topics of one bridge rule whose last message may differ between this broker and a
+ * remote saguin broker.
+ */
 export class Differences {
-  /** The sums of both brokers for each bucket that differed, although nothing had to be copied. */
+  /**
+   * Caches the groups of topics (buckets) whose checksums differ between the two brokers, although
+   * no message had to be copied. Each entry holds both checksums. Later comparisons skip the bucket
+   * until one of them changes.
+   */
   #accepted = new Map<number, string>();
 
-  /** @param lists true if values come in by the rule, so that the peer must list its topics */
+  /**
+   * @param lists true if the bridge rule copies messages from the remote broker to this one. The
+   *   remote broker must then list its topics when the two compare their retained messages.
+   */
   constructor(
     private readonly set: Omit<ComparedSet, "buckets">,
     private readonly lists: boolean,
@@ -39,8 +67,9 @@ export class Differences {
   ) {}
 
   /**
-   * Calls `repair` for the topics that may differ.
-   * @param repair returns false if the difference is to stay. The same difference is then not
+   * Compares the last message of each topic at this broker and at the remote broker. Calls `repair`
+   * for the topics that may differ.
+   * @param repair returns false if it found nothing to copy. The same difference is then not
    *   reported again.
    */
   async find(peer: PeerQueries, repair: (found: Difference) => Promise<boolean>): Promise<void> {
@@ -77,7 +106,10 @@ export class Differences {
     while (open.length > 0) await step(open.splice(0, Math.max(1, Math.floor(fitting))));
   }
 
-  /** Makes the next search report every difference again. */
+  /**
+   * Clears the cache of checksum mismatches for which no message had to be copied. The next
+   * comparison with the remote broker then checks those topics again.
+   */
   forget(): void {
     this.#accepted.clear();
   }

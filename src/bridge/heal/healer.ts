@@ -13,26 +13,50 @@ import { type IsPending, pendingIn, pendingOn } from "./pending.ts";
 import { PeerQueries } from "./queries.ts";
 import { type HealingRound, RuleComparison } from "./rule_comparison.ts";
 
-/** How often in ms the healer checks a condition for which it waits. */
+/**
+ * The polling interval in ms at which a bridge checks a condition, such as an empty backlog, while
+ * it synchronizes retained messages.
+ */
 const POLL_MS = 50;
-/** The inbound backlog counts as delivered after a pause of this many ms plus two round trips. */
+/**
+ * After this many ms plus two network round trips without an incoming message, the bridge assumes
+ * that the remote broker has sent all queued messages.
+ */
 const QUIET_MS = 300;
-/** The longest time in ms for which a round waits for a backlog to be delivered. */
+/**
+ * Before a bridge synchronizes retained messages with the remote broker, it waits for queued
+ * messages to be delivered. This is the longest wait, in ms.
+ */
 const BACKLOG_MS = 30_000;
-/** The delay in ms before a second round on one connection. It doubles for each further round. */
+/**
+ * The delay in ms before the bridge synchronizes retained messages again on the same connection.
+ * The delay doubles with each repetition.
+ */
 const AGAIN_MS = 500;
 const LONGEST_AGAIN_MS = 3_600_000;
-/** The longest time in ms for which the search for conflicts holds back outbound messages. */
+/**
+ * After a connect, the bridge pauses sending while it checks whether the remote broker has newer
+ * messages on the same topics. This is the longest pause, in ms.
+ */
 const HOLD_MS = 15_000;
 
-/** The healer's state for one connection. */
+/**
+ * The state of a bridge's synchronization of retained messages, for one connection to the remote
+ * broker.
+ */
 interface HealedLink {
   readonly terms: Terms;
-  /** It is undefined if the peer cannot compare values. */
+  /**
+   * Asks the remote broker about its retained messages, so that the bridge can compare them. It is
+   * undefined if that broker does not support such queries.
+   */
   readonly peer: PeerQueries | undefined;
-  /** Tests for the values that waited to be sent when the connection began. */
+  /**
+   * Tests whether a topic's last local message was still waiting to be sent when the bridge
+   * connected.
+   */
   readonly wasPending: IsPending;
-  /** True if another round is needed. */
+  /** True if the bridge must synchronize its retained messages with the remote broker again. */
   again: boolean;
   againMs: number;
   running: boolean;
@@ -41,26 +65,37 @@ interface HealedLink {
 class LinkLost extends Error {}
 
 /**
- * Makes the retained messages and `latest` values of a bridge's rules equal on both brokers. It
- * runs after each connect, when the backlog has been delivered. It never copies the records of an
- * `append` channel or the jobs of a queue.
+ * Synchronizes the retained messages and `latest` channel values that a bridge forwards, so that
+ * both brokers have the same ones. It runs after each connect, once the queued messages are
+ * delivered. It never copies jobs or the records of an `append` channel.
  *
- * With a saguin peer it compares the values, and copies those that differ. Another peer gets all
- * values when it has lost the session, and is asked for its retained messages after each start.
+ * - If the remote broker is saguin, the bridge compares the values and copies those that differ.
+ * - Any other broker is sent all values when it has lost the bridge's session. After each start,
+ *   the bridge also asks it for its retained messages.
  */
 export class Healer {
   readonly memory: HealingMemory;
   readonly copier: ValueCopier;
   readonly conflicts: Conflicts;
-  /** Why the last round failed, or undefined if it succeeded. */
+  /**
+   * Why the last synchronization of retained messages with the remote broker failed, or undefined
+   * if it succeeded.
+   */
   reason: string | undefined;
   #comparisons: RuleComparison[] = [];
   #link: HealedLink | undefined;
-  /** True if a peer that cannot compare values must be asked for its retained messages. */
+  /**
+   * True if the bridge still has to request the remote broker's retained messages. This is needed
+   * only if that broker cannot compare retained messages by checksum.
+   */
   #refreshes = true;
   #drops = 0;
   #endedAt = 0;
-  /** The end of the last round. Two rounds must not read values at the same time. */
+  /**
+   * Resolves when the bridge's latest synchronization of retained messages with the remote broker
+   * has ended. The next synchronization waits for it, because only one at a time may read those
+   * messages.
+   */
   #ended: Promise<void> = Promise.resolve();
 
   constructor(
@@ -80,7 +115,8 @@ export class Healer {
   }
 
   /**
-   * Loads the stored facts about the peer. Call it after the outbound rules are open.
+   * Loads what the bridge has stored about the remote broker. Call it after the bridge's outbound
+   * rules have been opened.
    * @throws StorageFailure
    */
   async load(): Promise<void> {
@@ -93,7 +129,9 @@ export class Healer {
     }).filter(({ comparable }) => comparable);
   }
 
-  /** True while the values of the two brokers may still differ. */
+  /**
+   * True while the bridge is synchronizing the last message of each topic with the remote broker.
+   */
   get healing(): boolean {
     return this.#link !== undefined && (this.#link.running || this.copier.sending);
   }
@@ -119,12 +157,15 @@ export class Healer {
     this.deps.holding = false;
   }
 
-  /** Takes one part of the peer's answer to a query. */
+  /** Handles one part of the remote broker's answer to a request to compare retained messages. */
   heard(payload: Uint8Array): void {
     this.#link?.peer?.heard(payload);
   }
 
-  /** Sends all values to the peer again, as far as the peer may lack them. */
+  /**
+   * Starts a full synchronization, which sends the remote broker every retained message that it may
+   * lack.
+   */
   refill(): void {
     this.memory.oweAll();
     this.#forget();
@@ -155,7 +196,11 @@ export class Healer {
     this.#run(link);
   }
 
-  /** Holds back outbound messages until it is known which of them the peer has newer values for. */
+  /**
+   * Finds the topics on which the remote broker has a newer message than the one that the bridge is
+   * about to send. If such a conflict is possible, sending pauses until the remote broker answers
+   * or a timeout passes.
+   */
   async #findConflicts(link: HealedLink, peer: PeerQueries): Promise<void> {
     const { deps } = this;
     const release = () => {
@@ -217,7 +262,10 @@ export class Healer {
     this.reason = undefined;
   }
 
-  /** Exchanges the values with a peer that cannot compare them. */
+  /**
+   * Synchronizes retained messages with a remote broker that cannot compare them by checksum. The
+   * bridge requests the remote messages again, and sends its own again.
+   */
   async #resend(link: HealedLink, round: HealingRound): Promise<void> {
     const { terms: { retains, relays } } = link;
     if (this.#refreshes) {
@@ -246,7 +294,10 @@ export class Healer {
     return this.rules.flatMap((rule) => rule.valueSources);
   }
 
-  /** Returns a test for the values that the rules have not delivered until now. */
+  /**
+   * Returns a function that tests whether a local message was still waiting to be sent to the
+   * remote broker at the time of this call.
+   */
   #pendingNow(): IsPending {
     const now = this.deps.context.clock.wall();
     const tests = new Map(this.#valueSources.map((source) => [source, pendingIn(source, now)]));
@@ -257,7 +308,10 @@ export class Healer {
     };
   }
 
-  /** Waits until the peer has answered the subscriptions and has sent its backlog. */
+  /**
+   * Waits until the remote broker has acknowledged the bridge's subscriptions and has sent the
+   * messages that it queued for the bridge.
+   */
   async #untilQuiet(link: HealedLink): Promise<void> {
     const { deps, deps: { context: { clock } } } = this;
     if (deps.settings.rules.every(({ direction }) => direction === "out")) return;

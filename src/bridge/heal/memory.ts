@@ -6,27 +6,42 @@ import { matches } from "../../topics/filter.ts";
 import type { BridgeContext } from "../context.ts";
 import { Note } from "../notes.ts";
 
-/** The maximum number of the peer's `append` channels for which the last record is remembered. */
+/**
+ * The bridge remembers its position in each message log (`append` channel) of the remote broker.
+ * This is the maximum number of such logs.
+ */
 const MOST_CHANNELS = 1_024;
 
-/** The last record that the bridge has handled from one `append` channel of the peer. */
+/**
+ * The position of the last message that the bridge has stored or dropped from one message log
+ * (`append` channel) of the remote broker.
+ */
 interface HandledUpTo {
   readonly offset: number;
-  /** The earliest and the latest time of the handled records, on the peer's clock. */
+  /**
+   * The timestamps of the earliest and the latest message that the bridge has stored or dropped
+   * from one message log of the remote broker. They are in ms, on that broker's clock.
+   */
   readonly firstMs: number;
   readonly lastMs: number;
 }
 
 interface HealingNote {
-  /** True if the bridge has had a session at the peer. */
+  /** True if the bridge has ever had an MQTT session at the remote broker. */
   readonly met: boolean;
   readonly owesValues: boolean;
-  /** For each outbound filter, the Unix time in ms from which its values are sent. */
+  /**
+   * For each outbound topic filter, a start time in Unix ms. The bridge does not send retained
+   * messages that were published before that time.
+   */
   readonly starts: [filter: string, ms: number][];
   readonly handled: [channel: string, upTo: HandledUpTo][];
 }
 
-/** The facts about a bridge's peer that healing needs after a restart. */
+/**
+ * Stores what a bridge knows about the remote broker, so that the bridge can synchronize retained
+ * messages correctly after a restart.
+ */
 export class HealingMemory {
   readonly #note: Note<HealingNote>;
   #met = false;
@@ -43,8 +58,9 @@ export class HealingMemory {
   }
 
   /**
-   * Loads the stored facts.
-   * @param ranBefore true if a rule has a stored position. An older release stored no facts.
+   * Loads what the bridge has stored about the remote broker.
+   * @param ranBefore true if a bridge rule has a stored read position. This shows that the bridge
+   *   has run before, even under an older release that stored nothing about the remote broker.
    * @throws StorageFailure
    */
   async load(ranBefore: boolean): Promise<void> {
@@ -65,7 +81,10 @@ export class HealingMemory {
     await this.save();
   }
 
-  /** True if the peer may lack values that the bridge has sent before. */
+  /**
+   * True if the bridge must send its retained messages again, because the remote broker may have
+   * lost them.
+   */
   get owesValues(): boolean {
     return this.#owesValues;
   }
@@ -85,13 +104,20 @@ export class HealingMemory {
     return lost;
   }
 
-  /** Notes that the peer needs all values, including those from before a rule was added. */
+  /**
+   * Records that the bridge must send the last message of every bridged topic to the remote broker.
+   * This includes messages that were published before the bridge rule was added.
+   */
   oweAll(): void {
     for (const filter of this.#starts.keys()) this.#starts.set(filter, 0);
     this.#owesValues = this.#dirty = true;
   }
 
-  /** Returns true if a value of `topic` from the time `ms` is older than the rules for the topic. */
+  /**
+   * Returns true if a message on `topic` was published before the bridge began to forward that
+   * topic.
+   * @param ms the Unix time at which the message was published
+   */
   precedesRule(topic: string, ms: number): boolean {
     for (const [filter, start] of this.#starts) {
       if (ms >= start && matches(filter, topic)) return false;
@@ -100,15 +126,20 @@ export class HealingMemory {
   }
 
   /**
-   * Returns true if the bridge has handled the peer's record at `place` before. A restored peer
-   * uses offsets again, so the record's time must also lie among the times of handled records.
+   * Returns true if the bridge has already stored or dropped the message at this position in the
+   * remote broker's log. Both the offset and the timestamp must be in the range that the bridge has
+   * seen. The offset alone is not enough, because a broker that was restored from a backup reuses
+   * offsets.
    */
   hasHandled({ channel, offset, ms }: LogPlace): boolean {
     const upTo = this.#handled.get(channel);
     return upTo !== undefined && offset <= upTo.offset && ms >= upTo.firstMs && ms <= upTo.lastMs;
   }
 
-  /** Notes that the bridge has stored or dropped the peer's record at `place`. */
+  /**
+   * Records that the bridge has stored or dropped a message from the remote broker, so that it can
+   * recognise a duplicate later. `place` is the message's position in the remote broker's log.
+   */
   handled(place: LogPlace): void {
     const { channel, offset, ms } = place;
     const before = this.#handled.get(channel);
@@ -122,7 +153,10 @@ export class HealingMemory {
     this.#dirty = true;
   }
 
-  /** Stores the facts if they have changed. A failure is logged, and the next call tries again. */
+  /**
+   * Stores what the bridge knows about the remote broker, if that has changed. A failure is logged,
+   * and the next call tries again.
+   */
   async save(): Promise<void> {
     while (this.#writing !== undefined) await this.#writing;
     if (!this.#dirty) return;

@@ -2,12 +2,13 @@ import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import type { Message } from "../../storage/record.ts";
 import type { BridgeSource } from "../outbound/rule.ts";
 
-/** Returns true if a local value is on its way to the peer. */
+/** Returns true if `value`, a topic's last local message, is on its way to the remote broker. */
 export type IsPending = (value: Message) => boolean;
 
 /**
- * Returns a test for the values that `source` has not delivered at the time `now`. The test keeps
- * its result when the source delivers them later. Values from after `now` count as pending too.
+ * Returns a function that tests whether a local message was still waiting in `source` to be sent at
+ * the time `now`. The function's result does not change when the message is sent later. A message
+ * that is newer than `now` counts as waiting.
  */
 export function pendingIn(source: BridgeSource, now: Nanoseconds): IsPending {
   const topics = source.pendingTopics?.();
@@ -18,7 +19,10 @@ export function pendingIn(source: BridgeSource, now: Nanoseconds): IsPending {
     adjustForClockStep(timestamp) >= adjustForClockStep(from) || topics?.has(topic) === true;
 }
 
-/** Returns the same test as `pendingIn`, but only for the values of one topic. */
+/**
+ * Returns a function that tests whether a local message on `topic` still waits in `source` to be
+ * sent to the remote broker.
+ */
 export function pendingOn(source: BridgeSource, topic: string): IsPending {
   const held = source.holds?.(topic);
   if (held !== undefined) return () => held;

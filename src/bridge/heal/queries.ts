@@ -16,11 +16,17 @@ import type { PeerConnection } from "../client/connection.ts";
 import type { BridgeContext } from "../context.ts";
 import { retainedText } from "../notes.ts";
 
-/** How long in ms the bridge waits for the next part of an answer. */
+/**
+ * How long in ms the bridge waits for the next part of the remote broker's answer when they compare
+ * retained messages.
+ */
 const ANSWER_TIMEOUT_MS = 60_000;
 const LARGEST_PART_BYTES = 8 * 1024;
 const SMALLEST_PART_BYTES = 64;
-/** The maximum size in bytes of an answer, apart from one value of the largest allowed size. */
+/**
+ * Limits the size of the remote broker's answer when the bridge asks it to compare retained
+ * messages. An answer may have this many bytes, plus the maximum size of one message.
+ */
 const ANSWER_BYTES = 4 * 1024 * 1024;
 
 interface OpenQuery {
@@ -31,7 +37,10 @@ interface OpenQuery {
   readonly reject: (error: Error) => void;
 }
 
-/** Queries the values of a saguin peer over one connection. Only one query is open at a time. */
+/**
+ * Asks a remote saguin broker about its retained messages, over one connection. Only one query is
+ * open at a time.
+ */
 export class PeerQueries {
   /** How far the peer's clock is ahead of this broker's clock, in ms. */
   aheadMs = 0;
@@ -73,7 +82,10 @@ export class PeerQueries {
     });
   }
 
-  /** Returns the peer's versions of `topics`. */
+  /**
+   * Asks the remote broker for the payload hash and the timestamp of the last message on each of
+   * `topics`.
+   */
   async look(topics: Iterable<string>): Promise<TopicVersion[]> {
     const versions: TopicVersion[] = [];
     for (const batch of this.batches(topics)) {
@@ -82,7 +94,10 @@ export class PeerQueries {
     return versions;
   }
 
-  /** Splits topics into lists that fit into one query. A topic that fits none is left out. */
+  /**
+   * Splits topics into lists that each fit into one query to the remote broker. A topic that is too
+   * long for any query is left out.
+   */
   *batches(topics: Iterable<string>): Generator<string[]> {
     let batch: string[] = [];
     let bytes = 0;
@@ -99,7 +114,7 @@ export class PeerQueries {
     if (batch.length > 0) yield batch;
   }
 
-  /** Takes one part of an answer. */
+  /** Handles one part of the remote broker's answer to a request to compare retained messages. */
   heard(payload: Uint8Array): void {
     const open = this.#open;
     if (open === undefined || payload[0] !== this.#id) return;

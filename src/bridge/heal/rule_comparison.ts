@@ -14,10 +14,16 @@ import type { IsPending } from "./pending.ts";
 import type { PeerQueries } from "./queries.ts";
 import { localVersion, peerVersion, replaces } from "./versions.ts";
 
-/** The maximum number of topics that are remembered as having no value at the peer. */
+/**
+ * The maximum number of topics that the bridge remembers as having no retained message at the
+ * remote broker.
+ */
 const MOST_VALUELESS = 16_384;
 
-/** The parts of a bridge that the comparison of each rule uses. */
+/**
+ * The parts of a bridge that are needed to compare local retained messages with those of the remote
+ * broker.
+ */
 export interface HealingParts {
   readonly deps: BridgeContext;
   readonly broker: Broker;
@@ -25,23 +31,41 @@ export interface HealingParts {
   readonly copier: ValueCopier;
 }
 
-/** One pass over the values of all rules. */
+/**
+ * One run in which a bridge synchronizes the last message of each topic with the remote broker. It
+ * covers retained messages and `latest` channels, for all bridge rules.
+ */
 export interface HealingRound {
   readonly isPending: IsPending;
-  /** Resolves when another value may be queued for the peer. It rejects if the link is lost. */
+  /**
+   * Resolves when the bridge may queue another retained message for the remote broker. It rejects
+   * if the connection is lost.
+   */
   room(): Promise<void>;
-  /** Reports a value that is changing or on its way, so that it cannot be compared now. */
+  /**
+   * Reports that a topic's retained message cannot be compared with the remote broker's now,
+   * because it is changing or still being sent.
+   */
   undecided(): void;
-  /** Asks for another round, because a value could not be stored. */
+  /**
+   * Asks the bridge to synchronize retained messages with the remote broker again, because one of
+   * them could not be stored.
+   */
   again(): void;
 }
 
-/** Makes the values of one rule equal on this broker and on the peer. */
+/**
+ * Synchronizes the retained messages and `latest` values that one bridge rule covers, so that both
+ * brokers have the same ones.
+ */
 export class RuleComparison {
   readonly #mapping: TopicMapping;
   readonly #earlierInbound: readonly TopicMapping[];
   readonly #differences: Differences;
-  /** The local topics whose values the peer does not keep, or does not show to this bridge. */
+  /**
+   * The local topics for which the remote broker returns no retained message. That broker either
+   * stores none, or does not let this bridge read it.
+   */
   readonly #valueless = new Set<string>();
 
   /** @param outbound the sending side of the rule, or undefined if the rule is only inbound */
@@ -62,27 +86,37 @@ export class RuleComparison {
     this.#differences = new Differences(set, direction !== "out", (all) => this.#local(all));
   }
 
-  /** False if the rule gives several topics one name. Their values cannot be compared. */
+  /**
+   * Whether the two brokers can compare their retained messages for this bridge rule. This is
+   * impossible if the rule maps several source topics to one destination topic.
+   */
   get comparable(): boolean {
     const { filter, topic } = this.settings;
     const keepsTail = topic === undefined || !filter.endsWith("#") || topic.endsWith("$#");
     return keepsTail && this.#mapping.unused.length === 0;
   }
 
-  /** Forgets the results of earlier comparisons. */
+  /**
+   * Discards the cached results of earlier comparisons between this broker's retained messages and
+   * the remote broker's.
+   */
   forget(): void {
     this.#valueless.clear();
     this.#differences.forget();
   }
 
-  /** Compares the values with a saguin peer, and copies those that differ. */
+  /**
+   * Compares the last message of each topic in this bridge rule with a remote saguin broker. Copies
+   * the messages that differ.
+   */
   compare(peer: PeerQueries, round: HealingRound): Promise<void> {
     return this.#differences.find(peer, (found) => this.#repair(found, peer, round));
   }
 
   /**
-   * Sends all values and deletions to a peer that cannot compare values.
-   * @param wanted returns false for a value that the peer does not need
+   * Sends the remote broker the last message or deletion of every local topic that this bridge rule
+   * covers. It is used if that broker cannot compare messages by checksum.
+   * @param wanted returns false for a message that need not be sent
    */
   async sendAll(round: HealingRound, wanted: (value: Message) => boolean): Promise<void> {
     const { broker, copier, memory } = this.parts;
@@ -118,7 +152,10 @@ export class RuleComparison {
       (settings.direction === "both" && cameOver(deps.settings.name, value));
   }
 
-  /** Copies the values that differ. Returns false if there was nothing to copy. */
+  /**
+   * Copies the retained messages that differ between this broker and the remote broker. Returns
+   * false if there was nothing to copy.
+   */
   async #repair(found: Difference, peer: PeerQueries, round: HealingRound): Promise<boolean> {
     const listed = new Set(found.listed.map(({ topic }) => topic));
     const unlisted = this.outbound === undefined
@@ -147,7 +184,10 @@ export class RuleComparison {
     return differs;
   }
 
-  /** Returns true if the peer's value must replace the local value `mine` of the local `topic`. */
+  /**
+   * Returns true if a topic's last message at the remote broker (`theirs`) must overwrite the local
+   * one (`mine`). `topic` is the local name of the topic.
+   */
   #takes(theirs: TopicVersion, topic: string, mine: Message | undefined, peer: PeerQueries) {
     const { direction } = this.settings;
     const { deps, broker } = this.parts;
@@ -158,7 +198,10 @@ export class RuleComparison {
     return replaces(peerVersion(theirs.version, peer.aheadMs), held, direction === "both");
   }
 
-  /** Returns true if the local value `mine` must replace the peer's value. */
+  /**
+   * Returns true if a topic's last local message (`mine`) must replace the one at the remote broker
+   * (`theirs`).
+   */
   #gives(mine: Message, theirs: TopicVersion, peer: PeerQueries): boolean {
     const { deps, memory } = this.parts;
     if (!this.#mayLeave(mine)) return false;
@@ -199,7 +242,10 @@ export class RuleComparison {
     }
   }
 
-  /** Counts a value of the peer that is too large to store. Returns false for any other value. */
+  /**
+   * Returns true if a retained message of the remote broker exceeds `limits.max_message_size`. Such
+   * a message is counted as dropped.
+   */
   #discardsOversized(topic: string, { bytes = 0 }: ValueVersion): boolean {
     const { deps, deps: { context: { limits: { maxMessageSize } } } } = this.parts;
     if (bytes <= maxMessageSize) return false;

@@ -1,12 +1,16 @@
-/** Decides which of two values of one topic a bridge keeps. */
+/**
+ * Decides which message a bridge keeps when the two brokers have different last messages on a
+ * topic.
+ */
 import { firstReceivedMs } from "../../broker/publishing/origin_times.ts";
 import { payloadHash, type ValueVersion } from "../../broker/values/comparison.ts";
 import type { Message } from "../../storage/record.ts";
 import { cameOver } from "../outbound/rule.ts";
 
 /**
- * Returns the version of a local value, with its time on this broker's clock.
- * @param aheadMs how far the peer's clock is ahead of this broker's clock
+ * Returns the payload hash and the timestamp of a topic's last local message, for comparison with
+ * the remote broker. The timestamp is converted to this broker's clock.
+ * @param aheadMs how far the remote broker's clock is ahead of this broker's clock
  */
 export function localVersion(bridge: string, value: Message, aheadMs: number): ValueVersion {
   const bridged = cameOver(bridge, value);
@@ -14,16 +18,22 @@ export function localVersion(bridge: string, value: Message, aheadMs: number): V
   return { hash: payloadHash(value.payload), ms, bridged };
 }
 
-/** Returns the version of a value at the peer, with its time on this broker's clock. */
+/**
+ * Converts the timestamp of a message at the remote broker to this broker's clock. If the bridge
+ * itself sent that message, the timestamp needs no conversion.
+ * @param aheadMs how far the remote broker's clock is ahead
+ */
 export function peerVersion(version: ValueVersion, aheadMs: number): ValueVersion {
   return version.bridged ? version : { ...version, ms: version.ms - aheadMs };
 }
 
 /**
- * Returns true if the value `source` must replace the value `held` at the other end of a rule.
- * - A missing value replaces nothing, so an empty broker never erases the other broker.
- * - The newer value wins if the rule has `direction: both`, or if one of the two is a deletion.
- * - Otherwise the source also wins over a newer copy that the bridge itself has made.
+ * Compares a topic's last message at two bridged brokers. Returns true if the copy `source` must
+ * overwrite the other broker's copy, `held`.
+ * - A missing `source` overwrites nothing, so an empty broker never erases the other broker.
+ * - A newer `source` overwrites a different `held`.
+ * - An older `source` wins only if the bridge rule is one-way (`both` is false), the bridge itself
+ *   wrote `held`, and neither copy is a deletion.
  */
 export function replaces(
   source: ValueVersion | undefined,

@@ -23,15 +23,12 @@ import { Echoes, Redeliveries } from "./repeats.ts";
 const WAITING_BYTES = 32 * 1024 * 1024;
 const BEYOND_WINDOW = 1_024;
 
-/**
- * The minimum and maximum delay before the bridge tries again to store a received message. The
- * delays are shorter than those for reconnecting to the peer.
- */
+/** The minimum and maximum delay before the bridge tries again to store a received message. */
 const STORE_RETRY = { retryMinMs: 100, retryMaxMs: 5_000 };
 
 /**
- * The number of recent records that the bridge reads from each channel at startup. The bridge
- * remembers them, so that it can detect duplicates if the peer sends them again.
+ * The number of recent stored messages that the bridge reads from each local message log at
+ * startup. It uses them to detect duplicates if the remote broker sends them again.
  */
 const RECALLED_RECORDS = 4_096;
 const RECALLED_BYTES = 8 * 1024 * 1024;
@@ -42,9 +39,15 @@ interface InboxEntry {
    * The connection that delivered the packet. The acknowledgement is valid only on that connection.
    */
   readonly connection: PeerConnection;
-  /** The publish to store. It is undefined once the message is stored or dropped. */
+  /**
+   * The message from the remote broker, as a request to publish it locally. It is undefined once
+   * the message is stored or dropped.
+   */
   request: PublishRequest | undefined;
-  /** True once the message has been checked against the local value of its topic. */
+  /**
+   * True once the inbound message has been compared with the last local message of its topic, to
+   * detect a duplicate or an outdated message.
+   */
   screened?: true;
 }
 
@@ -58,7 +61,9 @@ interface InboxEntry {
  */
 export class Inbox {
   readonly retry: Retry;
-  /** Why incoming records cannot be stored at the moment, or undefined if they can. */
+  /**
+   * Why messages from the remote broker cannot be stored at the moment, or undefined if they can.
+   */
   reason: string | undefined;
   readonly #rules: readonly TopicMapping[];
   readonly #clientId: string;
@@ -153,8 +158,9 @@ export class Inbox {
   }
 
   /**
-   * Records that the bridge sent `message` to the peer, so that the message is dropped if the peer
-   * sends it back. A peer sends nothing back over MQTT 5, or after it has accepted `try_private`.
+   * Records that the bridge sent `message` to the remote broker, so that it is dropped if it comes
+   * back. Messages come back only over MQTT 3.1.1, and only if the remote broker has not accepted
+   * `try_private`.
    */
   sent(message: Message): void {
     const connection = this.#connection;
@@ -214,7 +220,10 @@ export class Inbox {
     return false;
   }
 
-  /** Answers a PUBREL with PUBCOMP. The record was already stored before the PUBREC was sent. */
+  /**
+   * Answers the remote broker's PUBREL with PUBCOMP. Nothing needs to be stored, because the QoS 2
+   * message was stored before the PUBREC was sent.
+   */
   release(packetId: number): void {
     this.#redeliveries.released(packetId);
     this.#connection!.packets.pubcomp(packetId);
@@ -290,7 +299,10 @@ export class Inbox {
     this.#acknowledge();
   }
 
-  /** Checks the oldest message that waits to be stored, and drops it if it is outdated. */
+  /**
+   * Checks the oldest inbound message that waits to be stored. It is dropped if it is a duplicate,
+   * or if this broker has a newer message on its topic.
+   */
   async #screen(entry: InboxEntry): Promise<void> {
     this.#screening = true;
     const refused = await this.screening.refuses(entry.packet, entry.request!);

@@ -11,18 +11,27 @@ import type { Healer } from "../heal/healer.ts";
 import { Note } from "../notes.ts";
 import type { PeerSubscriptions } from "./subscriptions.ts";
 
-/** Above this number of notes, the bridge remembers no further retained records and jobs. */
+/**
+ * The maximum number of payload hashes that bridges store to detect duplicates. A bridge stores a
+ * hash when it adds a retained message of the remote broker to a local message log or job queue.
+ */
 const MOST_NOTES = 100_000;
 
 /**
- * Finds the inbound messages that must not be stored, because the bridge has stored them before or
- * because the local value is newer. A peer sends messages again when it has lost the session, when
- * it was restored from a backup, and when the bridge asks for its retained messages.
+ * Finds the messages from the remote broker that must be dropped, because they are duplicates or
+ * the topic has a newer local message. The remote broker resends messages when it has lost the
+ * session, when it was restored from a backup, and when the bridge asks for its retained messages.
  */
 export class Screening {
-  /** True if the peer is a saguin that says where it has stored each message. */
+  /**
+   * True if the remote broker adds a storage position (channel name and offset) to the messages
+   * that it sends. Only saguin brokers do this. The bridge uses the position to detect duplicates.
+   */
   placed = false;
-  /** The inbound retained messages that this broker itself once sent to the peer. */
+  /**
+   * The retained messages that this broker once sent to the remote broker, and that have now come
+   * back.
+   */
   readonly #returned = new WeakSet<Incoming>();
 
   constructor(
@@ -33,15 +42,19 @@ export class Screening {
     private readonly subscriptions: PeerSubscriptions,
   ) {}
 
-  /** Returns true if `packet` is a record of an `append` channel that the bridge has handled. */
+  /**
+   * Returns true if `packet` is a duplicate. That is, it comes from a message log (`append`
+   * channel) of the remote broker, and the bridge has already stored or dropped it.
+   */
   isReplayed(packet: Incoming): boolean {
     const place = this.#placeOf(packet);
     return typeof place === "object" && this.healer.memory.hasHandled(place);
   }
 
   /**
-   * Returns true if a message that has passed through this broker before may refill a lost value.
-   * `refuses` then compares the message with the local value.
+   * Decides about a message that has come back to this broker, which would normally be dropped as a
+   * loop. Returns true if it may be a retained message that this broker has lost. `refuses` then
+   * compares it with the topic's local message.
    */
   mayRefill(packet: Incoming): boolean {
     if (this.placed || !this.#maySnapshot(packet)) return false;
@@ -55,17 +68,24 @@ export class Screening {
     if (typeof place === "object") this.healer.memory.handled(place);
   }
 
-  /** Called when `request` has arrived from the peer. */
+  /** Reports the arrival of a message from the remote broker to the bridge's conflict detection. */
   arrived(request: PublishRequest): void {
     this.healer.conflicts.arrived(request);
   }
 
-  /** Called just before `request` is published. */
+  /**
+   * Records that a message from the remote broker is about to replace the last message of a local
+   * topic. Call it just before the message is published.
+   */
   storing({ topic }: PublishRequest): void {
     this.healer.copier.changed(topic);
   }
 
-  /** Remembers a value of the peer that has become a local job or record. */
+  /**
+   * Saves the hash of a topic's last message from the remote broker, if that message was added to a
+   * local job queue or message log. The hash detects the duplicate if the remote broker sends the
+   * message again.
+   */
   stored(packet: Incoming, { topic }: PublishRequest): void {
     const isValue = packet.retain
       ? typeof this.#placeOf(packet) !== "object"
@@ -75,15 +95,19 @@ export class Screening {
     this.#noteOf(packet).write(payloadHash(packet.payload)).catch((error) => this.#failed(error));
   }
 
-  /** Returns true if `refuses` must be asked before the message is stored. */
+  /**
+   * Returns true if a message from the remote broker may be a duplicate, or may conflict with the
+   * topic's last local message. The caller must then check it with `refuses()` before storing it.
+   */
   concerns(packet: Incoming, request: PublishRequest): boolean {
     return this.#returned.has(packet) || this.#maySnapshot(packet) ||
       this.healer.conflicts.concerns(request);
   }
 
   /**
-   * Returns true if the message must not be stored. If storage fails, the message is stored unless
-   * it has passed through this broker before.
+   * Returns true if a message from the remote broker must be dropped as a duplicate or as outdated.
+   * If the check fails with a storage error, the message is dropped only if it has passed through
+   * this broker before.
    */
   refuses(packet: Incoming, request: PublishRequest): Promise<boolean> {
     return this.#refuses(packet, request).catch((error) => {
@@ -112,7 +136,10 @@ export class Screening {
     return snapshot && mine !== undefined && payloadHash(mine.payload) === hash;
   }
 
-  /** Returns true if the peer may have sent `packet` in answer to a subscription. */
+  /**
+   * Returns true if `packet` may be a retained message that the remote broker sent in response to a
+   * SUBSCRIBE.
+   */
   #maySnapshot(packet: Incoming): boolean {
     return packet.retain && this.subscriptions.awaitsRetained(packet.topic) &&
       typeof this.#placeOf(packet) !== "object";

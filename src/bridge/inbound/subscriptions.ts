@@ -11,7 +11,10 @@ import { LAST_PUBLISH_ID } from "../outbound/packet_ids.ts";
 import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 
-/** How long in ms after a SUBSCRIBE, or after the last retained message, another one may come. */
+/**
+ * How long in ms the bridge expects more retained messages from the remote broker. The time starts
+ * at the SUBSCRIBE, and restarts with each retained message.
+ */
 const RETAINED_MS = 10_000;
 const MOST_SEEN = 65_536;
 
@@ -26,15 +29,24 @@ const MOST_SEEN = 65_536;
  */
 export class PeerSubscriptions {
   readonly retry: Retry;
-  /** The filters that the peer refused, each with the reason. */
+  /**
+   * The topic filters for which the remote broker refused the bridge's SUBSCRIBE, each with the
+   * reason.
+   */
   readonly refused = new Map<string, string>();
   readonly #filters: readonly string[];
   readonly #note: Note<string[]>;
   #held = new Set<string>();
-  /** The filters to which the bridge subscribed while the peer had accepted `try_private`. */
+  /**
+   * The topic filters to which the bridge subscribed while the remote broker treated it as a bridge
+   * (mosquitto's `try_private`).
+   */
   #heldAsBridge = new Set<string>();
   readonly #asBridgeNote: Note<string[]>;
-  /** The JSON text of the list that each note has stored. */
+  /**
+   * The bridge saves its lists of subscribed topic filters in storage. This maps each storage entry
+   * to the JSON text that it holds.
+   */
   readonly #noted = new Map<Note<string[]>, string>();
   /**
    * The topic filters for which the bridge has already sent a SUBSCRIBE to the remote broker, so
@@ -47,7 +59,10 @@ export class PeerSubscriptions {
     | { readonly connection: PeerConnection; readonly qos: number; readonly relays: boolean }
     | undefined;
 
-  /** True if the peer holds a session that this broker has no record of. */
+  /**
+   * True if the remote broker already had a session for this bridge, although the bridge has no
+   * stored record of subscribing there.
+   */
   #foundSession = false;
   #refreshing = false;
   /**
@@ -58,7 +73,10 @@ export class PeerSubscriptions {
   /** The topics whose retained message has arrived since the last SUBSCRIBE. */
   readonly #seen = new Set<string>();
 
-  /** @param feedsLog returns true if messages of a filter can become local records or jobs */
+  /**
+   * @param feedsLog returns true if messages that match a topic filter can end up in a local
+   *   message log or job queue
+   */
   constructor(
     private readonly deps: BridgeContext,
     home: Provider,
@@ -105,8 +123,9 @@ export class PeerSubscriptions {
   }
 
   /**
-   * Returns true if `try_private` was switched on or off since the bridge subscribed to `filter`.
-   * mosquitto keeps the options of a subscription until the client unsubscribes.
+   * Returns true if the bridge must unsubscribe from `filter` and subscribe again, because
+   * `try_private` was switched on or off. mosquitto keeps the old options of a subscription until
+   * the client unsubscribes.
    */
   #needsReplacing(filter: string): boolean {
     const { level, asBridge } = this.#link!.connection;
@@ -120,8 +139,11 @@ export class PeerSubscriptions {
   }
 
   /**
-   * Asks the peer to send its retained messages again. Returns false if there is nothing to ask
-   * for. A filter that feeds records or jobs is left out, unless this broker's data is new.
+   * Asks the remote broker to send its retained messages again. Returns false if there is nothing
+   * to ask for.
+   *
+   * Topic filters that feed a local message log or job queue are skipped, because the messages
+   * would be stored twice. They are not skipped if the local broker has started with new storage.
    */
   refresh(): boolean {
     const filters = [...this.#held].filter((filter) =>
@@ -140,13 +162,20 @@ export class PeerSubscriptions {
     return true;
   }
 
-  /** Called when the peer has sent the retained messages that `refresh` asked for. */
+  /**
+   * Called when the remote broker has resent the retained messages that the bridge requested with
+   * `refresh()`.
+   */
   refreshed(): void {
     if (this.#refreshing) this.#awaited.clear();
     this.#refreshing = this.#foundSession = false;
   }
 
-  /** True while the peer repeats retained messages that an earlier life of this broker has had. */
+  /**
+   * True while the remote broker resends retained messages that an earlier run of this broker has
+   * already received. This is the case if the remote broker has a session for the bridge, but this
+   * broker has no record of it.
+   */
   get inherited(): boolean {
     return this.#refreshing && this.#foundSession;
   }

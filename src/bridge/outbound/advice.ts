@@ -1,13 +1,22 @@
 import type { BridgeContext } from "../context.ts";
 
-/** The number of waiting messages from which one topic counts as having a backlog. */
+/** A topic counts as having a backlog if at least this many of its messages wait to be sent. */
 const BACKLOG = 32;
-/** The time for which a backlog must be slow before the bridge gives advice. */
+/**
+ * How long a backlog must be forwarded slowly, in ms, before the bridge advises the operator to set
+ * `inflight_per_topic`.
+ */
 const SLOW_MS = 5_000;
-/** The time for which the advice stays in the status after the backlog was last slow. */
+/**
+ * How long the bridge's status keeps showing the hint about a slow backlog after the backlog was
+ * last slow, in ms.
+ */
 const SHOWN_MS = 60_000;
 
-/** Tells the operator when a backlog is slow only because `inflight_per_topic` is not written. */
+/**
+ * Advises the operator to set `inflight_per_topic` when its default is the only reason why a bridge
+ * forwards a backlog slowly.
+ */
 export class SpeedAdvice {
   #slowSince = 0;
   #slowAt = -Infinity;
@@ -15,13 +24,17 @@ export class SpeedAdvice {
 
   constructor(private readonly deps: BridgeContext) {}
 
-  /** The advice for the bridge's status, or undefined if no backlog is slow. */
+  /**
+   * The hint to set `inflight_per_topic`, which the bridge's status shows while a backlog is
+   * forwarded slowly. Undefined at other times.
+   */
   get text(): string | undefined {
     return this.deps.context.clock.monotonic() - this.#slowAt < SHOWN_MS ? this.#text : undefined;
   }
 
   /**
-   * Looks at the state after the peer has acknowledged a message.
+   * Called when the remote broker has acknowledged a message. Checks whether the bridge is slow
+   * only because it sends one message per topic at a time.
    * @param waiting the number of messages that wait on the same topic
    */
   acknowledged(waiting: number, inFlight: number, window: number): void {

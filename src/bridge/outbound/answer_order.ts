@@ -3,9 +3,12 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 
 /** A QoS 1 publish that waits for its PUBACK. */
 export interface OrderedPublish {
-  /** The place of the publish in the order of sending. */
+  /** The sequence number of this publish, in the order in which the bridge sent its publishes. */
   place: number;
-  /** True once the publish was answered, or the bridge has stopped waiting for the answer. */
+  /**
+   * True once the remote broker has answered the publish, or the bridge has stopped waiting for its
+   * answer.
+   */
   settled: boolean;
 }
 
@@ -19,7 +22,10 @@ export class AnswerOrder<Publish extends OrderedPublish> {
   #highestAnswered = 0;
   #timer: Timer | undefined;
 
-  /** @param skipped called with the publishes that are still unanswered `delayMs` after a later one */
+  /**
+   * @param skipped called with the publishes that are still unacknowledged `delayMs` after a later
+   *   publish was acknowledged
+   */
   constructor(
     private readonly timers: Timers,
     private readonly delayMs: number,
@@ -32,7 +38,10 @@ export class AnswerOrder<Publish extends OrderedPublish> {
     this.#sent.push(publish);
   }
 
-  /** Records an answer. Returns true if an earlier publish is still unanswered. */
+  /**
+   * Records that the remote broker has answered `publish`. Returns true if an earlier publish is
+   * still unanswered.
+   */
   answered(publish: Publish): boolean {
     publish.settled = true;
     this.#highestAnswered = Math.max(this.#highestAnswered, publish.place);
@@ -40,7 +49,10 @@ export class AnswerOrder<Publish extends OrderedPublish> {
     return (this.#sent.peek()?.place ?? Infinity) < publish.place;
   }
 
-  /** Returns the unanswered publishes that were sent before `place`. */
+  /**
+   * Returns the unacknowledged publishes that were sent before the publish with the sequence number
+   * `place`.
+   */
   before(place: number): Publish[] {
     const found = [];
     for (let at = 0, each; (each = this.#sent.at(at)) && each.place < place; at++) {

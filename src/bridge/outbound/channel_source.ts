@@ -10,7 +10,7 @@ export class ChannelSource implements BridgeSource {
   readonly lane: BridgeLane;
   readonly #others: OtherRecords | undefined;
 
-  /** @param takesAll true if the rule sends every record of the channel */
+  /** @param takesAll true if the bridge rule forwards every record of the channel */
   constructor(
     rule: OutboundRule,
     readonly channel: AppendChannel,

@@ -1,9 +1,12 @@
 /**
- * Forwards the topics of a message log that the peer has refused, apart from the other topics.
+ * Retries the topics that the remote broker has refused, so that they do not block a bridge rule's
+ * other topics. Such a topic is called "held".
  *
- * The rule's main reader passes over the records of a held topic, so the rule's read position moves
- * on. A stored note has the offset of the topic's first unsent record. The records stay in the log.
- * When the peer accepts the first record, the topic catches up and returns to the main reader.
+ * 1. The rule's normal reader of the log (the "main reader") skips a held topic's records and keeps
+ * advancing. The offset of the first skipped record is stored.
+ * 2. That record is retried until the remote broker accepts it.
+ * 3. The other skipped records are read from the log and sent.
+ * 4. The main reader handles the topic again.
  */
 import { createHash } from "node:crypto";
 import { BRIDGE_NOTES } from "../../config/bridges.ts";
@@ -18,28 +21,37 @@ import type { HeldRecords, HoldState, PeerRefusal, TopicHold } from "./parking.t
 import type { OutboundRule } from "./rule.ts";
 
 /**
- * The maximum number of held topics of one rule in one log. A further refused topic waits in the
- * rule's window, and so it delays the other topics.
+ * The maximum number of refused topics that one bridge rule retries separately, per log. Any
+ * further refused topic stays in the rule's normal send queue, where it delays the other topics.
  */
 const MOST_HELD = 20_000;
-/** The maximum number of topics that catch up at the same time. */
+/**
+ * The maximum number of previously refused topics whose backlogs a bridge rule sends at the same
+ * time.
+ */
 const CATCHING_UP = 32;
-/** The maximum number of bytes that one topic reads from the log at once. */
+/** The maximum number of bytes in one storage read of a refused topic's backlog. */
 const READ_BYTES = 256 * 1024;
 const SCAN_PAGE = 256;
 const STORAGE_RETRY_MS = 1_000;
 
-/** The stored state of one held topic. */
+/** The stored state of one topic that is paused because the remote broker refused it. */
 interface HeldNote {
-  /** The topic on this broker. */
+  /** The local name of the topic, before the bridge maps it to its remote name. */
   readonly topic: string;
-  /** The offset from which the topic's records are unsent. */
+  /** The offset of the topic's first record that the bridge still has to send. */
   offset: Offset;
-  /** The highest offset of the topic that the main reader has passed over. */
+  /**
+   * The offset of the newest skipped record of this topic. The bridge skips a topic's records while
+   * the remote broker refuses the topic, and sends them later.
+   */
   last: Offset;
-  /** The offsets after `offset` that the peer has already accepted. */
+  /**
+   * The offsets of this topic's records that the remote broker has already accepted, although an
+   * earlier record is still unsent.
+   */
   accepted: Offset[];
-  /** The number of unsent records up to `last`. */
+  /** The number of this refused topic's unsent records, up to the offset `last`. */
   records: number;
   /** The Unix time in ms at which the first unsent record was published. */
   publishedMs: number;
@@ -47,32 +59,50 @@ interface HeldNote {
 }
 
 interface HeldTopic extends HeldNote {
-  /** Set until the peer accepts the refused record. The topic then catches up. */
+  /**
+   * The retry state of the topic. It is cleared when the remote broker accepts the record that it
+   * had refused.
+   */
   hold: TopicHold | undefined;
-  /** True if all unsent records are queued, so that the main reader may queue newer records. */
+  /**
+   * True once the whole backlog of this previously refused topic is queued for sending. Newer
+   * records of the topic may then be queued normally.
+   */
   joined: boolean;
   /** True if retention has deleted unsent records of the topic. */
   trimmed: boolean;
   /** True while records of the topic are being read or sent. */
   running: boolean;
-  /** The refusal that ended the current round of sending. */
+  /**
+   * The refusal, if any, that the remote broker gave while the current batch of this topic's
+   * records was being sent.
+   */
   refusal: PeerRefusal | undefined;
 }
 
 export class HeldTopics {
-  /** The number of unsent records of all held topics. */
+  /** The total number of unsent records on the topics that the remote broker has refused. */
   records = 0;
   readonly #topics = new Map<string, HeldTopic>();
-  /** The topics whose stored note is out of date. */
+  /** The refused topics whose state has changed and must be written to storage. */
   readonly #changed = new Set<string>();
-  /** True if the read position must not be stored before the notes are stored. */
+  /**
+   * True if the state of the refused topics must be stored before the bridge rule's read position
+   * is stored.
+   */
   #urgent = false;
-  /** The topics that the peer accepts again, and that wait for their turn to catch up. */
+  /**
+   * The previously refused topics that the remote broker accepts again. They wait for their turn to
+   * send their backlog.
+   */
   readonly #resumed = new Set<HeldTopic>();
   readonly #catchingUp = new Set<HeldTopic>();
   readonly #writes = new Serial();
   readonly #prefix: string;
-  /** The offset up to which `removeDelivered` has looked at the log. */
+  /**
+   * The offset below which `removeDelivered` has already deleted the delivered records from the
+   * log.
+   */
   #cleaned: Offset = 0;
 
   constructor(
@@ -86,8 +116,8 @@ export class HeldTopics {
   }
 
   /**
-   * Loads the topics that were held when the broker stopped.
-   * @param position the stored read position of the main reader
+   * Loads the refused topics that were waiting for a retry when the broker stopped.
+   * @param position the bridge rule's stored read position
    * @throws StorageFailure
    */
   async load(position: Offset): Promise<void> {
@@ -117,9 +147,10 @@ export class HeldTopics {
   }
 
   /**
-   * Deletes the delivered records that lie between the records of held topics. Call it only for a
-   * log that is the rule's own buffer. Returns the offset below which all records are delivered.
-   * @param position the stored read position of the main reader
+   * Deletes the already forwarded records from a bridge rule's outage buffer, and keeps the unsent
+   * records of refused topics. Never call it for a channel. Returns the offset below which all
+   * records are forwarded.
+   * @param position the rule's stored read position
    * @throws StorageFailure
    */
   async removeDelivered(position: Offset): Promise<Offset> {
@@ -143,20 +174,25 @@ export class HeldTopics {
     return lowest;
   }
 
-  /** The time at which the oldest unsent record of a held topic was published. */
+  /**
+   * The publish time of the oldest unsent record on any topic that the remote broker has refused.
+   */
   get since(): Nanoseconds | undefined {
     let oldest = Infinity;
     for (const { publishedMs } of this.#topics.values()) oldest = Math.min(oldest, publishedMs);
     return oldest === Infinity ? undefined : BigInt(oldest) * NANOSECONDS_PER_MS;
   }
 
-  /** Returns true if the record at `offset` belongs to a held topic and is still unsent. */
+  /** Returns true if the record at `offset` is on a refused topic and still has to be sent. */
   #needs(topic: string, offset: Offset): boolean {
     const held = this.#topics.get(topic);
     return held !== undefined && offset >= held.offset && offset <= held.last;
   }
 
-  /** Takes over a record from the main reader if its topic is held. Returns false otherwise. */
+  /**
+   * Registers a record for later sending if its topic is paused after a refusal. Returns false if
+   * the topic is not paused, so the caller must send the record.
+   */
   takes(topic: string, offset: Offset): boolean {
     const held = this.#topics.size === 0 ? undefined : this.#topics.get(topic);
     if (held === undefined) return false;
@@ -169,10 +205,11 @@ export class HeldTopics {
   }
 
   /**
-   * Holds a topic, because the peer has refused a record from the main reader. Returns false if too
-   * many topics are held. The caller then hands over the topic's unsent records with `takes`.
-   * @param unsent the topic's oldest record that the peer has not accepted
-   * @param accepted the later offsets of the topic that the peer has accepted
+   * Pauses a topic because the remote broker has refused one of its records. Returns false if too
+   * many topics are paused already. After a successful call, the caller must pass the topic's
+   * unsent records to `takes`.
+   * @param unsent the topic's oldest record that the remote broker has not accepted
+   * @param accepted the later offsets of the topic that the remote broker has accepted
    */
   hold(
     topic: string,
@@ -229,7 +266,10 @@ export class HeldTopics {
     };
   }
 
-  /** Stores changed notes, counts records that retention has deleted, and continues to catch up. */
+  /**
+   * Does the periodic work for refused topics: stores their changed state, counts their records
+   * that retention has deleted, and continues to send their backlogs.
+   */
   tick(): void {
     const { store } = this.log.channel;
     if (this.#changed.size > 0 && this.#writes.idle) {
@@ -257,7 +297,8 @@ export class HeldTopics {
   }
 
   /**
-   * Sends the next records of a topic and stores the result. A held topic sends only one record.
+   * Sends the next records of a topic that the remote broker refused earlier, and stores the
+   * result. Until the remote broker accepts the topic again, only one record is sent at a time.
    * Returns false if storage has failed.
    */
   async #run(held: HeldTopic): Promise<boolean> {
@@ -286,7 +327,11 @@ export class HeldTopics {
     return read && stored;
   }
 
-  /** Lets a topic send its next records. After a storage failure, it waits for the next tick. */
+  /**
+   * Schedules the sending of the next records of a topic that the remote broker had refused.
+   * @param now true to start at once. After a storage failure it is false, and sending waits for
+   *   the next periodic `tick`.
+   */
   #resume(held: HeldTopic, now: boolean): void {
     const idle = held.hold === undefined && !held.running && !this.#catchingUp.has(held);
     if (idle && this.#isCurrent(held)) this.#resumed.add(held);
@@ -298,7 +343,8 @@ export class HeldTopics {
   }
 
   /**
-   * Reads up to `most` unsent records of a topic, and moves its offset to the first of them.
+   * Reads up to `most` unsent records of a previously refused topic. Advances the topic's read
+   * offset to the first of these records.
    * @throws StorageFailure
    */
   async #read(held: HeldTopic, most: number): Promise<StoredRecord[]> {
@@ -322,7 +368,10 @@ export class HeldTopics {
     return [];
   }
 
-  /** Sends records and waits for all answers. Returns true if the peer has accepted the first. */
+  /**
+   * Sends records of a previously refused topic, and waits until the remote broker has answered all
+   * of them. Returns true if it accepted the first record.
+   */
   async #send(held: HeldTopic, records: readonly StoredRecord[]): Promise<boolean> {
     if (records.length === 0) return false;
     const { rule, log: { perishable } } = this;
@@ -372,7 +421,10 @@ export class HeldTopics {
     return count;
   }
 
-  /** Returns a topic that has no unsent records to the main reader. */
+  /**
+   * Stops tracking a previously refused topic that has no unsent records left. The bridge rule
+   * forwards the topic normally again.
+   */
   #remove(held: HeldTopic): void {
     if (held.trimmed && held.records > 0) this.log.lost(held.topic, held.records);
     this.#count(held, -held.records);
@@ -381,7 +433,9 @@ export class HeldTopics {
     this.#resumed.delete(held);
   }
 
-  /** Forgets all held topics. The next call of `store` deletes their notes. */
+  /**
+   * Forgets all topics that wait for a retry. The next call of `store` deletes their stored state.
+   */
   clear(): void {
     for (const topic of this.#topics.keys()) this.#changed.add(topic);
     this.#urgent = true;
@@ -392,9 +446,11 @@ export class HeldTopics {
   }
 
   /**
-   * Stores the changed notes together with the read position, which `savePosition` writes. The note
-   * of a newly held topic is stored first, so that a crash cannot lose the records behind the
-   * position.
+   * Stores the bridge rule's read position (by calling `savePosition`) and the retry state of the
+   * topics that the remote broker has refused.
+   *
+   * A newly refused topic is stored before the position. The position moves past that topic's
+   * unsent records, so a crash could lose them if the order were reversed.
    * @throws StorageFailure
    */
   async storeWith(savePosition: () => Promise<void>): Promise<void> {
@@ -403,7 +459,7 @@ export class HeldTopics {
   }
 
   /**
-   * Stores the changed notes in one transaction.
+   * Stores the changed state of the topics that the remote broker has refused, in one transaction.
    * @throws StorageFailure
    */
   store(): Promise<void> {

@@ -16,16 +16,22 @@ type RuleShape = Pick<BridgeRule, "filter" | "topic">;
 
 interface HistoryNote {
   readonly rules: readonly RuleShape[];
-  /** The outage buffers that may hold messages, oldest first. */
+  /**
+   * The names of the bridge's outage buffers that may still contain unsent messages, oldest first.
+   */
   readonly buffers: readonly string[];
 }
 
 /**
- * Knows the outbound rules that a bridge had before its configuration was changed. A changed rule
- * continues from the positions of the old rules that sent the same topics to the same destination.
+ * Remembers the outbound rules that a bridge had before its configuration changed. A new rule
+ * inherits the read positions of the old rules that forwarded the same topics to the same remote
+ * topics.
  */
 export class RuleHistory {
-  /** The readers of each outage buffer. A message stays in its buffer until all have sent it. */
+  /**
+   * The bridge rules that read each outage buffer. A message stays in its buffer until all these
+   * rules have sent it.
+   */
   readonly bufferReaders = new Map<AppendStore, LogSource[]>();
   readonly #current: readonly BridgeRule[];
 
@@ -41,7 +47,8 @@ export class RuleHistory {
   }
 
   /**
-   * Loads the earlier rules, and opens the outage buffers of the earlier and the current rules.
+   * Loads the bridge's rules from the previous configuration, and opens the outage buffers of both
+   * the previous and the current rules.
    * @throws StorageFailure
    */
   static async load(deps: BridgeContext, broker: Broker, home: Provider): Promise<RuleHistory> {
@@ -61,7 +68,10 @@ export class RuleHistory {
     return new RuleHistory(deps, home, stored, before, buffers);
   }
 
-  /** Returns true if a buffer holds messages, or if a rule that is being replaced still fills it. */
+  /**
+   * Returns true if the outage buffer `store` has messages, or may still get some from a bridge
+   * rule that is being replaced.
+   */
   mayHold(store: AppendStore): boolean {
     const { name } = this.deps.settings;
     return store.floor() < store.next() ||
@@ -74,7 +84,10 @@ export class RuleHistory {
     return this.#current.some(({ keep }) => keep?.store === store.channel);
   }
 
-  /** Stores the current rules. Call it after their positions are stored. A failure is logged. */
+  /**
+   * Stores the bridge's current list of rules. Call it after the rules' read positions are stored.
+   * A failure is logged.
+   */
   async save(): Promise<void> {
     const note = {
       rules: this.#current.map(({ filter, topic }) => ({ filter, topic })),
@@ -88,8 +101,8 @@ export class RuleHistory {
   }
 
   /**
-   * Returns the offset at which `rule` continues in a log, or undefined if the rule is new there.
-   * An inherited offset is stored as the rule's position.
+   * Returns the offset at which a bridge rule resumes forwarding `store`, or undefined if it has no
+   * position there. A position that the rule inherits from a replaced rule is stored as its own.
    */
   async startIn(store: AppendStore, rule: OutboundRule): Promise<Offset | undefined> {
     const positions = new Map(store.readers());
@@ -102,7 +115,8 @@ export class RuleHistory {
   }
 
   /**
-   * Returns the offset at which `rule` continues in a `latest` channel, or undefined if it is new.
+   * Returns the offset at which a bridge rule resumes forwarding a `latest` channel. Returns
+   * undefined if the rule has no stored or inherited position there.
    * @throws StorageFailure
    */
   startInLatest(channel: LatestChannel, rule: OutboundRule): Promise<Offset | undefined> {
@@ -128,7 +142,10 @@ export class RuleHistory {
     return start;
   }
 
-  /** Returns the earlier rules whose topics `rule` has taken over, wholly or in part. */
+  /**
+   * Returns the rules of the previous configuration that forwarded topics which `rule` forwards
+   * now.
+   */
   #predecessors(rule: BridgeRule, existed: boolean): RuleShape[] {
     // Without a stored list, the other positions may be left over from long ago.
     if (existed && this.stored === undefined) return [];
@@ -147,7 +164,10 @@ function isSame(a: RuleShape, b: RuleShape): boolean {
   return a.filter === b.filter && (a.topic ?? "") === (b.topic ?? "");
 }
 
-/** Returns true if two rules match common topics, and give them the same names at the peer. */
+/**
+ * Returns true if two bridge rules have overlapping filters and map the overlapping topics to the
+ * same remote topics.
+ */
 function sendsAlike(a: RuleShape, b: RuleShape): boolean {
   const common = intersection(a.filter, b.filter);
   if (common === undefined) return false;
@@ -158,7 +178,10 @@ function sendsAlike(a: RuleShape, b: RuleShape): boolean {
   return first === second;
 }
 
-/** Finds the earlier rules by the names of their positions. An older release stored no list. */
+/**
+ * Reconstructs a bridge's previous rules from the names of their stored read positions. This is
+ * needed after an upgrade, because older saguin versions did not store the list of rules.
+ */
 async function rulesWithPositions(
   bridge: string,
   { channels }: Broker,
@@ -180,7 +203,10 @@ async function rulesWithPositions(
     .flatMap((reader) => shapesOf(reader.slice(prefix.length)));
 }
 
-/** Returns the rules that can have the name `<filter> <topic>`. Both parts may contain spaces. */
+/**
+ * Parses a bridge rule's name, `<filter> <topic>`, and returns every valid reading. There can be
+ * several, because both parts may contain spaces.
+ */
 function shapesOf(name: string): RuleShape[] {
   const splits = [...name.matchAll(/ /g)]
     .map(({ index }) => ({ filter: name.slice(0, index), topic: name.slice(index + 1) }));

@@ -12,15 +12,27 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
 /** The maximum number of records that one storage call deletes. */
 const REMOVED_AT_ONCE = 10_000;
 
-/** An outage buffer, as one rule reads it. */
+/**
+ * A stored buffer that keeps a bridge's messages during an outage, together with one rule's state
+ * for reading it.
+ */
 export interface OutageBuffer {
   readonly store: AppendStore;
   readonly room: SpareRoom;
-  /** The offset at which the rule continues, or undefined if the rule is new. */
+  /**
+   * The offset at which the bridge rule resumes reading the buffer, or undefined if the rule has no
+   * position there yet.
+   */
   readonly start: Offset | undefined;
-  /** All rules that read the buffer. There are several after a rule was split. */
+  /**
+   * The readers of this outage buffer, one for each bridge rule. There are several if a
+   * configuration change has split one rule into several.
+   */
   readonly readers: LogSource[];
-  /** Returns true while an older buffer of the rule has messages, which must leave first. */
+  /**
+   * Returns true while an older outage buffer of the same bridge rule still has messages. Those
+   * must be sent first.
+   */
   waits(): boolean;
 }
 
@@ -33,7 +45,11 @@ export interface OutageBuffer {
  * broker has acknowledged it.
  */
 export class KeptSource implements BridgeSource {
-  /** The number of optional copies whose publishes have not been answered yet. */
+  /**
+   * The number of messages that are being written to the bridge's outage buffer and whose publish
+   * is not yet accepted or refused. Only best-effort writes are counted, whose failure does not
+   * refuse the publish.
+   */
   writing = 0;
   #removing = false;
 
@@ -84,14 +100,15 @@ export class KeptSource implements BridgeSource {
     return this.reader.lag + (this.buffer.waits() ? this.store.next() - this.reader.unread : 0);
   }
 
-  /** True if the peer has got, or refused, every message of the buffer. */
+  /** True if the remote broker has accepted or refused every message in the outage buffer. */
   get drained(): boolean {
     return this.reader.position >= this.store.next();
   }
 
   /**
-   * Searches the unsent messages for a topic that matches one of `filters`. If there is one, returns
-   * a function that tells whether any of the currently buffered messages is still unsent.
+   * Checks whether the outage buffer has an unsent message that matches one of `filters`.
+   * @return undefined if it has none. Otherwise a function that returns true until all messages now
+   *   in the buffer are sent.
    * @throws StorageFailure
    */
   async backlogOf(filters: readonly string[]): Promise<(() => boolean) | undefined> {
@@ -137,9 +154,9 @@ export class KeptSource implements BridgeSource {
   }
 
   /**
-   * Returns the copy of `message` for the buffer, as a write whose failure does not refuse the
-   * publish.
-   * @param instead is called if the write fails, and returns a copy that stays in memory
+   * Returns the storage write that copies `message` into the bridge's outage buffer. The publish
+   * succeeds even if this write fails.
+   * @param instead called if the write fails; it returns a copy that is kept only in memory
    */
   optionalCopies(message: Message, instead: () => Copies | undefined): Copies {
     const stored = this.copies(message);
@@ -170,7 +187,9 @@ export class KeptSource implements BridgeSource {
       .then(() => this.#removing = false);
   }
 
-  /** Returns the offset below which no rule needs the buffer's messages. */
+  /**
+   * Returns the offset below which every bridge rule has forwarded the outage buffer's messages.
+   */
   async #deliveredBelow(): Promise<Offset> {
     const { readers } = this.buffer;
     if (readers.length === 1) return await this.reader.held.removeDelivered(this.reader.stored);

@@ -4,9 +4,9 @@ import { type Message, recordSize } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
 import type { HoldOwner, Parking, PeerRefusal, TopicHold } from "./parking.ts";
 
-/** The estimated memory that one held topic takes, in bytes. */
+/** The estimated memory in bytes for tracking one topic that the remote broker has refused. */
 export const HOLD_BYTES = 1_024;
-/** The name of the outgoing messages and held topics in the memory account. */
+/** The name under which memory statistics count a bridge's outgoing messages and refused topics. */
 export const BRIDGE_MEMORY = "bridge_messages";
 
 /** A message that a bridge has queued for sending to the other broker (the peer). */
@@ -18,19 +18,21 @@ export interface Parcel {
    * are stored in a channel, which are forwarded even after their expiry.
    */
   readonly perishable: boolean;
-  /** Called once, when the peer has accepted the message or it was dropped and counted. */
+  /** Called once, when the remote broker has accepted the message or the bridge has dropped it. */
   done(): void;
   /**
-   * Offers an unsent message back to its source, which can read it from storage again. Returns true
-   * if the source takes the message. `done` is then not called.
-   * @param refusal set for the message that the peer refused, and unset for the messages behind it
+   * Asks the source of an unsent message to take it back and read it from storage again later.
+   * Returns true if the source agrees, in which case `done` is never called.
+   * @param refusal the remote broker's refusal of this message, or undefined if the message was
+   *   only queued behind a refused one
    */
   takeBack?(refusal: PeerRefusal | undefined): boolean;
   /** Returns true if a newer value has replaced the message, so that a retry is pointless. */
   outdated?(): boolean;
   /**
-   * Returns true if a later message of the topic replaces this value. Only the values that healing
-   * sends have this method.
+   * Returns true if `later`, a newer message on the same topic, makes this message obsolete. Only
+   * repair messages have this method. A repair message resends a topic's value that differs between
+   * the two brokers.
    */
   replacedBy?(later: Message): boolean;
   /** The previous message of the same topic. It is set only if the peer is a saguin broker. */
@@ -40,7 +42,10 @@ export interface Parcel {
    * sequence numbers, which it uses to keep each topic in order.
    */
   turn?: number;
-  /** How the peer has refused this message before, if this is a new try of a held topic. */
+  /**
+   * How the remote broker refused this message earlier. It is set only when the message is being
+   * retried.
+   */
   heldFor?: PeerRefusal["kind"];
   /** True once the peer has acknowledged the message. */
   accepted?: true;
@@ -60,20 +65,26 @@ export function aheadOf(parcel: Parcel): Parcel | undefined {
 interface TopicWindow {
   readonly topic: string;
   /**
-   * The messages that were released for sending, oldest first. They all have the same QoS, because
-   * the peer keeps the order only within one QoS level.
+   * The topic's messages that are ready to send or already sent, oldest first. They all have the
+   * same QoS, because the remote broker keeps the order only within one QoS level.
    */
   readonly out: Fifo<Parcel>;
-  /** The number of released messages that are ready to send or in flight. */
+  /**
+   * The number of this topic's messages that are ready to send or in flight. Messages that still
+   * wait behind them are not counted.
+   */
   open: number;
   waiting: Fifo<Parcel> | undefined;
   /**
-   * True if a released message must be sent again. When no message of the topic is in flight any
-   * more, the topic starts again from its oldest unfinished message.
+   * True if an already sent message of this topic must be sent again. The topic first waits until
+   * none of its messages is in flight. It then resends from its oldest unfinished message.
    */
   rewinding: boolean;
   refused: { readonly parcel: Parcel; readonly refusal: PeerRefusal } | undefined;
-  /** Set while the topic waits in memory for a retry, because its source did not take it back. */
+  /**
+   * The retry state of this topic after the remote broker refused one of its messages. It is set
+   * only while the refused message waits in this in-memory queue.
+   */
   hold: TopicHold | undefined;
 }
 
@@ -93,8 +104,9 @@ export class BridgeLane implements HoldOwner {
   readonly holds = new Set<TopicHold>();
   readonly retry = { count: 0 };
   /**
-   * True if each topic may fill the whole window at any peer, unless `inflight_per_topic` is
-   * written. A refused message can then be overtaken.
+   * True if one topic may use the bridge's whole in-flight window, even if the remote broker is not
+   * a saguin. Later messages of the topic can then overtake a refused one. An explicit
+   * `inflight_per_topic` setting overrides this flag.
    */
   wholeWindow = false;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
@@ -112,7 +124,10 @@ export class BridgeLane implements HoldOwner {
     private readonly wake: (lane: BridgeLane) => void,
   ) {}
 
-  /** The topic and the reason of the oldest refusal that still holds a topic of this queue. */
+  /**
+   * A text that names the longest-blocked topic in this queue, and the reason why the remote broker
+   * refused it. Undefined if no topic is blocked.
+   */
   get reason(): string | undefined {
     const [hold] = this.holds;
     return hold && `${hold.topic}: ${hold.refusal.reason}`;
@@ -122,7 +137,10 @@ export class BridgeLane implements HoldOwner {
     return this.stored && this.deps.chained;
   }
 
-  /** Returns the estimated memory that the queue's messages and held topics take, in bytes. */
+  /**
+   * Returns the estimated memory of this queue in bytes. It includes the messages and the state of
+   * the topics that the remote broker has refused.
+   */
   bytes(): number {
     let bytes = this.holds.size * HOLD_BYTES;
     for (const { out, waiting } of this.#lines.values()) {
@@ -159,7 +177,10 @@ export class BridgeLane implements HoldOwner {
     this.#advance(line);
   }
 
-  /** Releases more messages if a new connection allows more of one topic to be in flight. */
+  /**
+   * Called after a reconnect. The new connection may allow more in-flight messages per topic, so
+   * more waiting messages may become ready to send.
+   */
   reconnected(): void {
     for (const line of this.#lines.values()) this.#advance(line);
   }
@@ -174,7 +195,10 @@ export class BridgeLane implements HoldOwner {
     this.ready.clear();
   }
 
-  /** Ends the sending of a message that the peer has accepted, or that was dropped and counted. */
+  /**
+   * Removes a message from the bridge's send queue. Call it when the remote broker has accepted the
+   * message, or when the bridge has dropped it.
+   */
   finish(parcel: Parcel): void {
     if (parcel.finished) return;
     const line = this.#lines.get(parcel.message.topic)!;
@@ -195,7 +219,10 @@ export class BridgeLane implements HoldOwner {
     this.#closed(line);
   }
 
-  /** Holds the topic of a message that the peer has refused, or drops a message that is not stored. */
+  /**
+   * Handles a message that the remote broker has refused. If the message is in storage, its topic
+   * is paused until a retry. Otherwise the message is dropped.
+   */
   refuse(parcel: Parcel, refusal: PeerRefusal): void {
     if (parcel.finished) return;
     const { topic } = parcel.message;
@@ -207,7 +234,7 @@ export class BridgeLane implements HoldOwner {
     this.resend(parcel);
   }
 
-  /** Removes the unsent messages of a topic from `ready`. */
+  /** Removes a topic's unsent messages from `ready`, the list of messages that may be sent now. */
   #withdraw(line: TopicWindow): void {
     for (let left = this.ready.length; left > 0; left--) {
       const parcel = this.ready.shift()!;
@@ -249,7 +276,10 @@ export class BridgeLane implements HoldOwner {
     }
   }
 
-  /** Keeps the unsent messages of a refused topic in memory until the next try. */
+  /**
+   * Keeps the unsent messages of a topic that the remote broker has refused in memory, until the
+   * next retry.
+   */
   #hold(line: TopicWindow, refusal: PeerRefusal): void {
     if (line.hold !== undefined) return this.parking.refused(line.hold, refusal);
     line.hold = this.parking.hold(this, line.topic, {
@@ -272,9 +302,11 @@ export class BridgeLane implements HoldOwner {
   }
 
   /**
-   * Keeps a refused value of healing from delaying its rule. The value is dropped if a newer value
-   * waits behind it. Otherwise the messages behind it return to their source, because they would
-   * fill the window that all topics of the source share.
+   * Keeps one refused topic from blocking the bridge rule's other topics. It applies when the
+   * refused message is a repair, which resends a value that differs between the two brokers.
+   *
+   * If a newer value of the topic is queued, the repair is dropped. Otherwise the topic's later
+   * messages are taken out of the shared send queue, and are read from storage again later.
    */
   #makeWay(line: TopicWindow): void {
     const waiting = line.waiting!;
@@ -291,7 +323,7 @@ export class BridgeLane implements HoldOwner {
     for (const parcel of behind.slice(1)) if (!parcel.takeBack?.(undefined)) waiting.push(parcel);
   }
 
-  /** Ends the hold of a topic without sending its first `count` messages. */
+  /** Drops the first `count` waiting messages of a refused topic, and resumes sending the topic. */
   #giveUp(line: TopicWindow, count: number): void {
     const parcels = Array.from({ length: count }, () => line.waiting!.shift()!);
     this.parking.release(line.hold!, false);

@@ -60,8 +60,10 @@ export class LatestSource implements BridgeSource {
   /**
    * Creates the object that forwards `channel` for a bridge rule. It loads the rule's stored read
    * position and finds the changes that were not sent yet.
-   * @param inherited the position of an earlier rule that this rule continues
-   * @param waits returns true while older values of the channel's topics are in an outage buffer
+   * @param inherited the read position of the rule that this rule replaced in a configuration
+   *   change
+   * @param waits returns true while the bridge's outage buffer has older values of the channel's
+   *   topics, which must be sent first
    * @throws StorageFailure
    */
   static async open(

@@ -14,7 +14,7 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
 const QUEUE_BYTES = 32 * 1024 * 1024;
 const OVERHEAD_BYTES = 400;
 const PASSING_BYTES = 256 * 1024;
-/** The name under which the memory account counts the messages that bridges hold. */
+/** The name under which memory statistics count the messages in the bridges' in-memory queues. */
 export const BRIDGE_QUEUES = "bridge_queues";
 
 interface QueuedBroadcast {

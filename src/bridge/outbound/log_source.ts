@@ -32,14 +32,20 @@ export interface Readable {
   /** The offset at which a bridge rule starts to read if it has no stored read position. */
   readonly start: Offset;
   readonly perishable: boolean;
-  /** Returns true while older messages of the log's topics must leave an outage buffer first. */
+  /**
+   * Returns true while forwarding of this log must wait, because the bridge's outage buffer still
+   * has older messages on the same topics.
+   */
   readonly waits?: () => boolean;
   /**
    * Called when records were deleted before the bridge had read them. The lost offsets run from
    * `position` up to `floor`, the oldest offset still stored.
    */
   readonly passed: (position: Offset, floor: Offset) => void;
-  /** Called when `count` records of a held topic were deleted before the peer accepted them. */
+  /**
+   * Called when `count` records of a topic were deleted while they waited for a retry. The remote
+   * broker never accepted them.
+   */
   readonly lost: (topic: string, count: number) => void;
 }
 
@@ -128,7 +134,10 @@ export class LogSource implements BridgeSource {
     return source;
   }
 
-  /** The lowest offset that the peer has not acknowledged, apart from held topics. */
+  /**
+   * The lowest offset that the remote broker has not acknowledged. Topics that it has refused are
+   * ignored, because they are retried separately.
+   */
   get position(): Offset {
     return (this.#open.peek() ?? this.#read.peek())?.offset ?? this.#cursor.at;
   }
@@ -152,14 +161,17 @@ export class LogSource implements BridgeSource {
     return this.held.since ?? this.unheldSince;
   }
 
-  /** When the oldest waiting record was published, apart from the records of held topics. */
+  /**
+   * The publish time of the oldest record that waits to be forwarded. Topics that the remote broker
+   * has refused are ignored.
+   */
   get unheldSince(): Nanoseconds | undefined {
     return (this.#open.peek() ?? this.#read.peek()?.message)?.timestamp;
   }
 
   /**
-   * Moves the rule to `offset`, and forgets its held topics. Records that are in flight may still
-   * arrive at the peer.
+   * Moves the bridge rule's read position to `offset`, and cancels the retries of refused topics.
+   * Records that are already in flight may still reach the remote broker.
    * @throws StorageFailure
    */
   async seek(offset: Offset): Promise<void> {
@@ -183,7 +195,10 @@ export class LogSource implements BridgeSource {
     if (this.position !== this.stored) this.#position.touch();
   }
 
-  /** Frees the records that were read ahead, and marks the position for the next write. */
+  /**
+   * Frees the records that were read ahead, and schedules a write of the bridge rule's read
+   * position.
+   */
   close(): void {
     this.#cursor.drop();
     this.#position.touch();
@@ -254,7 +269,10 @@ export class LogSource implements BridgeSource {
     queueMicrotask(this.#answered);
   }
 
-  /** Moves a refused topic out of the window. Returns false if too many topics are held. */
+  /**
+   * Passes the unsent records of a refused topic to `HeldTopics` for retries, so that they do not
+   * block other topics. Returns false if too many topics are waiting for a retry already.
+   */
   #hold(topic: string, refusal: PeerRefusal): boolean {
     const records = Array.from({ length: this.#open.length }, (_, at) => this.#open.at(at)!)
       .filter((each) => each.topic === topic);
@@ -267,7 +285,10 @@ export class LogSource implements BridgeSource {
     return true;
   }
 
-  /** Removes a record from the window if its topic is held. Returns false otherwise. */
+  /**
+   * Leaves a record to the retry logic (`HeldTopics`) if the remote broker has refused its topic.
+   * Returns true if this reader is finished with the record.
+   */
   #handOver(taken: TakenRecord): boolean {
     if (!taken.done && this.held.takes(taken.topic, taken.offset)) this.#done(taken);
     return taken.done;

@@ -7,23 +7,28 @@ import type { BridgeLane } from "./lane.ts";
 import type { LiveSource } from "./live_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
-/** How long in ms the default outage buffer is not written after storage has refused a write. */
+/**
+ * After storage refuses a write to a bridge's default outage buffer, the bridge stops writing to
+ * that buffer for this many ms.
+ */
 const PAUSE_MS = 5_000;
 
 /**
- * Forwards the ordinary topics of a bridge rule. It decides for each message whether the message
- * waits in the rule's outage buffer or only in memory.
+ * Forwards a bridge rule's messages on ordinary topics (those without a channel). Each message
+ * waits either in the rule's stored outage buffer, or only in memory.
  *
- * A written `keep` stores every message, and the publish is refused if that fails. The default
- * buffer stores the messages at QoS 1 and 2 and retained messages, and never causes a refusal.
+ * - If the rule sets `keep`, every message is stored. The publish is refused if storing fails.
+ * - By default, only QoS 1 and 2 messages and retained messages are stored. A failure to store them
+ *   never refuses the publish.
  */
 export class OrdinarySource implements BridgeSource {
   readonly lane: BridgeLane;
   #pausedUntil = 0;
 
   /**
-   * @param buffers the buffers that the rule reads, oldest first. Earlier rules have filled some.
-   * @param own the buffer that takes new messages, or undefined if the rule has `keep: none`
+   * @param buffers the outage buffers that the bridge rule reads, oldest first. Some may be left
+   *   over from rules of an earlier configuration.
+   * @param own the buffer that receives new messages, or undefined if the rule has `keep: none`
    */
   constructor(
     private readonly rule: OutboundRule,
@@ -56,8 +61,10 @@ export class OrdinarySource implements BridgeSource {
   }
 
   /**
-   * Returns a function that tells whether the channel with `filters` must wait for the outage
-   * buffers. The buffers may hold older messages of its topics from before the channel was added.
+   * Keeps a topic's messages in order after the topic was moved to a new channel. The bridge's
+   * outage buffers may still hold older messages that match `filters`, and these must be sent
+   * first.
+   * @return a function that returns true while forwarding of the channel must wait
    * @throws StorageFailure
    */
   async precedes(filters: readonly string[]): Promise<() => boolean> {

@@ -4,12 +4,21 @@ import type { OutboundRule } from "./rule.ts";
 
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
-/** The number of reads in one second. It keeps the count of a large backlog in the background. */
+/**
+ * The maximum number of storage reads per second for counting a bridge rule's backlog. The limit
+ * keeps the counting of a large backlog from slowing down other work.
+ */
 const READS_PER_TICK = 16;
-/** Above this number of ranges, neighbouring ranges are merged. */
+/**
+ * The maximum number of offset ranges that are kept for counting a bridge rule's backlog. Above it,
+ * neighbouring ranges are merged.
+ */
 const MOST_RANGES = 1_024;
 
-/** A range of offsets, and the number of its records that the rule does not send. */
+/**
+ * A range of offsets in a channel. `others` is the number of records in the range that the bridge
+ * rule does not forward.
+ */
 interface CountedRange {
   readonly from: Offset;
   to: Offset;
@@ -17,15 +26,21 @@ interface CountedRange {
 }
 
 /**
- * Counts the records of a channel's backlog that a rule will not send, so that the rule's lag can
- * leave them out. Each record is read once. A record that is not counted yet is part of the lag.
+ * Counts the records in a channel's backlog that a bridge rule will not forward, so that they can
+ * be subtracted from the rule's reported lag. Each record is read once. Until a record has been
+ * read, it counts towards the lag.
  */
 export class OtherRecords {
-  /** The counted ranges in offset order, without gaps between them. */
+  /**
+   * The ranges of the channel's offsets whose records have been counted. They are sorted by offset
+   * and have no gaps.
+   */
   #ranges: CountedRange[] = [];
   #counting = false;
 
-  /** @param unread returns the lowest offset that the rule has not read */
+  /**
+   * @param unread returns the lowest offset in the channel that the bridge rule has not read yet
+   */
   constructor(
     private readonly rule: OutboundRule,
     private readonly channel: AppendChannel,
@@ -37,7 +52,10 @@ export class OtherRecords {
     return this.#ranges.reduce((sum, { from, others }) => from < unread ? sum : sum + others, 0);
   }
 
-  /** Counts some more of the backlog. */
+  /**
+   * Reads the next part of the channel's backlog, and counts the records that the bridge rule will
+   * not forward.
+   */
   tick(): void {
     if (this.#counting) return;
     this.#counting = true;
@@ -75,7 +93,10 @@ export class OtherRecords {
     return { from, to, others: to - from - own.length };
   }
 
-  /** Merges pairs of ranges, except near the front, which the rule reads next. */
+  /**
+   * Reduces the number of counted offset ranges by merging neighbours in pairs. The first ranges
+   * are not merged, because the bridge rule reads them next.
+   */
   #merge(): void {
     const merged = this.#ranges.splice(0, MOST_RANGES / 2);
     this.#ranges.forEach((range, at) => {

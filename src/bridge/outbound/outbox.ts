@@ -28,7 +28,11 @@ const TURN = 16;
  * busy bridge from delaying local clients.
  */
 const BURST = 20;
-/** The same number for a peer that takes batches. A larger batch compresses better. */
+/**
+ * The number of messages that a bridge sends before it yields to the event loop, if the remote
+ * broker accepts compressed batches. It is larger than `BURST`, because a larger batch compresses
+ * better.
+ */
 const BATCH_BURST = 128;
 
 /**
@@ -38,14 +42,20 @@ const BATCH_BURST = 128;
  */
 const STRIKES = 3;
 
-/** Reason codes that reject the message itself, so that a retry cannot succeed. */
+/**
+ * The MQTT reason codes with which a remote broker rejects a message permanently. A retry cannot
+ * succeed.
+ */
 const FOR_GOOD: readonly number[] = [
   Reason.TopicNameInvalid,
   Reason.PacketTooLarge,
   Reason.PayloadFormatInvalid,
 ];
 
-/** Reason codes with which a peer may refuse every message, because it is full or overloaded. */
+/**
+ * The reason codes that can mean that the remote broker is full or overloaded, and may be refusing
+ * all messages.
+ */
 const BUSY: readonly number[] = [
   Reason.UnspecifiedError,
   Reason.ImplementationSpecificError,
@@ -53,16 +63,22 @@ const BUSY: readonly number[] = [
 ];
 
 /**
- * How long a PUBACK may come after that of a later publish, by MQTT version. The publish then counts
- * as skipped. MQTT 5 gets more time, because it allows a resend only on a new connection.
+ * The time in ms after which a missing PUBACK means that the remote broker has skipped the publish.
+ * It starts when a later publish is acknowledged. The key is the protocol level (4 is MQTT 3.1.1).
+ * The MQTT 5 time is longer, because MQTT 5 allows a resend only after a reconnect.
  */
 const SKIPPED_AFTER_MS = { 4: 1_000, 5: 5_000 };
-/** How long a bridge sends one message per topic at a time after the peer has skipped a publish. */
+/**
+ * After the remote broker has skipped a publish, the bridge keeps only one message per topic in
+ * flight for this many ms.
+ */
 const SKIPPING_MS = 3_600_000;
 
-/** The estimated bytes that one try costs besides the message: headers and the acknowledgement. */
+/**
+ * The estimated network overhead of one retry in bytes: the packet headers and the acknowledgement.
+ */
 const TRY_BYTES = 256;
-/** The estimated bytes of a new connection, including a TLS handshake. */
+/** The estimated network traffic of one reconnect in bytes, including a TLS handshake. */
 const RECONNECT_BYTES = 8 * 1024;
 
 interface Flight extends OrderedPublish {
@@ -102,20 +118,28 @@ export class BridgeOutbox {
   readonly advice: SpeedAdvice;
   readonly #lanes = new Set<BridgeLane>();
   readonly #rate: PublishRate | undefined;
-  /** Undefined if the peer is a saguin broker, which skips no publish. */
+  /**
+   * Detects publishes that the remote broker has skipped without acknowledging them. Undefined if
+   * the remote broker is a saguin, which never skips a publish.
+   */
   #order: AnswerOrder<Flight> | undefined;
   /**
-   * The acknowledged messages that have overtaken an unanswered message of their topic. They are
-   * sent again if the peer turns out to have skipped that message.
+   * The messages that the remote broker acknowledged while an earlier message of the same topic was
+   * still unacknowledged. If it has skipped that earlier message, these are sent again to keep the
+   * order.
    */
   #early: Flight[] = [];
   #skippedAt = -Infinity;
   /**
-   * The in-flight limit while the bridge looks for a message that ends the connection. It starts at
-   * 1 and grows with each acknowledgement.
+   * A reduced in-flight limit, used to find out which message makes the remote broker close the
+   * connection. The limit starts at 1 and grows with each acknowledgement. It is Infinity in normal
+   * operation.
    */
   #careful = Infinity;
-  /** The queue whose next message must be sent alone, as soon as nothing else is in flight. */
+  /**
+   * The queue whose next message is suspected of making the remote broker close the connection. To
+   * test this, the message is sent when nothing else is in flight.
+   */
   #alone: BridgeLane | undefined;
 
   /** @param left a callback that is called for every message that is sent to the peer */
@@ -145,7 +169,10 @@ export class BridgeOutbox {
     return made;
   }
 
-  /** Adds the outgoing messages to the memory account. The result removes them from it. */
+  /**
+   * Registers the bridge's outgoing messages with the process-wide memory accounting. Returns a
+   * function that unregisters them.
+   */
   countMemory(): () => void {
     return memory.add({
       name: BRIDGE_MEMORY,
@@ -227,7 +254,10 @@ export class BridgeOutbox {
     return true;
   }
 
-  /** Counts a try of a message that the peer did not answer, and returns the number of such tries. */
+  /**
+   * Counts one more attempt to send a message that the remote broker did not acknowledge. Returns
+   * the total for that message.
+   */
   #strike({ parcel }: Flight): number {
     const strikes = (this.#strikes.get(parcel) ?? 0) + 1;
     this.#strikes.set(parcel, strikes);
@@ -239,8 +269,8 @@ export class BridgeOutbox {
   }
 
   /**
-   * Stops waiting for all in-flight messages of the topic of `first`, so that they are sent again in
-   * order. If `refusal` is given, `first` counts as refused.
+   * Prepares all in-flight messages on the same topic as `first` to be sent again, in order. If
+   * `refusal` is given, `first` is handled as a refused message.
    */
   #rewind(first: Flight, refusal?: PeerRefusal): void {
     const flights = [...this.#flights.values(), ...this.#early]
@@ -256,7 +286,10 @@ export class BridgeOutbox {
     }
   }
 
-  /** Resends the topics of publishes that the peer has skipped. */
+  /**
+   * Handles publishes that the remote broker has skipped without acknowledging them. The in-flight
+   * messages of their topics are sent again in order.
+   */
   #skipped(flights: readonly Flight[]): void {
     for (const flight of flights) {
       if (this.#flights.get(flight.packetId) !== flight) continue;
@@ -359,8 +392,8 @@ export class BridgeOutbox {
   }
 
   /**
-   * Sends the message on which the peer has hung up before, once nothing else is in flight. If the
-   * connection ends again, only that message can be the cause. Returns true if others may follow.
+   * Tests whether a message makes the remote broker close the connection, by resending it when
+   * nothing else is in flight. Returns true if other messages may be sent next.
    */
   #sendAlone(lane: BridgeLane): boolean {
     if (this.#flights.size > 0 || !this.#hasRoom) return false;
@@ -425,7 +458,10 @@ export class BridgeOutbox {
     return true;
   }
 
-  /** Returns true if a message has expired, and the connection cannot tell that to the peer. */
+  /**
+   * Returns true if a message has expired but the remote broker could not be told so, because MQTT
+   * 3.1.1 has no message expiry.
+   */
   #expiredUnseen({ parcel }: Flight): boolean {
     return this.#link!.connection.level === 4 &&
       isExpired(parcel.message, this.deps.context.clock.wall());

@@ -25,7 +25,10 @@ export class PublishIds {
     private readonly release: (packetId: number) => void,
   ) {}
 
-  /** Starts on a new connection. A peer without a session has no identifier in use. */
+  /**
+   * Called when the bridge has connected. If the remote broker has no session for the bridge, all
+   * packet identifiers are known to be free there.
+   */
   opened(sessionPresent: boolean): void {
     this.#releasing = false;
     if (!sessionPresent) this.#doubtful.clear();
@@ -55,13 +58,20 @@ export class PublishIds {
     }
   }
 
-  /** Records that the bridge has given up a QoS 2 exchange that the peer may have begun. */
+  /**
+   * Called when the bridge gives up an unfinished QoS 2 exchange. Marks its packet identifier as
+   * possibly still in use at the remote broker.
+   */
   abandoned(packetId: number): void {
     this.#doubtful.add(packetId);
     this.#releasing = false;
   }
 
-  /** Records that the peer has answered for an identifier that no message in flight has. */
+  /**
+   * Marks a QoS 2 packet identifier as safe to reuse. Called when the remote broker answers a
+   * packet that belongs to no in-flight message, such as a PUBREL that was sent only to free the
+   * identifier.
+   */
   freed(packetId: number): void {
     this.#doubtful.delete(packetId);
   }

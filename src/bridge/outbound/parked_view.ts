@@ -1,4 +1,7 @@
-/** Lets the operations routes list, retry and skip the parked topics of a bridge. */
+/**
+ * Lets the HTTP operations API list, retry and skip a bridge's parked topics. A topic is parked
+ * when the remote broker keeps refusing it.
+ */
 import type { ParkedView } from "../../operations/views.ts";
 import type { Parking } from "./parking.ts";
 

@@ -14,58 +14,70 @@ import type { Timer } from "../../platform/timers.ts";
 import type { BridgeContext } from "../context.ts";
 import { DAY_MS, RetryBudget } from "./retry_budget.ts";
 
-/** The number of refusals of one record after which its topic is parked. */
+/**
+ * After the remote broker has refused one record this many times, the record's topic is "parked",
+ * which means that it is retried less often.
+ */
 const PARKED_AFTER = 3;
 const LONGEST_WAIT_MS = 3_600_000;
-/** The maximum number of topics that are tried at the same time. */
+/** The maximum number of refused topics that a bridge retries at the same time. */
 const TRIED_AT_ONCE = 64;
-/** The number of bytes up to which a try counts as small. */
+/**
+ * The size in bytes up to which a refused message counts as small. The bridge may wait longer
+ * between retries of a larger message.
+ */
 const SMALL_BYTES = 16 * 1024;
 const SEVERAL_TOPICS = 3;
-/** The minimum time between two searches for topics that are due. */
+/** The minimum time in ms between two searches for refused topics whose retry is due. */
 const SEARCH_MS = 10;
 
 export interface PeerRefusal {
   /**
-   * How the peer refused the record.
-   * - `denied`: with a reason code that concerns the record, or by answering only other records.
-   * - `busy`: with a reason code that can also mean that the peer is full or is throttling,
-   *   or by answering nothing.
-   * - `hangup`: by closing the connection.
+   * How the remote broker refused the record.
+   * - `denied`: it sent an error code about this record, or it acknowledged only other records.
+   * - `busy`: it sent an error code that can mean that it is full or overloaded, or it acknowledged
+   *   nothing.
+   * - `hangup`: it closed the connection.
    */
   readonly kind: "denied" | "busy" | "hangup";
   readonly reason: string;
-  /** The estimated number of bytes that one more try sends over the link. */
+  /** The estimated network traffic in bytes of one retry of the refused message. */
   readonly bytes: number;
 }
 
-/** The unsent records of one held topic. */
+/**
+ * The unsent records of a topic that is paused because the remote broker refused its first record.
+ */
 export interface HeldRecords {
-  /** Returns the number of records that wait. */
+  /** Returns the number of unsent records of the refused topic. */
   count(): number;
-  /** Sends the first record again. The result must be reported to the `TopicHold`. */
+  /**
+   * Resends the topic's oldest unsent record, which the remote broker refused earlier. The result
+   * must be reported to the `TopicHold`.
+   */
   retry(): void;
   /**
-   * Gives up the first record, or all records. Returns how many records were given up.
+   * Discards the oldest unsent record of a refused topic, or all its unsent records if `all` is
+   * true. Returns the number discarded.
    * @throws StorageFailure
    */
   skip(all: boolean): Promise<number>;
 }
 
-/** The state of a held topic that must survive a restart. */
+/** The stored retry state of a topic that the remote broker has refused. It survives a restart. */
 export interface HoldState {
   refusal: PeerRefusal;
   tries: number;
   parked: boolean;
-  /** The Unix time in ms of the first refusal. */
+  /** The Unix time in ms at which the remote broker first refused the topic. */
   readonly sinceMs: number;
 }
 
-/** The bridge rule and the channel that a held topic belongs to. */
+/** The bridge rule and the channel that a refused topic belongs to. */
 export interface HoldOwner {
   readonly filter: string;
   readonly holds: Set<TopicHold>;
-  /** The number of tries since the broker started. */
+  /** Counts the retries of refused topics since the broker started. */
   readonly retry: { count: number };
 }
 
@@ -74,28 +86,46 @@ export interface TopicHold extends HoldState {
   readonly topic: string;
   readonly owner: HoldOwner;
   readonly records: HeldRecords;
-  /** The monotonic time in ms of the next try. It is Infinity during a try. */
+  /**
+   * The time of the refused topic's next retry, in ms on the monotonic clock. It is Infinity during
+   * a retry.
+   */
   dueAt: number;
-  /** The number of messages that the peer had accepted at the first refusal. */
+  /**
+   * The bridge's total count of accepted messages at the time when this topic was first refused. A
+   * higher count later shows that the remote broker still accepts other messages.
+   */
   readonly acceptedBefore: number;
-  /** The number of bytes that the current try has taken from the daily budget. */
+  /**
+   * The number of bytes that the retry in progress has taken from the bridge's daily budget for
+   * retries.
+   */
   charged: number;
 }
 
-/** The held and parked topics of one bridge. */
+/**
+ * Schedules the retries of the topics that a bridge's remote broker has refused. Such a topic is
+ * called "held". After repeated refusals it is "parked", and is retried less often.
+ */
 export class Parking {
   readonly holds = new Set<TopicHold>();
   /** The number of messages that the peer has acknowledged since the broker started. */
   accepted = 0;
   readonly #trying = new Set<TopicHold>();
-  /** The topics for which an operator has asked for a try. */
+  /** The refused topics for which an operator has requested an immediate retry. */
   readonly #ordered = new WeakSet<TopicHold>();
   readonly budget: RetryBudget;
-  /** True once an error about a parked topic is logged. It is reset when no topic is held. */
+  /**
+   * True once the bridge has logged an error about a repeatedly refused topic. The flag prevents
+   * repeats of that error. It is reset when no topic waits for a retry.
+   */
   #reported = false;
   #timer: Timer | undefined;
   #searchAt = Infinity;
-  /** The kinds of refusal that the peer has stopped giving for some topic since the last search. */
+  /**
+   * The kinds of refusal that have just ended for some topic, since the last check for due retries.
+   * A retry may now also succeed for other topics with the same kind of refusal.
+   */
   readonly #ended = new Set<PeerRefusal["kind"]>();
 
   constructor(private readonly deps: BridgeContext) {
@@ -106,7 +136,9 @@ export class Parking {
     return this.deps.context.clock.monotonic();
   }
 
-  /** Holds a topic after the first refusal of a record. */
+  /**
+   * Pauses a topic when the remote broker first refuses one of its records, and schedules a retry.
+   */
   hold(owner: HoldOwner, topic: string, records: HeldRecords, refusal: PeerRefusal): TopicHold {
     if (owner.holds.size === 0) {
       const fields = { filter: owner.filter, topic, reason: refusal.reason };
@@ -118,7 +150,10 @@ export class Parking {
     return hold;
   }
 
-  /** Holds a topic that was held before a restart. The first try comes soon. */
+  /**
+   * Restores the retry state of a topic that the remote broker refused before a restart. Its first
+   * retry is scheduled soon.
+   */
   restore(owner: HoldOwner, topic: string, records: HeldRecords, state: HoldState): TopicHold {
     const dueAt = this.#now + this.#firstWaitMs;
     const acceptedBefore = this.accepted;
@@ -133,7 +168,10 @@ export class Parking {
     return Math.min(this.deps.settings.retryMinMs, this.deps.settings.retryMaxMs);
   }
 
-  /** Records that the peer has refused the topic's first record, and schedules the next try. */
+  /**
+   * Records that the remote broker has refused a topic's oldest unsent record, and schedules the
+   * next retry.
+   */
   refused(hold: TopicHold, refusal: PeerRefusal): void {
     hold.refusal = refusal;
     hold.tries++;
@@ -156,15 +194,21 @@ export class Parking {
   }
 
   /**
-   * Returns true if a refusal probably concerns all records. A full peer with MQTT 3.1.1 can only
-   * hang up, so hanging up on small records of several topics also counts.
+   * Returns true if the remote broker seems to refuse all messages, and not only this topic's. It
+   * must have accepted nothing since the first refusal, and one of these must hold:
+   * - It refused the message as "busy".
+   * - It closed the connection on a small message, and several topics are refused. A full MQTT
+   *   3.1.1 broker has no other way to refuse.
    */
   #peerSeemsFull({ refusal: { kind, bytes }, acceptedBefore }: TopicHold): boolean {
     if (this.accepted !== acceptedBefore || kind === "denied") return false;
     return kind === "busy" || bytes <= SMALL_BYTES && this.holds.size >= SEVERAL_TOPICS;
   }
 
-  /** Ends the current try without a result, and schedules the next try. */
+  /**
+   * Ends the current retry of a refused topic without a result, and schedules the next retry in
+   * `waitMs`.
+   */
   postpone(hold: TopicHold, waitMs: number): void {
     this.#endTry(hold);
     hold.dueAt = this.#now + waitMs;
@@ -172,8 +216,8 @@ export class Parking {
   }
 
   /**
-   * Stops holding a topic.
-   * @param accepted true if the peer has accepted the record that it refused before
+   * Ends the pause of a topic that the remote broker had refused.
+   * @param accepted true if the remote broker has now accepted the refused record
    */
   release(hold: TopicHold, accepted: boolean): void {
     if (!this.holds.has(hold)) return;
@@ -186,7 +230,7 @@ export class Parking {
     this.wake();
   }
 
-  /** Removes a held topic without a log line. */
+  /** Stops retrying a refused topic, without logging anything. */
   forget(hold: TopicHold): void {
     this.#endTry(hold);
     this.holds.delete(hold);
@@ -201,7 +245,10 @@ export class Parking {
     if (this.#trying.delete(hold)) this.wake();
   }
 
-  /** Makes a topic due at once for an operator. The try does not count against the budget. */
+  /**
+   * Retries a refused topic at once, at an operator's request. This retry does not count against
+   * the bridge's daily byte budget for retries.
+   */
   retryNow(hold: TopicHold): void {
     if (this.#trying.has(hold)) return;
     hold.dueAt = this.#now;
@@ -210,8 +257,9 @@ export class Parking {
   }
 
   /**
-   * Gives up the refused record of a topic for an operator, or all its waiting records. Returns the
-   * number of records, or undefined if the topic is being tried at this moment.
+   * Discards a topic's refused record at an operator's request. If `all` is true, discards all the
+   * topic's unsent records. Returns the number discarded, or undefined if a retry of the topic is
+   * in progress.
    * @throws StorageFailure
    */
   async skip(hold: TopicHold, all: boolean): Promise<number | undefined> {
@@ -229,7 +277,10 @@ export class Parking {
     }
   }
 
-  /** Looks for topics that are due. Call it when the link comes up. */
+  /**
+   * Schedules a search for refused topics whose retry is due. Call it when the bridge has
+   * connected.
+   */
   wake(): void {
     if (this.holds.size > 0) this.#searchBy(this.#now);
     else this.#ended.clear();
@@ -287,7 +338,10 @@ export class Parking {
     hold.records.retry();
   }
 
-  /** Returns the number of parked topics, and the number of records that wait on them. */
+  /**
+   * Returns the number of parked topics (those that the remote broker keeps refusing), and the
+   * number of their unsent records.
+   */
   totals(): { topics: number; records: number } {
     const totals = { topics: 0, records: 0 };
     for (const { parked, records } of this.holds) {
@@ -298,7 +352,10 @@ export class Parking {
     return totals;
   }
 
-  /** Describes the parked topics for the operations routes. */
+  /**
+   * Yields a description of each parked topic (one that the remote broker keeps refusing), for the
+   * HTTP operations API.
+   */
   *describe() {
     for (const { parked, topic, owner, refusal, tries, sinceMs, dueAt, records } of this.holds) {
       if (!parked) continue;

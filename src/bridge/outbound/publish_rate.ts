@@ -1,6 +1,9 @@
 import type { Context } from "../../broker/context.ts";
 
-/** The time for which unused publishes are saved up, so that a late timer does not lower the rate. */
+/**
+ * The maximum time in ms for which an unused part of the publish rate is carried over. This keeps a
+ * late timer from lowering the rate.
+ */
 const SAVED_MS = 20;
 
 /** Spreads the publishes of a bridge evenly, so that no second has more than `max_publish_rate`. */
@@ -9,7 +12,10 @@ export class PublishRate {
   #nextAt = -Infinity;
   #waiting = false;
 
-  /** @param allowed called when a publish is allowed again after `allows` has returned false */
+  /**
+   * @param allowed called when the rate limit permits publishing again, after `allows` has returned
+   *   false
+   */
   constructor(
     perSecond: number,
     private readonly context: Pick<Context, "clock" | "timers">,

@@ -18,7 +18,10 @@ export class ReadSize {
 
   constructor(private readonly context: Pick<Context, "clock" | "counters">) {}
 
-  /** Returns the number of records for the next read, or undefined for a read of full size. */
+  /**
+   * Returns how many records the bridge should load in its next storage read, or undefined to use
+   * the normal batch size.
+   */
   next(): number | undefined {
     const { clock, counters: { publishesReceived } } = this.context;
     const published = publishesReceived - this.#publishes;

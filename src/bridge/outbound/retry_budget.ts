@@ -5,15 +5,18 @@ import type { Note } from "../notes.ts";
 
 export const DAY_MS = 86_400_000;
 
-/** The number of bytes that a budget lacked at the Unix time `ms`. */
+/**
+ * The stored state of a bridge's byte budget for retries. `bytes` is how much of the budget was
+ * used up at the Unix time `ms`.
+ */
 export interface SpentBudget {
   readonly bytes: number;
   readonly ms: number;
 }
 
 /**
- * The number of bytes that tries of parked topics may still send. The budget refills steadily. It is
- * stored, so that a broker that restarts often does not send more.
+ * Limits the bytes that a bridge spends on retrying topics that the remote broker keeps refusing.
+ * The budget refills steadily. It is stored, so that frequent restarts cannot reset it.
  */
 export class RetryBudget {
   #spent = 0;
@@ -27,15 +30,17 @@ export class RetryBudget {
   }
 
   /**
-   * The size of the budget, and the amount by which it refills in a day. A full budget and its
-   * refill can be spent on the same day, so each is half of `parked_retry_bytes`.
+   * The size of the retry budget in bytes. The budget also refills by this amount per day. In one
+   * day, a bridge can thus spend twice this amount, so the size is half of the daily limit
+   * `parked_retry_bytes`.
    */
   get #size(): number {
     return this.deps.settings.parkedRetryBytes / 2;
   }
 
   /**
-   * Continues with the budget that `note` holds, and stores later changes there.
+   * Loads the bridge's retry budget from the stored entry `note`. Later changes are written to the
+   * same entry.
    * @throws StorageFailure
    */
   async load(note: Note<SpentBudget>): Promise<void> {
@@ -49,13 +54,19 @@ export class RetryBudget {
     this.#spentAt = clock.monotonic() - (nowMs - stored.ms);
   }
 
-  /** Returns the time in ms until the budget allows a try of `bytes`. */
+  /**
+   * Returns the time in ms until the retry budget has refilled enough for a retry that sends
+   * `bytes`.
+   */
   waitMs(bytes: number): number {
     const missing = this.#refill() + this.#costOf(bytes) - this.#size;
     return Math.max(0, missing * DAY_MS / this.#size);
   }
 
-  /** Takes the cost of a try of `bytes` from the budget, and returns that cost. */
+  /**
+   * Subtracts the cost of a retry that sends `bytes` from the bridge's retry budget, and returns
+   * that cost.
+   */
   charge(bytes: number): number {
     const cost = this.#costOf(bytes);
     this.#spent = this.#refill() + cost;
@@ -69,7 +80,10 @@ export class RetryBudget {
     this.#changed = true;
   }
 
-  /** Stores the budget if it has changed. A failure is logged, and the next call tries again. */
+  /**
+   * Stores how much of the bridge's retry budget is used, if that has changed. A failure is logged,
+   * and the next call tries again.
+   */
   async save(): Promise<void> {
     if (!this.#changed || this.#note === undefined) return;
     this.#changed = false;
@@ -87,12 +101,18 @@ export class RetryBudget {
     }
   }
 
-  /** Returns the cost of a try. A record that is larger than the budget takes the whole budget. */
+  /**
+   * Returns how many bytes a retry takes from the bridge's retry budget: the record's size, but at
+   * most the whole budget.
+   */
   #costOf(bytes: number): number {
     return Math.min(bytes, this.#size);
   }
 
-  /** Adds the refill since the last call, and returns the number of bytes that the budget lacks. */
+  /**
+   * Refills the retry budget for the time since the last call. Returns how many bytes of the budget
+   * are still used up.
+   */
   #refill(): number {
     const now = this.deps.context.clock.monotonic();
     this.#spent = Math.max(0, this.#spent - (now - this.#spentAt) * this.#size / DAY_MS);

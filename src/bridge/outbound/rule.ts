@@ -31,11 +31,20 @@ export interface BridgeSource {
   readonly since: Nanoseconds | undefined;
   /** Called every second, so that the bridge retries any storage read or write that has failed. */
   tick(): void;
-  /** The backlog without the topics that the peer refuses, if the source can tell them apart. */
+  /**
+   * The size and age of the backlog, not counting the topics that the remote broker refuses.
+   * Undefined if this source cannot separate those topics.
+   */
   readonly unheld?: Pick<BridgeSource, "lag" | "since">;
-  /** Returns the topics with an unsent change. Only the source of a `latest` channel knows them. */
+  /**
+   * Returns the topics whose newest change has not been forwarded yet. This method exists only for
+   * `latest` channels.
+   */
   pendingTopics?(): ReadonlySet<string>;
-  /** Returns true if `topic` has an unsent change. Only the source of a `latest` channel knows. */
+  /**
+   * Returns true if the newest change of `topic` has not been forwarded yet. This method exists
+   * only for `latest` channels.
+   */
   holds?(topic: string): boolean;
 }
 
@@ -66,17 +75,23 @@ export class OutboundRule {
    * position under this name.
    */
   readonly reader: string;
-  /** The sources of the rule's `latest` channels, by channel name. */
+  /** The objects that forward this bridge rule's `latest` channels, by channel name. */
   readonly latest = new Map<string, BridgeSource>();
-  /** The source of the rule's ordinary topics. */
+  /**
+   * The object that supplies the bridge rule's messages on ordinary topics (those that belong to no
+   * channel).
+   */
   ordinary: BridgeSource | undefined;
-  /** Takes the copies of messages on ordinary topics, unless channels hold all the rule's topics. */
+  /**
+   * The hook through which the bridge rule gets a copy of each message on an ordinary topic.
+   * Undefined if all the rule's topics belong to channels.
+   */
   copying: Copying | undefined;
   /** The functions that detach the rule's sources from their channels. */
   readonly closers: (() => void)[] = [];
-  /** True if the rule continues from a stored position. */
+  /** True if the bridge rule resumed forwarding from a stored read position. */
   resumed = false;
-  /** Called with the topic of each message that the rule takes. */
+  /** Called with the topic of each message that this bridge rule accepts for forwarding. */
   onTake: ((topic: string) => void) | undefined;
   readonly #mapping: TopicMapping;
   readonly #ahead: readonly TopicMapping[];
@@ -108,8 +123,9 @@ export class OutboundRule {
   }
 
   /**
-   * Returns true if forwarding `message` cannot cause a loop. A relay rule forwards a message that
-   * another bridge has received, unless the message has passed through this broker before.
+   * Returns true if forwarding `message` cannot cause a loop. A message that arrived over another
+   * bridge is forwarded only if the rule has `relay` set and the message has not passed through
+   * this broker before.
    */
   mayLeave(message: Message): boolean {
     if (this.relays.mayLeave(message)) return true;
@@ -117,7 +133,10 @@ export class OutboundRule {
       !this.relays.returned(message.bridge);
   }
 
-  /** True if an earlier rule of the bridge takes some of the topics that this rule matches. */
+  /**
+   * True if this rule's topics overlap with those of an earlier rule of the same bridge. The
+   * earlier rule forwards the topics that both match.
+   */
   get shadowed(): boolean {
     return this.#ahead.length > 0;
   }
@@ -127,12 +146,17 @@ export class OutboundRule {
     return [...this.latest.values(), ...this.ordinary === undefined ? [] : [this.ordinary]];
   }
 
-  /** Returns the source that sends the values of `channel`, or those of ordinary topics. */
+  /**
+   * Returns the object that forwards the values of the `latest` channel `channel`. If `channel` is
+   * undefined, returns the one for ordinary topics.
+   */
   valueSource(channel: { readonly name: string } | undefined): BridgeSource | undefined {
     return channel === undefined ? this.ordinary : this.latest.get(channel.name);
   }
 
-  /** Detaches the rule from its channels, and marks its positions for the next write. */
+  /**
+   * Stops the bridge rule from reading its channels, and schedules a write of its read positions.
+   */
   close(): void {
     for (const close of this.closers.splice(0)) close();
   }

@@ -18,7 +18,10 @@ import { OrdinarySource } from "./ordinary_source.ts";
 import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
-/** Returns the first new offset of a channel that a reload has added while the bridge existed. */
+/**
+ * Returns the offset at which a running bridge starts to forward a channel that a configuration
+ * reload has added. Returns undefined for other channels.
+ */
 export type AddedAt = (channel: Channel) => Offset | undefined;
 
 /**
@@ -71,7 +74,10 @@ export async function openSources(
   };
 }
 
-/** Opens the rule's own outage buffer, and the buffers of the earlier rules that it continues. */
+/**
+ * Opens the outage buffers from which a bridge rule forwards messages on ordinary topics. These are
+ * the rule's own buffer, and those of rules that it replaced in a configuration change.
+ */
 async function openOrdinary(
   rule: OutboundRule,
   { spareRoom: room }: Broker,

@@ -12,7 +12,10 @@ import type { Provider } from "../../storage/contract.ts";
  * clears the cache.
  */
 const CACHED_TOPICS = 8_192;
-/** The maximum number of subscribers in all cached lists together. Each takes eight bytes. */
+/**
+ * The maximum total number of entries in the cache of each topic's subscribers. An entry takes
+ * eight bytes.
+ */
 const CACHED_SUBSCRIBERS = 500_000;
 
 const NOBODY: readonly Session[] = [];

@@ -14,12 +14,11 @@ export interface HandingGroup {
   /** The number of members of the shared subscription. */
   readonly size: number;
   /**
-   * Returns the shared subscription's read position, to be stored in the same write as `window`,
-   * one member's in-flight messages.
+   * Returns the read position that is safe to store for the shared subscription. It is stored in
+   * one write with `window`, the in-flight messages of one member.
    *
-   * Delivery resumes at this position after a crash. So the position may move past an
-   * unacknowledged message only if this write or an earlier one records the message as in flight or
-   * requeued.
+   * Delivery resumes at this position after a crash. The position may pass an unacknowledged
+   * message only if this write or an earlier one stores that message as in flight or requeued.
    */
   cursorWith(window: LogWindow): Offset;
   /** Called when storage has recorded which member received the message at `offset`. */
@@ -65,9 +64,9 @@ export interface Handing {
    */
   readonly group: HandingGroup | undefined;
   /**
-   * True if this is a shared subscription's redelivery of a message that a member did not
-   * acknowledge. Storage marks such a message as waiting for redelivery. The write that records the
-   * new delivery also deletes that mark.
+   * True if a shared subscription is redelivering this message because a member did not acknowledge
+   * it. The message has a "waiting for redelivery" mark in storage, which is deleted when the new
+   * delivery is stored.
    */
   readonly returned: boolean;
 }

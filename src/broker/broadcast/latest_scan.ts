@@ -14,7 +14,7 @@ const PAGE_BYTES = 256 * 1024;
  * of the values.
  */
 const FIRST_PAGE_VALUES = 8;
-/** The most filters whose values are requested in one read. */
+/** The maximum number of topic filters whose values are fetched in one storage read. */
 const FILTERS_PER_READ = 256;
 
 /**
@@ -24,25 +24,25 @@ const FILTERS_PER_READ = 256;
 export const NOTHING: Offset = Infinity;
 
 /**
- * The range of offsets in which a session has missed updates of topic values. If a value was
- * deleted in this range, the session must be told so, even if its subscription does not ask for
- * past deletions.
+ * The range of offsets in which deletions of topic values still have to be sent to a session. The
+ * session missed these deletions. It gets them even if its subscription does not ask for past
+ * deletions.
  */
 export interface OwedDeletions {
   readonly from: Offset;
-  /** The end of the range, exclusive. */
+  /** The exclusive end of the range of offsets. */
   readonly below: Offset;
 }
 
 /** The reason why a scan reads values from the store. */
 export type ScanKind =
-  /** A SUBSCRIBE asked for the current value of each matching topic. */
+  /** The scan reads the current value of each matching topic for a new subscription. */
   | "state"
-  /** The client has reconnected and needs the values that it has not received yet. */
+  /** The scan reads the values that a reconnected client has not received yet. */
   | "resume"
   /**
-   * More values changed than the subscriber's queue in memory can hold, so they are read back from
-   * storage.
+   * The scan reads changed values back from storage, because they did not fit in the subscriber's
+   * in-memory queue.
    */
   | "changes";
 
@@ -64,23 +64,39 @@ export class LatestScan {
    * The filters that have been scanned completely. Values that match them were already returned.
    */
   readonly #walkedFilters: ScanFilter[] = [];
-  /** An index of `#walkedFilters`. It is built when a value must be compared with them. */
+  /**
+   * A search tree of the topic filters that are already scanned (`#walkedFilters`). It is used to
+   * avoid returning a topic twice, and is built on first use.
+   */
   #walkedTree: SubscriptionTree<ScanFilter, ScanFilter> | undefined;
-  /** True if the caller has taken a value of the current filter. */
+  /** True once the scan has advanced past at least one value of the current topic filter. */
   #stepped = false;
   #begun = false;
   /**
-   * All values of the next filters, which one read has returned together. They are older than any
-   * later read, so they are used up before the store is read again.
+   * The values that were read in advance for the topic filters that will be scanned next. They are
+   * all used before storage is read again, so that no newer value comes before an older one.
    */
   readonly #ahead = new Map<ScanFilter, readonly StoredRecord[]>();
-  /** True if the page holds all values of the current filter. */
+  /**
+   * True if the last storage read returned all values of the current topic filter, so that the
+   * filter needs no further read.
+   */
   #pageIsLast = false;
-  /** The number of filters to read one by one before several filters are read together again. */
+  /**
+   * The number of remaining storage reads that fetch only one topic filter each. The scan normally
+   * fetches several filters in one read. It falls back to single reads for a while when such a
+   * combined read returns no result.
+   */
   #singleReads = 0;
-  /** The next value of `#singleReads`. It doubles each time that a read of several is in vain. */
+  /**
+   * The backoff for reading several topic filters at once. If such a read returns no result, this
+   * many reads fetch only one filter each, and the number doubles.
+   */
   #backoff = 1;
-  /** States the size of the page to the limit for all scans. It is created with the first read. */
+  /**
+   * Reports the size of this scan's buffered values to the memory limit that all scans share. The
+   * function is created at the first read.
+   */
   #holds: ((bytes: number) => void) | undefined;
   /** True while a page is being read from the store. */
   reading = false;
@@ -113,8 +129,8 @@ export class LatestScan {
   }
 
   /**
-   * Returns the lowest starting offset among the topic filters that are not completely scanned yet,
-   * or `NOTHING` if there is none. The callback `counts` selects which filters to consider.
+   * Returns the lowest offset from which this scan still has to read, or `NOTHING` if there is
+   * none. Only the unfinished topic filters for which `counts` returns true are considered.
    */
   lowest(counts: (filter: string) => boolean): Offset {
     let lowest = NOTHING;
@@ -149,8 +165,9 @@ export class LatestScan {
   }
 
   /**
-   * Frees the values that the scan can read again later. The scan keeps its page if the caller has
-   * already taken a value of the current filter. Do not call this method during a read.
+   * Saves memory by freeing the values that the scan has read in advance. They are read again
+   * later. The current page is kept if the scan is partway through a topic filter. Do not call this
+   * method during a read.
    */
   shrink(): void {
     this.#walkedTree = undefined;
@@ -226,7 +243,10 @@ export class LatestScan {
     }
   }
 
-  /** Returns true if the next read should ask for the values of several filters. */
+  /**
+   * Returns true if the next storage read should fetch the values of several topic filters
+   * together.
+   */
   #readsTogether(): boolean {
     if (this.store.readTogether === undefined || this.#storeScan !== undefined) return false;
     return this.#left.size > 1 && this.#singleReads-- <= 0;
@@ -241,7 +261,10 @@ export class LatestScan {
     this.#backoff = sets.length === 0 ? 2 * this.#backoff : 1;
   }
 
-  /** Makes the values that were read ahead for `current` the page. Returns false if none were. */
+  /**
+   * Uses the values that were read in advance for the topic filter `current` as the scan's next
+   * page. Returns false if none were read in advance.
+   */
   #openAhead(current: ScanFilter): boolean {
     const values = this.#ahead.get(current);
     if (values === undefined) {

@@ -22,9 +22,8 @@ interface QueuedDelivery {
   readonly filterVersion: number;
   readonly bytes: number;
   /**
-   * The end offset of the session's queue of stored messages at the time when this message was
-   * queued in memory. Stored messages below this offset are older than this message. It is used to
-   * keep the two queues in order.
+   * Keeps this message in order with the session's stored messages. Stored messages below this
+   * offset were queued before this message.
    */
   readonly logEnd: Offset;
 }
@@ -35,8 +34,8 @@ interface QueuedDelivery {
  */
 export interface Mark {
   /**
-   * The number of deliveries that were queued in memory before this position, counted from the
-   * start of the session.
+   * The position in the session's in-memory queue, as the total number of deliveries that were
+   * queued before it.
    */
   readonly queued: number;
   readonly logEnd: Offset;
@@ -72,8 +71,8 @@ export class LiveQueue implements DeliverySource, Borrower {
   #taken = 0;
   #bytes = 0;
   /**
-   * The queue position at which the retained messages for a SUBSCRIBE are being sent. Deliveries
-   * after this position wait until the retained messages are sent.
+   * The position at which this queue is paused while the retained messages for a SUBSCRIBE are
+   * sent. Deliveries after this position wait. Undefined if the queue is not paused.
    */
   #held: Mark | undefined;
   #loan: Loan | undefined;
@@ -131,8 +130,8 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Tells the session's other senders (of stored and of retained messages) how far they may now
-   * send without overtaking this queue. Call it when the queue's first message changes, and when
+   * Keeps the session's stored and retained messages from overtaking the messages in this queue, by
+   * updating how far they may be sent. Call it when the first queued message changes, and when
    * sending is paused or resumed.
    */
   #moved(): void {
@@ -248,7 +247,10 @@ export class LiveQueue implements DeliverySource, Borrower {
     this.#loan = undefined;
   }
 
-  /** Removes the empty queue of an offline session, unless retained messages are holding it. */
+  /**
+   * Frees an offline session's in-memory queue if it is empty. Does nothing while the queue is
+   * paused for the sending of retained messages.
+   */
   free(): void {
     if (this.#held !== undefined || this.length > 0) return;
     this.session.outbox.removeSource(this);

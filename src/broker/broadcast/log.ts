@@ -22,14 +22,16 @@ const FULL_WARNING_MS = 10_000;
 const RELEASE_BATCH = 500;
 
 /**
- * While new messages keep arriving, delivered messages are deleted only once in this many ms. Each
- * deletion is a commit of its own, which writes several pages.
+ * The minimum time in ms between two deletions of delivered messages while new messages keep
+ * arriving. Deletions are batched because each one needs its own commit, which writes several disk
+ * pages.
  */
 const BUSY_RELEASE_MS = 3_000;
 
 /**
- * A deletion is not delayed after the log has grown by this many bytes. A full provider evicts its
- * oldest messages, so delivered messages must not take the room of messages that still wait.
+ * The growth of the log, in bytes, after which delivered messages are deleted without further
+ * delay. When storage is full, the oldest messages are evicted. Prompt deletion keeps delivered
+ * messages from pushing out undelivered ones.
  */
 const BUSY_RELEASE_BYTES = 64 * 1024;
 
@@ -39,8 +41,8 @@ const BUSY_RELEASE_BYTES = 64 * 1024;
  */
 export interface Debt {
   /**
-   * Adds a stored message to the recipient's queue. All recipients get the same `owed` object, to
-   * save memory when there are very many of them.
+   * Adds a stored message to the recipient's queue. To save memory, all recipients of a message
+   * share one `owed` object.
    */
   owe(owed: Owed): void;
   /** Called when a message for the recipient is lost because storage is full. */
@@ -59,7 +61,7 @@ export class BroadcastLog implements Flushable {
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
   #released: Offset[] = [];
-  /** The end of the log when `flush` was last called. */
+  /** The offset of the end of the log at the last call of `flush`. */
   #endAtFlush = 0;
   #deletedAt = -Infinity;
   #bytesSinceDeletion = 0;
@@ -98,7 +100,8 @@ export class BroadcastLog implements Flushable {
 
   /**
    * Called when a message has been committed to the log. Caches the message and queues it for each
-   * recipient in `debts`.
+   * recipient.
+   * @param debts the recipients: persistent sessions and shared subscriptions
    * @param bytes the size of the message that the recipients get
    */
   recorded(
@@ -198,8 +201,8 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Deletes the messages that have no recipient left. A routine flush of a slowly growing log
-   * leaves them for a later flush.
+   * Deletes the messages that no recipient needs any more. While the log is growing, a routine
+   * flush skips this step if the last deletion was recent and little was added since.
    */
   async flush(priority?: Priority): Promise<void> {
     const growing = this.#endAtFlush !== this.end;
@@ -209,7 +212,10 @@ export class BroadcastLog implements Flushable {
     if (!(priority === "connected" && growing && recently)) await this.#delete();
   }
 
-  /** If the deletion fails, the messages are retried with the next batch. */
+  /**
+   * Deletes the fully delivered messages from storage. If that fails, they are deleted with the
+   * next batch.
+   */
   async #delete(): Promise<void> {
     if (this.#released.length === 0) return;
     this.#deletedAt = this.context.clock.monotonic();

@@ -18,10 +18,16 @@ const READ_BYTES = 256 * 1024;
  * new page from storage and then calls the `ready` callback.
  */
 export class LogPages {
-  /** The page that was read last. A message that is missing from the page's range was deleted. */
+  /**
+   * The messages from the last storage read. If an offset in the range of that read is missing, its
+   * message was deleted.
+   */
   #page: ReadPage | undefined;
   #at = 0;
-  /** The shared payload that was read last. Its bytes are undefined if the payload was deleted. */
+  /**
+   * Caches the last large payload that was read. Such a payload is stored separately, because
+   * several messages share it. `bytes` is undefined if the payload was deleted.
+   */
   #payload: { readonly offset: Offset; readonly bytes: Uint8Array | undefined } | undefined;
   #reading = false;
   #closed = false;

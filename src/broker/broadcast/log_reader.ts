@@ -35,7 +35,10 @@ type SendOutcome = "handed" | "blocked" | "later";
  * subscriptions.
  */
 export class LogReader implements DeliverySource, Debt, Borrower {
-  /** The window is created on first use. It is freed while the client is offline. */
+  /**
+   * Tracks the session's in-flight messages. It is created on first use, and freed while the client
+   * is offline.
+   */
   #window: LogWindow | undefined;
   readonly #owed = new OwedList();
   /**
@@ -77,12 +80,18 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     );
   }
 
-  /** The window, or undefined if the reader has none now. Nothing is in flight without a window. */
+  /**
+   * The object that tracks the session's in-flight messages. It may be undefined when nothing is in
+   * flight.
+   */
   get openWindow(): LogWindow | undefined {
     return this.#window;
   }
 
-  /** Frees the window of an offline session, if the window holds nothing but a read position. */
+  /**
+   * Saves memory for an offline session by freeing its in-flight window. Does nothing if the window
+   * is still in use. The session's read position is kept.
+   */
   freeWindow(): void {
     const cursor = this.#window?.restingCursor;
     if (cursor === undefined) return;
@@ -150,9 +159,9 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Queues a retained message that was copied to storage for a new subscription. The copy is sent
-   * before the session's other queued messages. Although the copy has a higher offset than they do,
-   * the original was published earlier.
+   * Queues a retained message that was copied to storage for a new subscription. It is sent before
+   * the session's other queued messages. Its offset is higher than theirs, but it was originally
+   * published earlier.
    */
   oweCopy(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);

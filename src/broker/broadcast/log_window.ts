@@ -374,11 +374,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the range of offsets after the read position `cursor` that a restart must skip, so that
-   * acknowledged messages are not sent again.
+   * Returns the range of already sent offsets after the read position `cursor`. The session skips
+   * this range after a restart, so that acknowledged messages are not sent again.
    *
-   * Every message in the range has been sent. Any that are still unacknowledged have their own
-   * in-flight records in storage, from which they are resent.
+   * Unacknowledged messages in the range are not lost: they are resent from their own stored
+   * in-flight records.
    */
   #acknowledgedRanges(cursor: Offset): AcknowledgedRanges | undefined {
     let end = this.#unsent;
@@ -528,8 +528,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * The stored read position, if that position is the window's only state. A new window with that
-   * position can then replace this one. Undefined while anything is in flight or not yet stored.
+   * The stored read position if this in-flight window is idle, and undefined otherwise. The window
+   * is idle when nothing is in flight or waiting to be stored. An idle window can be freed and
+   * later rebuilt from this position.
    */
   get restingCursor(): Offset | undefined {
     const busy = this.size > 0 || this.#rows.size > 0 || this.#changes.any || this.storing ||
@@ -560,11 +561,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Discards the unwritten records of the messages that shared subscriptions assigned to this
-   * session. Call it after the session has ended.
+   * Cancels the pending storage writes that would record shared subscriptions' messages as sent to
+   * this session. Call it after the session has ended.
    *
-   * Writing the record of a redelivered message would also have deleted its "requeued" mark from
-   * storage. This method asks the shared subscription to delete that mark instead.
+   * For a redelivered message, that write would also have deleted the message's "requeued" mark.
+   * The shared subscription is asked to delete the mark instead.
    */
   letGo(): void {
     for (const { group, offset, returned } of this.#changes.handOvers) {

@@ -1,17 +1,18 @@
 import { Fifo } from "../../platform/fifo.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 
-/** Work that reads retained messages for an offline session. */
+/** A task that finds the retained messages for a session that subscribed and then went offline. */
 export interface OfflineSearch {
-  /** Does the work. The promise never rejects. */
+  /** Finds the retained messages for the offline session. The promise never rejects. */
   searchOffline(): Promise<void>;
 }
 
 const waiting = new WeakMap<LatestStore, Fifo<OfflineSearch>>();
 
 /**
- * Runs `search` after the earlier searches in `store`, and never before the caller has returned.
- * One search runs at a time, so that offline sessions do not delay the reads of connected clients.
+ * Queues `search`, which finds retained messages in `store` for an offline session. The search
+ * starts asynchronously. Searches run one at a time, so that they do not delay the reads of
+ * connected clients.
  */
 export function searchInTurn(store: LatestStore, search: OfflineSearch): void {
   const known = waiting.get(store);

@@ -22,7 +22,10 @@ export const OWED_BYTES = 80;
  */
 const PIECE = 64;
 
-/** The pieces of every list that has never held a message. This array stays empty. */
+/**
+ * The initial value of a message queue's list of chunks. All queues that have never held a message
+ * share this array, so it must stay empty.
+ */
 const NO_PIECES: number[][] = [];
 
 /**

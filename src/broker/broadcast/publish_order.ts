@@ -5,15 +5,15 @@ import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * The ordering key shared by all retained publishes and all new subscriptions. `InOrder` runs
- * operations with the same key one after another, so all clients see these operations in the same
- * order.
+ * The key that puts all retained publishes and new subscriptions into one sequence, so that all
+ * clients see them in the same order. `InOrder` runs operations with the same key one after
+ * another.
  */
 const RETAINED = Symbol("retained");
 /**
- * The ordering key for the storage writes of retained messages that were delivered before being
- * stored. A new subscription waits on this key, so that it reads the retained messages only after
- * these writes have finished.
+ * The key under which unfinished storage writes of retained messages are tracked. A retained
+ * message can be delivered before it is stored. A new subscription must wait for these writes
+ * before it reads the retained messages.
  */
 const WRITES = Symbol("writes");
 
@@ -31,9 +31,9 @@ export type WasRetained = (record: StoredRecord) => boolean;
 interface Newcomer {
   waiting: number;
   /**
-   * The topics on which the session has already received a retained publish since its SUBSCRIBE.
-   * Their retained messages must not be sent again. Each topic maps to the sequence number of that
-   * publish.
+   * The topics on which the session has received a retained publish since its SUBSCRIBE, each with
+   * the sequence number of that publish. The stored retained messages of these topics are not sent,
+   * to avoid duplicates.
    */
   readonly heard: Map<string, number>;
 }
@@ -57,8 +57,8 @@ export class PublishOrder {
   readonly #order = new InOrder<string | symbol>();
   readonly #newcomers = new Map<Session, Newcomer>();
   /**
-   * The sessions that received a retained publish while their new subscription was still waiting to
-   * read the stored retained messages. A session is removed when that wait ends.
+   * The sessions that have just subscribed and have received a retained publish before reading the
+   * stored retained messages. A session is removed when it may start that read.
    */
   readonly #hearers = new Map<Session, Newcomer>();
   /**
@@ -84,8 +84,8 @@ export class PublishOrder {
   }
 
   /**
-   * Calls `submit`, which passes a published message to storage. While submissions are blocked to
-   * keep messages in order, the call is queued and runs later.
+   * Calls `submit`, which passes a published message to storage. If `bar` has paused storage writes
+   * to keep messages in order, the call is queued until `liftBar`.
    */
   handOver(submit: () => void): void {
     if (this.#barred || this.#behindBar.length > 0) this.#behindBar.push(submit);
@@ -134,12 +134,12 @@ export class PublishOrder {
   }
 
   /**
-   * Records that a retained publish on `topic` is delivered to `subscribers`. Returns the
-   * additional sessions to which the caller must deliver it.
+   * Records that a retained publish on `topic` is delivered to `subscribers`. Returns other
+   * sessions that must also get this publish.
    *
-   * These sessions have just subscribed, and have already received an earlier retained publish on
-   * `topic`. To avoid a duplicate, they will not be sent the topic's stored retained message. So
-   * this delivery is their only way to get the newest value.
+   * These are new subscribers that have already received an earlier retained publish on `topic`.
+   * The broker does not send them the topic's stored retained message, to avoid a duplicate.
+   * Without this delivery, they would miss the newest value.
    */
   retained(topic: string, offset: Offset, subscribers: readonly Session[]): Session[] {
     const sequence = ++this.#sequence;

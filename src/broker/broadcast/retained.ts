@@ -57,7 +57,10 @@ interface Request {
 
 /** A retained message that is copied to the stored queue of a persistent session. */
 interface RetainedCopy extends StoredRecord {
-  /** The stored payload that the copy refers to. It is undefined if the payload is small. */
+  /**
+   * The separately stored payload of this retained message, which several sessions share. Undefined
+   * for a small payload, which is stored with the message.
+   */
   readonly shared: SharedPayload | undefined;
 }
 
@@ -94,7 +97,9 @@ class RetainedValues implements DeliverySource, OfflineSearch {
   #copies: StoredRecord[] = [];
   #copiedBytes = 0;
   #writing = false;
-  /** True while `searchOffline` waits for its turn. */
+  /**
+   * True while a call of `searchOffline` is queued behind the searches of other offline sessions.
+   */
   #awaitsSearch = false;
   /**
    * True after copying retained messages to the session's stored queue has failed. From then on
@@ -145,8 +150,9 @@ class RetainedValues implements DeliverySource, OfflineSearch {
   }
 
   /**
-   * Continues the scans of an offline session until they find a retained message, which then waits
-   * for the next connection. Most scans find nothing, and the session then frees their memory.
+   * Searches for the retained messages that a session requested before it went offline. The search
+   * pauses at the first match, until the client reconnects. Most searches find nothing, so
+   * finishing them early frees their memory.
    */
   async searchOffline(): Promise<void> {
     this.#awaitsSearch = false;
@@ -166,7 +172,10 @@ class RetainedValues implements DeliverySource, OfflineSearch {
     session.outbox.wake(this);
   }
 
-  /** Frees the sender of an offline session, unless retained messages still wait to be sent. */
+  /**
+   * Frees this object, which sends retained messages to a session that is now offline. Does nothing
+   * if retained messages still wait to be sent.
+   */
   #endOffline(): void {
     if (this.#writing || this.#copies.length > 0 || this.#unlogged.length > 0) return;
     if (logReaders.of(this.session)?.hasSentCopies === false) return;
@@ -259,7 +268,10 @@ class RetainedValues implements DeliverySource, OfflineSearch {
     return true;
   }
 
-  /** Stores the collected copies. The large payloads that are not stored yet are written first. */
+  /**
+   * Writes the collected retained messages to the session's stored queue. Large payloads are stored
+   * separately, and are written first if storage does not have them yet.
+   */
   #write(): void {
     const { broadcastLog: { payloads }, logProvider } = this.deps;
     const copies = this.#copies.map((copy): RetainedCopy => {

@@ -3,39 +3,58 @@ import { type Message, type Offset, recordSize, type StoredRecord } from "../../
 import { SharedBytes } from "../../storage/shared_bytes.ts";
 import { payloadOffsetOf, sharedPayloadOf, withPayload } from "../../storage/shared_payload.ts";
 
-/** A retained payload of this size or more is stored once for all persistent sessions. */
+/**
+ * The payload size from which a retained message's payload is stored only once, instead of once for
+ * each persistent session that must receive it.
+ */
 export const SHARED_FROM_BYTES = 4096;
 
-/** A payload in the broadcast log that references can name. */
+/**
+ * A large retained payload that is stored only once. The messages queued for persistent sessions
+ * refer to it instead of containing a copy.
+ */
 export class SharedPayload {
-  /** The offset in the broadcast log. It is 0 until the payload has been stored. */
+  /**
+   * The offset at which this payload is stored in the log of messages for persistent sessions. It
+   * is 0 until the payload has been stored.
+   */
   offset: Offset = 0;
-  /** The number of callers that are about to store or restore a reference. */
+  /**
+   * The number of callers that are about to store or restore a message which refers to this
+   * payload. The payload is kept while this number is above 0.
+   */
   claims = 0;
-  /** The offsets of the stored references. */
+  /** The offsets of the stored messages that refer to this payload. */
   readonly references = new Set<Offset>();
   /** Resolves when the payload has been stored. The value is the failure, if the write failed. */
   stored: Promise<StorageFailure | undefined> = Promise.resolve(undefined);
-  /** True if a full provider has deleted the payload. */
+  /** True if the payload was deleted to free space, because storage was full. */
   evicted = false;
 
-  /** @param value the offset in the retained store, or 0 if it is not known */
+  /**
+   * @param value the offset of the retained message that has this payload, or 0 if it is not known
+   */
   constructor(readonly value: Offset) {}
 }
 
-/** What the shared payloads need from the broadcast log. */
+/**
+ * The operations that `SharedPayloads` needs from the log that stores messages for persistent
+ * sessions.
+ */
 export interface PayloadLog {
   readonly store: AppendStore;
-  /** Reports that a shared payload has been committed. */
+  /**
+   * Tells the log that a large payload, which several messages share, has been stored at `offset`.
+   */
   committed(offset: Offset, message: Message): void;
-  /** Asks for the deletion of a record. */
+  /** Schedules the deletion of the stored record at `offset`. */
   release(offset: Offset): void;
 }
 
 /**
- * Stores a large retained payload once in the broadcast log, however many persistent sessions wait
- * for it. The payload is deleted after its last reference. `storage/shared_payload.ts` describes
- * the records.
+ * Stores a large retained payload only once, even if many persistent sessions wait for it. Each
+ * session's queued message refers to that copy. The copy is deleted when no message refers to it.
+ * `storage/shared_payload.ts` describes the stored format.
  */
 export class SharedPayloads {
   readonly #byValue = new Map<Offset, SharedPayload>();
@@ -46,8 +65,8 @@ export class SharedPayloads {
   constructor(private readonly log: PayloadLog) {}
 
   /**
-   * Returns the shared payload of a retained value, and stores it if necessary. The payload stays
-   * stored until the caller calls `unclaim`.
+   * Returns the single stored copy of a large retained message's payload, and stores that copy if
+   * there is none. The copy is kept at least until the caller calls `unclaim`.
    */
   claim({ offset: value, message }: StoredRecord, provider: Provider): SharedPayload {
     let payload = this.#byValue.get(value);
@@ -80,15 +99,16 @@ export class SharedPayloads {
     this.#releaseIfUnused(payload);
   }
 
-  /** Records that the record at `offset` is a reference to `payload`. */
+  /** Notes that the stored message at `offset` uses the shared payload `payload`. */
   referenced(offset: Offset, payload: SharedPayload): void {
     payload.references.add(offset);
     this.#byReference.set(offset, payload);
   }
 
   /**
-   * Deletes the payloads whose last references are among `offsets`. Call it only after the deletion
-   * of these records is committed, so that a crash leaves no reference without its payload.
+   * Called when the messages at `offsets` have been deleted. Deletes each shared payload to which
+   * no message refers any more. Call it only after the messages' deletion is committed, so that a
+   * crash cannot leave a message without its payload.
    */
   removed(offsets: readonly Offset[]): void {
     if (this.#byReference.size === 0) return;
@@ -102,8 +122,9 @@ export class SharedPayloads {
   }
 
   /**
-   * Takes note of the records that a full provider has deleted. Returns the offsets of the messages
-   * that are lost by this. A reference is lost with its payload, and is returned only once.
+   * Called when the records at `offsets` were deleted because storage was full. Returns the offsets
+   * of all messages that are now lost, including those whose shared payload was deleted. Each lost
+   * message is reported only once.
    */
   evicted(offsets: readonly Offset[]): readonly Offset[] {
     if (this.#byOffset.size + this.#byReference.size === 0) return offsets;
@@ -136,7 +157,8 @@ export class SharedPayloads {
   }
 
   /**
-   * Returns the payload at `offset`, or undefined if a full provider has deleted it.
+   * Returns the shared payload at `offset`, or undefined if it was deleted because storage was
+   * full.
    * @throws StorageFailure
    */
   async read(offset: Offset): Promise<Uint8Array | undefined> {
@@ -149,8 +171,9 @@ export class SharedPayloads {
   }
 
   /**
-   * Takes a shared payload or a reference that was found at the start. For a reference, it returns
-   * the record with its payload. It returns undefined if there is nothing to deliver.
+   * Restores one record of the broadcast log at startup. The record is a large payload, or a
+   * message that refers to such a payload. Returns the message with its payload filled in. Returns
+   * undefined if the record is only a payload, or if the message's payload is missing.
    * @throws StorageFailure
    */
   async restore({ offset, message }: StoredRecord): Promise<StoredRecord | undefined> {
@@ -169,7 +192,10 @@ export class SharedPayloads {
     return { offset, message: withPayload(message, bytes) };
   }
 
-  /** Deletes the payloads that have no reference. Call it once, after the whole log is restored. */
+  /**
+   * Deletes the shared payloads to which no stored message refers. Call it once at startup, after
+   * all queued messages are restored.
+   */
   restored(): void {
     for (const payload of this.#byOffset.values()) if (payload.value === 0) this.unclaim(payload);
   }

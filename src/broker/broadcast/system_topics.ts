@@ -21,16 +21,21 @@ export interface SystemTopicSources {
 }
 
 /**
- * Publishes the `$SYS/broker` topics that dashboards for mosquitto read. They behave like retained
- * QoS 0 messages but are never stored. No value is computed before the first client subscribes.
- * The states of bridges are also published here, even if `sys_interval` is not set.
+ * Publishes the `$SYS/broker` topics, compatible with dashboards for mosquitto. They behave like
+ * retained QoS 0 messages but are never stored. Their values are computed only after a client has
+ * subscribed.
+ *
+ * This class also publishes the states of bridges, even if `sys_interval` is not set.
  */
 export class SystemTopics {
   readonly #startedAt: number;
   /** The last value that was sent to all subscribers of each topic. */
   readonly #lastSent = new Map<string, string>();
   #values: [topic: string, value: string][] = [];
-  /** The values that other components have set, by topic. */
+  /**
+   * The values of the `$SYS` topics that other components, such as bridges, have set. The key is
+   * the topic.
+   */
   readonly #given = new Map<string, string>();
   #countedAt = -Infinity;
   #timer: Timer | undefined;

@@ -30,9 +30,9 @@ export class Changes {
    */
   readonly receipts: Receipt[] = [];
   /**
-   * The message sources whose read positions must be stored before this batch is written. The batch
-   * deletes the in-flight records of their finished deliveries. If a record were deleted first, a
-   * crash could repeat its delivery.
+   * The channel readers whose read positions must be stored before this batch of changes is
+   * written. The batch deletes finished deliveries from storage. If it were written first, a crash
+   * could cause these messages to be delivered again.
    */
   origins: Set<RowOrigin> | undefined;
   /** The number of deliveries that were acknowledged in this batch. */

@@ -27,7 +27,10 @@ import { ageOf, fromMilliseconds } from "../../platform/clock.ts";
  */
 export type Watcher = (record: StoredRecord | undefined) => void;
 
-/** A record counts as part of a backlog if it has at least this many newer records or this age. */
+/**
+ * A record counts as backlog if at least this many newer records exist, or if its age is at least
+ * `BACKLOG_AGE`.
+ */
 const BACKLOG_RECORDS = 100;
 const BACKLOG_AGE = fromMilliseconds(1_000);
 
@@ -54,7 +57,10 @@ export class AppendChannel {
   /** The number of times that retention deleted records before a subscriber had read them. */
   positionsLost = 0;
   readonly tail = new Tail();
-  /** The reader names of the configured bridge rules that forward this channel. */
+  /**
+   * The names under which bridge rules store their read positions in this channel. Only currently
+   * configured rules are listed.
+   */
   readonly bridgeReaders = new Set<string>();
   /**
    * The lowest offset at which a new consumer group may start. It is set only if the channel was
@@ -72,7 +78,7 @@ export class AppendChannel {
    */
   #floor: Offset = 0;
   #end: Offset;
-  /** True once the log has suggested `upgrade_qos` for this channel. */
+  /** True once the broker has logged the advice to set `upgrade_qos` for this channel. */
   #upgradeSuggested = false;
   /**
    * The offset of the newest record that had a subscriber or another reader when it arrived. It is
@@ -211,8 +217,9 @@ export class AppendChannel {
   }
 
   /**
-   * Notes that a record was sent at QoS 0 although the subscription has a higher QoS. If the record
-   * was part of a backlog, the log suggests `upgrade_qos`, once for the channel.
+   * Advises the operator, once per channel, to set `upgrade_qos`. Called when a QoS 0 record is
+   * sent to a subscription with a higher QoS. The advice is logged only if the record was part of a
+   * backlog.
    */
   downgraded({ offset, message }: StoredRecord, reader: string): void {
     if (this.#upgradeSuggested || offset + 1 >= this.#end) return;
@@ -302,8 +309,8 @@ export class AppendChannel {
   }
 
   /**
-   * Returns the name and the stored position of the reader that is furthest behind. A removed
-   * bridge rule keeps its position, but does not count as a reader.
+   * Returns the name and the stored read position of the subscriber that is furthest behind.
+   * Positions left over from removed bridge rules are ignored.
    */
   slowestReader(): readonly [reader: string, offset: Offset] | undefined {
     let slowest: readonly [string, Offset] | undefined;

@@ -216,9 +216,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Makes the consumer read its next records from storage. Normally, the channel pushes each new
-   * record to a consumer that has caught up. That would reorder the records when storage reports
-   * its commits out of order.
+   * Switches the consumer from receiving new records directly to reading them from storage. This
+   * keeps the records in order when storage reports its commits out of order.
    */
   sendBack(): void {
     if (this.#paused) return;

@@ -38,7 +38,10 @@ export class AppendCursor {
   /** The records from the last storage read, all of which match the cursor's topic filters. */
   #page: ReadPage | undefined;
   #pageAt = 0;
-  /** The offset below which no further matching record exists, as the last finished page showed. */
+  /**
+   * The offset up to which storage has been searched. No unread record below this offset matches
+   * the topic filters.
+   */
   #searchedTo: Offset = 0;
   /**
    * A counter that increases whenever the buffered records are discarded. If it changes during a

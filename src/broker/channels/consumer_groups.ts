@@ -97,7 +97,10 @@ export class ConsumerGroups {
     group.membersChanged = () => this.#membersChanged(name);
   }
 
-  /** Returns the configured limit of attempts with its dead-letter channel, if there is one. */
+  /**
+   * Returns the maximum number of delivery attempts for consumer groups, with the dead-letter
+   * channel for failed records. Returns undefined if no limit is configured.
+   */
   #limit(): AttemptLimit | undefined {
     const { maxAttempts, deadLetterChannel } = this.configuration;
     if (maxAttempts === undefined || deadLetterChannel === undefined) return undefined;

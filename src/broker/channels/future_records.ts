@@ -1,7 +1,7 @@
 /**
- * Makes retention and searches by time work for stored records whose timestamps are in the future.
- * Such records exist if the system clock was set differently in an earlier run of the broker. The
- * timestamps are never corrected, because the current clock may be the wrong one.
+ * Handles stored records whose timestamps are in the future, so that retention and searches by time
+ * still work. Such records exist if the system clock was set differently in an earlier run of the
+ * broker. The timestamps are never corrected, because the current clock may be the wrong one.
  */
 import {
   adjustForClockStep,
@@ -103,9 +103,8 @@ export async function firstSince(
 }
 
 /**
- * Deletes the stored values whose timestamps are in the future, which normal retention would keep
- * too long. An earlier run of the broker wrote them with a different clock, so their real age is
- * unknown.
+ * Deletes the stored values whose timestamps are in the future. An earlier run of the broker wrote
+ * them with a different clock, and normal retention would keep them too long.
  *
  * Call this function only after the broker has run for longer than the retention period. Only then
  * have the values certainly expired. The function reads the whole store.

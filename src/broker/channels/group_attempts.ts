@@ -7,15 +7,21 @@ import type { Session } from "../session/session.ts";
 import type { AppendChannel } from "./append.ts";
 import { deadLetter } from "./dead_letter.ts";
 
-/** The limit of attempts for the records of consumer groups, and the target of failed records. */
+/**
+ * The maximum number of delivery attempts for a record in a consumer group, and the channel that
+ * receives the record when they are used up.
+ */
 export interface AttemptLimit {
   readonly maxAttempts: number;
   readonly into: AppendChannel;
-  /** The topic levels that are put before the topic of a failed record. They end with a slash. */
+  /**
+   * The prefix that is added to a failed record's topic to form its dead-letter topic. It ends with
+   * a slash.
+   */
   readonly prefix: string;
 }
 
-/** The deliveries of one record that ended without an acknowledgement. */
+/** Counts the deliveries of one record that ended without an acknowledgement. */
 interface RecordAttempts {
   deliveries: number;
   /** The number of deliveries that ended because the member's connection was lost. */
@@ -23,20 +29,24 @@ interface RecordAttempts {
 }
 
 /**
- * Counts the unacknowledged deliveries of a consumer group's records in one channel, and finds the
- * records that make members fail. The counts are kept in memory only.
+ * Finds the records that make the members of a consumer group fail, by counting unacknowledged
+ * deliveries. The counts cover one channel and are kept only in memory.
  *
- * A member that fails usually has many records in flight, and any of them may be the cause. With a
- * limit of attempts, each of these records is therefore redelivered alone. Only a record that was
- * alone with a failing member becomes a dead letter.
+ * A member that fails usually has many records in flight, and any of them may be the cause. If
+ * attempts are limited, these records are redelivered one at a time. A record becomes a dead letter
+ * only if it was the failing member's only record in flight.
  */
 export class GroupAttempts {
   readonly #records = new Map<Offset, RecordAttempts>();
-  /** The number of unfinished records that were in flight when a member failed. */
+  /**
+   * The number of records that are suspected of making a group member fail. They were in flight at
+   * a failure and are not finished yet.
+   */
   #suspects = 0;
   /**
-   * For each member, the number of records in flight. `most` is the highest such number since the
-   * member last had no record. The map is used only with a limit of attempts.
+   * The number of records in flight to each member of the consumer group. `count` is the current
+   * number, and `most` is the highest since `count` was last 0. The map is used only if delivery
+   * attempts are limited.
    */
   readonly #inFlight = new Map<Session, { count: number; most: number }>();
   readonly #holders = new Map<Offset, Session>();
@@ -48,7 +58,11 @@ export class GroupAttempts {
     return this.#records.size === 0 ? 1 : (this.#records.get(offset)?.deliveries ?? 0) + 1;
   }
 
-  /** Returns false if `session` must first acknowledge its records, so that the next one is alone. */
+  /**
+   * Returns true if the group member `session` may get another record now. After a member has
+   * failed, records are sent one at a time to find the one that caused the failure. During that
+   * time, a member with a record in flight gets no other.
+   */
   admits(session: Session): boolean {
     return this.#suspects === 0 || !this.#inFlight.has(session);
   }
@@ -61,7 +75,10 @@ export class GroupAttempts {
     this.#holders.set(offset, session);
   }
 
-  /** Ends the delivery of a record. Returns true if the member had no other record beside it. */
+  /**
+   * Marks the record at `offset` as no longer in flight. Returns true if the group member had no
+   * other record in flight at any time during this delivery.
+   */
   #landed(offset: Offset): boolean {
     const session = this.#holders.get(offset);
     if (session === undefined) return false;
@@ -108,7 +125,10 @@ export interface FailedRecord {
   readonly channel: AppendChannel;
   readonly group: string;
   readonly attempts: number;
-  /** Returns false once the group no longer waits for the record, for example after a seek. */
+  /**
+   * Returns true while the consumer group still needs this record. A seek request that moves the
+   * group's read position is one way to make it false.
+   */
   wanted(): boolean;
 }
 

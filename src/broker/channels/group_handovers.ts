@@ -225,10 +225,9 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Decides whether an unfinished QoS 2 delivery goes back to the consumer group when its member
-   * disconnects. Returns true only if the record was not sent yet and the session is not
-   * persistent. Whatever the result, the delivery stops blocking later records of its topic, so
-   * other members can get them.
+   * Returns true if a QoS 2 record goes back to the consumer group when its member disconnects.
+   * That happens only if the record is still unsent and the session is not persistent. In every
+   * case, other members may now receive the later records of the same topic.
    */
   takesBack(entry: WindowEntry): boolean {
     const handover = this.#handovers.get(entry);
@@ -284,12 +283,11 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Updates the consumer group's QoS 2 deliveries after its read position was moved to `offset`.
-   * Unsent deliveries are cancelled. Sent deliveries continue.
+   * Updates a consumer group's QoS 2 deliveries after a seek to `offset`. Unsent deliveries are
+   * cancelled, and sent deliveries continue.
    *
-   * After a restart, the group skips every record whose offset is in a stored delivery. Records
-   * from `offset` on must now be delivered again, so their offsets are removed from the stored
-   * deliveries.
+   * The records from `offset` on must be delivered again, even after a restart. A restart skips
+   * records that are stored as in flight, so the stored deliveries are detached from these records.
    * @return the sessions whose stored in-flight deliveries have changed
    */
   seek(offset: Offset): Set<Session> {

@@ -3,7 +3,9 @@ import type { StoredRecord } from "../../storage/record.ts";
 import { heldAhead } from "../held_ahead.ts";
 import type { Session } from "../session/session.ts";
 
-/** The estimated size of the objects of one waiting record, in bytes. */
+/**
+ * The estimated memory overhead, in bytes, of one record that waits in a consumer group's queue.
+ */
 const OPEN_RECORD_BYTES = 256;
 
 /** A record that a consumer group has read and no member has acknowledged yet. */
@@ -77,12 +79,18 @@ export class Lanes {
     return this.bytes + this.length * OPEN_RECORD_BYTES;
   }
 
-  /** Whether the limit for all consumer groups together lets this group read another record. */
+  /**
+   * True if this consumer group may read another record into memory. All groups share one memory
+   * limit.
+   */
   get mayGrow(): boolean {
     return this.length === 0 || this.#weight < heldAhead.allowance(Infinity);
   }
 
-  /** Stops counting the records against the limit for all consumer groups. */
+  /**
+   * Removes this consumer group's buffered records from the memory total that all consumer groups
+   * share.
+   */
   close(): void {
     this.#holds(0);
   }

@@ -531,9 +531,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Writes the in-flight deliveries of `sessions` and of all group members to storage. Called after
-   * the consumer group's read position was moved. Outdated entries in storage could make the group
-   * skip records after a restart, although they must be delivered again.
+   * Updates the stored in-flight deliveries of `sessions` and of all group members after a seek.
+   * Outdated entries could make the consumer group skip, after a restart, records that it must
+   * deliver again.
    */
   async #storeRows(sessions: Set<Session>): Promise<void> {
     for (const { session } of this.group.members.all) sessions.add(session);

@@ -3,9 +3,15 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { Offer } from "../../storage/contract.ts";
 import type { Worker } from "./queue_worker.ts";
 
-/** The jobs that one connection was sent between two of its answers. */
+/**
+ * A batch of jobs that were sent to one client in a row. The batch ends when the client responds to
+ * any job.
+ */
 interface JobBatch {
-  /** The time of the last answer to a job of the batch, in ms on the monotonic clock. */
+  /**
+   * The time at which the worker last responded to a job of this batch, in ms on the monotonic
+   * clock.
+   */
   answeredAt: number;
 }
 
@@ -16,31 +22,52 @@ let leasesMade = 0;
  * when the worker responds, the visibility timeout runs out, or the connection closes.
  */
 export class LeasedJob {
-  /** A number that is higher for each later lease, in any queue. */
+  /**
+   * A sequence number that gives the order in which jobs were assigned to workers, across all
+   * queues.
+   */
   readonly sequence = ++leasesMade;
   /** True once the worker's PUBACK for the job has arrived. */
   acknowledged = false;
-  /** True if the delivery counts as an attempt, but storage has not been told yet. */
+  /**
+   * True if this delivery of the job counts as an attempt, but the attempt is not written to
+   * storage yet.
+   */
   uncounted = false;
-  /** The timer that stores the attempt, if that write is delayed. */
+  /**
+   * The timer that writes this delivery attempt to storage after a delay. Undefined if the write is
+   * not delayed.
+   */
   counting: Timer | undefined;
-  /** True if the job loses an attempt when it is returned because its connection has ended. */
+  /**
+   * True if this job is blamed for the loss of its worker's connection. The delivery then counts as
+   * a failed attempt.
+   */
   blamed = false;
   /** True while a transaction commits the job's acknowledgement. The job cannot time out then. */
   pinned = false;
   /** The time at which the visibility timeout began. It is Infinity until then. */
   startedAt = Infinity;
-  /** The time of the worker's last answer to this job or to a finished job just before it. */
+  /**
+   * The time from which a prefetched job's timeout restarts. It is the worker's last response to
+   * this job, or to an earlier job that has since finished.
+   */
   progressAt = -Infinity;
-  /** The time of the worker's last `extend` for this job. */
+  /** The time at which the worker last asked for more time for this job (the `extend` response). */
   extendedAt = -Infinity;
-  /** True if the worker's progress on other jobs restarts the timeout of this job. */
+  /**
+   * True if the worker received this job in advance (prefetch). The job's timeout then restarts
+   * whenever the worker makes progress on another job.
+   */
   prefetched = false;
   batch!: JobBatch;
-  /** The neighbours of the job in the worker's `HeldJobs`. */
+  /** The previous job in the worker's linked list of jobs (`HeldJobs`). `newer` is the next job. */
   older: LeasedJob | undefined;
   newer: LeasedJob | undefined;
-  /** The neighbours of the job in the connection's `JobOrder`. They can be jobs of other queues. */
+  /**
+   * The previous job in the connection's list of unfinished jobs (`JobOrder`). `after` is the next
+   * job. Both can belong to other queues.
+   */
   before: LeasedJob | undefined;
   after: LeasedJob | undefined;
 
@@ -75,12 +102,13 @@ export interface LeaseTerms {
 }
 
 /**
- * Lists the unfinished jobs of one connection in the order of sending, and records the connection's
- * progress. The list covers all queues, because a client with one thread works on one job at a time.
+ * Tracks the unfinished jobs of one connection in the order of sending, to decide when their
+ * timeouts restart. It covers all queues, because a single-threaded client works on one job at a
+ * time.
  *
- * A prefetched job waits while the client does other jobs. The timeout of a job therefore starts
- * again when the client answers an earlier job, or a job of the same batch. Answers to later jobs
- * do not restart the timeout, so a job that a busy client has forgotten still times out.
+ * A prefetched job waits while the client works on other jobs. So its timeout restarts when the
+ * client answers an earlier job, or one that was sent in the same batch. Answers to later jobs do
+ * not restart it, so that a forgotten job still times out.
  */
 export class JobOrder {
   #first: LeasedJob | undefined;
@@ -107,7 +135,9 @@ export class JobOrder {
     job.before = job.after = undefined;
   }
 
-  /** Notes that the client has answered `job` or has extended its lease at the time `now`. */
+  /**
+   * Records that the client responded to `job`, or asked for more time for it, at the time `now`.
+   */
   progressed(job: LeasedJob, now: number): void {
     job.extendedAt = job.progressAt = job.batch.answeredAt = now;
     this.#batch = undefined;
@@ -131,7 +161,10 @@ export class HeldJobs {
   size = 0;
   oldest: LeasedJob | undefined;
   #newest: LeasedJob | undefined;
-  /** One timer serves all jobs. It may fire early, because deadlines only move to later times. */
+  /**
+   * The single timer for the visibility timeouts of all these jobs. It can fire before any job is
+   * due, because a job's deadline can be postponed after the timer is set.
+   */
   #timer: Timer | undefined;
 
   constructor(private readonly terms: LeaseTerms, private readonly order: JobOrder) {}
@@ -169,7 +202,7 @@ export class HeldJobs {
     this.#timer ??= this.terms.timers.after(this.terms.timeoutMs, this.#expire);
   }
 
-  /** Notes that the worker has answered `job` or has extended its lease. */
+  /** Records that the worker has responded to `job`, or has asked for more time for it. */
   progressed(job: LeasedJob): void {
     this.order.progressed(job, this.terms.clock.monotonic());
   }

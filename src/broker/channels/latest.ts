@@ -20,9 +20,9 @@ import { LatestView, type ViewRequest } from "./latest_view.ts";
 const CACHED_TOPICS = 8_192;
 
 /**
- * The fraction that gives a sequence number to a change that is not stored. A stored change uses
- * its offset as its sequence number. Deleting a topic that has no value stores nothing. That change
- * gets the newest offset plus this fraction, so it sorts before the next stored change.
+ * Added to the newest offset to get the sequence number of a change that is not stored, such as
+ * deleting a topic that has no value. Stored changes use their offset as their sequence number, so
+ * the unstored change sorts between two of them.
  */
 const BETWEEN_OFFSETS = 0.5;
 
@@ -118,9 +118,8 @@ export class LatestChannel {
   }
 
   /**
-   * Estimates the cost of delivering a change of `topic`, in proportion to the topic's number of
-   * subscribers. Returns 0 without counting them if the whole channel has fewer than `FEW_READERS`
-   * sessions.
+   * Estimates the cost of delivering a change of `topic`. The cost grows with the topic's number of
+   * subscribers. Returns 0 if the whole channel has fewer than `FEW_READERS` sessions.
    */
   reach(topic: string): number {
     return this.#views.size < FEW_READERS ? 0 : SENT_AT_ONCE * this.#viewersOf(topic).length;
@@ -180,9 +179,9 @@ export class LatestChannel {
   }
 
   /**
-   * Removes from `view` the topic filters that `session` has unsubscribed from. To save work, it
-   * does so only when `view` has at least twice as many filters as the session has subscriptions.
-   * Leftover filters use memory but cause no deliveries.
+   * Frees memory by removing from `view` the topic filters that `session` has unsubscribed from.
+   * Such filters cause no deliveries, so removal can wait. It runs only when `view` has at least
+   * twice as many filters as the session has subscriptions.
    */
   #forgetUnsubscribed(view: LatestView, session: Session): void {
     if (view.filters.size < 2 * session.subscriptions.size) return;

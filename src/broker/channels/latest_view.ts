@@ -96,9 +96,9 @@ export class LatestView implements DeliverySource {
   #spilled: Offset = NOTHING;
   #mark: Offset = NOTHING;
   /**
-   * The lowest offset of a value that could not be sent because it exceeded the client's Maximum
-   * Packet Size. Delivery is retried from this offset on each reconnect. The field is reset only
-   * when the client subscribes again and asks for the current values.
+   * The lowest offset of a value that was not sent because it exceeded the client's Maximum Packet
+   * Size. Each reconnect retries delivery from this offset. The field is reset only when the client
+   * subscribes again and asks for the current values.
    */
   #held: Offset = NOTHING;
   /**
@@ -108,9 +108,9 @@ export class LatestView implements DeliverySource {
   #refused: Offset = NOTHING;
   #refusedKept: Offset = NOTHING;
   /**
-   * The offset range that contains the deletions (messages with an empty payload) that were still
-   * unsent when the client disconnected. Only these deletions are sent after it reconnects. It is
-   * not told about topics that were deleted while it was offline.
+   * The offset range of the topic deletions (messages with an empty payload) that were still unsent
+   * when the client disconnected. They are sent when the client reconnects. Deletions that happen
+   * while the client is offline are not sent.
    */
   #owedDeletions: OwedDeletions | undefined;
   /**
@@ -509,11 +509,11 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides whether an unacknowledged delivery is kept when the session is resumed. The PUBLISH is
-   * not resent if its value is outdated, has expired or may no longer be read.
+   * Returns true to keep an unacknowledged delivery when the session is resumed. The PUBLISH is not
+   * resent if its value is outdated or expired, or if the client may no longer read it.
    *
-   * At QoS 2, a PUBREL is then sent instead, to free the packet identifier. Otherwise, the client
-   * could treat the next message with that identifier as a duplicate.
+   * In those cases, a QoS 2 delivery continues with PUBREL, which frees the packet identifier.
+   * Without it, the client could treat the next message with that identifier as a duplicate.
    */
   resend(entry: WindowEntry): boolean {
     if (entry.state !== "sent") return true;
@@ -530,10 +530,11 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Returns true to keep an unacknowledged delivery when a session is resumed after it has
-   * unsubscribed from the channel. The delivery is normally kept and resent. If the session has
-   * subscribed again since, the value may be outdated. A QoS 1 delivery is then dropped, and a QoS
-   * 2 delivery continues with PUBREL.
+   * Decides what happens to an unacknowledged delivery when a session resumes after unsubscribing
+   * from the channel. Returns true to keep the delivery.
+   * - If the session is still unsubscribed, the delivery is resent.
+   * - If it has subscribed again, the value may be outdated. A QoS 1 delivery is dropped, and a QoS
+   *   2 delivery continues with PUBREL.
    */
   #resendLeft(entry: WindowEntry): boolean {
     return this.channel.view(this.session) === undefined || endedByRelease(entry);

@@ -202,8 +202,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Called when the client's connection closes. Clears the flag that says that resending is blocked
-   * by a missing read permission. The permission is checked again on the next connection.
+   * Called when the client's connection closes. Forgets that a missing read permission was blocking
+   * resends, so that the next connection checks the permission again.
    */
   detached(): void {
     this.#withholding = false;

@@ -18,9 +18,9 @@ interface Follower {
 /**
  * Periodically saves the read positions of subscribers that have caught up with a channel.
  *
- * A position is otherwise saved when the subscriber acknowledges a record. If no record matches its
- * filters for a long time, retention can delete the record at its stored position. After a crash,
- * the broker would then wrongly conclude that the subscriber had lost records, and would end its
+ * Normally a position is saved only when the subscriber acknowledges a record. A subscriber that
+ * gets no records for a long time would keep an old stored position, which retention could pass.
+ * After a crash, the broker would wrongly conclude that it had lost records, and would end its
  * session.
  */
 export class PositionRounds {

@@ -21,8 +21,8 @@ import { LeasedJob, type LeaseTerms } from "./held_jobs.ts";
 import { JobDispatch } from "./queue_dispatch.ts";
 
 /**
- * The time in ms for which PostgreSQL is not told of a job's attempt. Most jobs are done sooner,
- * and then need no such write, which would cost a round trip.
+ * The delay in ms before a job's delivery attempt is written to PostgreSQL. Most jobs finish within
+ * this time, which saves the write and its round trip.
  */
 const COUNT_DELAY_MS = 200;
 
@@ -34,7 +34,10 @@ export interface JobPolicy {
   readonly backoff: Backoff;
   /** Whether an MQTT worker finishes a job with the answer `ack` (the default) or with its PUBACK. */
   readonly doneOn?: "answer" | "puback";
-  /** True if a lost connection costs its oldest job an attempt. */
+  /**
+   * If true, the loss of a worker's connection counts as a failed attempt for the job that the
+   * worker has had longest.
+   */
   readonly countLostConnections?: boolean;
 }
 
@@ -47,7 +50,7 @@ export class QueueChannel implements WorkerEvents {
   readonly kind = "queue";
   /** The number of accepted publishes. */
   published = 0;
-  /** The number of publishes whose RETAIN flag was ignored. */
+  /** The number of jobs that were published with the RETAIN flag, which a queue ignores. */
   retainIgnored = 0;
   readonly statistics: QueueStatistics;
   readonly moves: DeadLetterMoves;
@@ -146,7 +149,10 @@ export class QueueChannel implements WorkerEvents {
     this.#arrive(worker);
   }
 
-  /** Lets a worker wait for a job if it can take one. An idle worker keeps its place in line. */
+  /**
+   * Updates a worker's state to `away`, `busy` or `idle`, and starts sending jobs if it has become
+   * idle. A worker that was already idle keeps its place in the waiting order.
+   */
   #arrive(worker: Worker): void {
     if (!worker.live) return this.#workers.put(worker, "away");
     if (worker.full) return this.#workers.put(worker, "busy");
@@ -174,8 +180,9 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Notes that `held` is the oldest job of a connection that was lost without a close. The job
-   * loses an attempt when it is returned, if `retry.count_lost_connections` is set.
+   * Marks the job `held` as the likely cause of a lost worker connection, because it is that
+   * connection's oldest job. If `retry.count_lost_connections` is set, the delivery counts as a
+   * failed attempt.
    */
   blame(held: LeasedJob): void {
     if (this.policy.countLostConnections && !this.#dispatch.stopped) held.blamed = true;

@@ -8,8 +8,8 @@ import type { Message } from "../../storage/record.ts";
 
 /**
  * The number of random bytes in the id of a job delivery. The id is sent to the worker as
- * Correlation Data, encoded as text with two characters per byte. This number must not be
- * increased.
+ * Correlation Data, with two characters per byte. Do not increase this number: the id is documented
+ * to be at most 32 bytes long.
  */
 export const DELIVERY_ID_BYTES = 16;
 

@@ -95,8 +95,8 @@ export class JobDispatch {
   }
 
   /**
-   * Sends the job `first`, and then the following jobs that are already in memory. These jobs are
-   * sent in one turn, so that they share one write to the worker's socket.
+   * Sends the job `first` to a worker, followed by the next jobs that are already in memory. All
+   * are sent in one event-loop turn, so that they share one socket write.
    */
   async #placeMany(first: Offer): Promise<void> {
     const { moves, store, workers } = this.owner;

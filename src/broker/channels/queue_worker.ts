@@ -22,7 +22,10 @@ export interface Worker {
    */
   subscribed: boolean;
   readonly jobs: HeldJobs;
-  /** True for an AMQP consumer, and for an MQTT worker that has set `saguin-prefetch`. */
+  /**
+   * True if the worker uses prefetch, which lets it have several jobs at once. This applies to AMQP
+   * consumers, and to MQTT workers that have set `saguin-prefetch`.
+   */
   readonly prefetches: boolean;
   /** True if the worker has as many jobs as it has asked for. */
   readonly full: boolean;
@@ -42,8 +45,8 @@ export interface Worker {
   /** True if the worker can currently be offered jobs. */
   readonly live: boolean;
   /**
-   * True if the worker's connection has capacity for a job. After a job did not fit, this stays
-   * false until a job of that size fits.
+   * True if the worker's connection has capacity for a job. If the last job was too large for the
+   * free space, this is false until that much space is free.
    */
   readonly hasRoom: boolean;
   fits(bytes: number): boolean;
@@ -76,9 +79,11 @@ export interface WorkerEvents {
 }
 
 /**
- * For each session, the workers that have waited for space in its in-flight window, oldest first. A
- * session has one worker for each of its queues. Only the first waiting worker may use the space.
- * Otherwise a queue whose jobs are in memory would always beat a queue that must read a job.
+ * For each session, the workers that wait for space in its in-flight window, oldest first. A
+ * session has one worker for each queue that it consumes.
+ *
+ * Only the first worker may use free space. This keeps a queue with jobs in memory from starving a
+ * queue that must read its jobs from storage.
  */
 const waitingWorkers = new WeakMap<Session, Set<QueueWorker>>();
 
@@ -140,8 +145,8 @@ export class QueueWorker implements DeliverySource, Worker {
   }
 
   /**
-   * If the PUBACK finishes a job, then a job that has timed out still counts against the prefetch
-   * until its PUBACK arrives. A worker that hangs therefore gets no more jobs.
+   * True if the worker has as many jobs as its prefetch allows. With `done_on: puback`, even a
+   * timed-out job counts until its PUBACK arrives. This keeps a hung worker from getting more jobs.
    */
   get full(): boolean {
     return (this.acknowledges ? this.jobs.size : this.#unconfirmed.size) >= this.prefetch;
@@ -162,12 +167,18 @@ export class QueueWorker implements DeliverySource, Worker {
     return this.session.outbox.canSend() && this.fits(this.needed);
   }
 
-  /** True if no other queue of the session has waited longer for space. */
+  /**
+   * True if this work queue is the next one allowed to use free space in the session's in-flight
+   * window. All queues that the session consumes share that window.
+   */
   get #hasTurn(): boolean {
     return this.#waiting.size === 0 || this.#waiting.values().next().value === this;
   }
 
-  /** Lets the next queue of the session use the space in the in-flight window. */
+  /**
+   * Gives up this worker's priority for the free space in the session's in-flight window. The next
+   * waiting queue of the same session may now use that space.
+   */
   endTurn(): void {
     if (this.#waiting.delete(this) && this.#waiting.size > 0) this.session.outbox.roomMade();
   }
@@ -246,14 +257,17 @@ export class Workers {
    * longest is served first.
    */
   readonly #idle = new Set<Worker>();
-  /** The MQTT workers that were blocked and are now idle. Their sessions keep space for this queue. */
+  /**
+   * The idle MQTT workers that were blocked earlier by a full in-flight window. They may use the
+   * free space in that window before any other queue that the same session consumes.
+   */
   readonly #unblocked = new Set<QueueWorker>();
 
   get(session: Session): QueueWorker | undefined {
     return this.#bySession.get(session);
   }
 
-  /** The number of MQTT sessions in the pool. */
+  /** The number of MQTT sessions among the queue's workers. */
   get size(): number {
     return this.#bySession.size;
   }
@@ -287,7 +301,10 @@ export class Workers {
     if (state === "idle") this.#idle.add(worker);
   }
 
-  /** Gives the turns of the idle workers to other queues, because this queue has no job to send. */
+  /**
+   * Called when this queue has no job to send. Its idle workers stop reserving space in their
+   * sessions' in-flight windows, so that other queues can use it.
+   */
   endTurns(): void {
     if (this.#unblocked.size === 0) return;
     for (const worker of this.#unblocked) worker.endTurn();

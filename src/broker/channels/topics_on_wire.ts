@@ -53,8 +53,8 @@ export class TopicsOnWire {
   }
 
   /**
-   * Returns true if `topic` has an unacknowledged delivery, and its value with the sequence number
-   * `order` or a newer value has been sent.
+   * Returns true if `topic` has an unacknowledged delivery, and the newest value sent on `topic`
+   * has a sequence number of at least `order`.
    */
   carries(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);

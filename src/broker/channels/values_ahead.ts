@@ -1,9 +1,9 @@
 import type { Offset } from "../../storage/record.ts";
 
 /**
- * The maximum number of values that are remembered because they were sent to a session before their
- * commit notification arrived. Remembering them prevents duplicates. The notification follows
- * within a few event-loop turns, so a small limit is enough.
+ * The maximum number of recently sent values that are remembered to prevent duplicates. A value is
+ * remembered only until storage reports its commit. That takes a few event-loop turns, so a small
+ * limit is enough.
  */
 const AHEAD_VALUES = 1_024;
 

@@ -1,4 +1,7 @@
-/** Answers the queries with which another saguin's bridge compares its values with ours. */
+/**
+ * Answers the queries of a bridge on another saguin broker. The bridge uses them to find the topics
+ * whose stored values differ between the two brokers.
+ */
 import { toMilliseconds } from "../../platform/clock.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
@@ -28,17 +31,29 @@ import type { TopicValues } from "../values/values.ts";
 import { type ControlDependencies, type ControlRequest, refusal, reply } from "./request.ts";
 
 const QUERY_BYTES = 128 * 1024;
-/** The approximate size in bytes at which an answer takes no further topics or values. */
+/**
+ * The approximate maximum size in bytes of one answer to a remote bridge that compares its topic
+ * values with this broker's.
+ */
 const ANSWER_BYTES = 512 * 1024;
-/** The approximate size in bytes of a listed version, without its topic. */
+/**
+ * The approximate size in bytes of one entry in a list of topic versions that is sent to a remote
+ * bridge. The topic name is not included.
+ */
 const VERSION_BYTES = 100;
-/** No query is answered while this many bytes wait to be written to the connection. */
+/**
+ * If this many bytes are waiting to be written to a remote bridge's connection, the broker does not
+ * answer that bridge's comparison queries.
+ */
 const UNREAD_BYTES = 8 * 1024 * 1024;
 const SMALLEST_PART_BYTES = 64;
 
 type ComparisonDependencies = Pick<ControlDependencies, "context" | "routes">;
 type AnswerBody = Omit<ComparisonAnswer, "now">;
-/** A query with its id, and the maximum size in bytes of each part of its answer. */
+/**
+ * A remote bridge's query for comparing topic values. `id` identifies the query. The answer is sent
+ * in parts of at most `partBytes` bytes.
+ */
 type NumberedQuery = ComparisonQuery & { readonly id: number; readonly partBytes: number };
 
 export async function compare(
@@ -65,7 +80,10 @@ export async function compare(
   return undefined;
 }
 
-/** Returns the query in a payload, or undefined if the payload holds no valid query. */
+/**
+ * Parses a remote bridge's comparison query from a PUBLISH payload. Returns undefined if the
+ * payload is not a valid query.
+ */
 function queryIn(payload: Uint8Array): NumberedQuery | undefined {
   let asked: NumberedQuery | null;
   try {
@@ -90,7 +108,10 @@ function isValid(asked: ComparisonQuery): boolean {
     Number.isInteger(buckets) && buckets >= 1 && buckets <= MOST_BUCKETS;
 }
 
-/** Reads the values for one query, as far as the ACL lets the asking session see them. */
+/**
+ * Answers one query of a remote bridge that compares topic values. It reads only the values that
+ * the ACL allows the bridge's session to see.
+ */
 class Comparison {
   constructor(
     private readonly deps: ComparisonDependencies,
@@ -111,7 +132,10 @@ class Comparison {
     }
   }
 
-  /** Yields each selected value together with its topic at the destination. */
+  /**
+   * Yields the stored topic values that a remote bridge has asked to compare. Each value comes with
+   * its topic after the bridge's topic mapping.
+   */
   async *#selected({ filter, template, own }: ComparedSet, deletions: boolean) {
     const mapping = new TopicMapping(filter, template);
     for await (const value of this.values.scan(filter, deletions)) {
@@ -197,7 +221,10 @@ class Comparison {
     };
   }
 
-  /** Returns true if the asking client has published `value`, and may still publish its topic. */
+  /**
+   * Returns true if `value` was published by the remote bridge that is now comparing topic values,
+   * and the ACL still lets that bridge publish to the topic.
+   */
   #isOwn(value: Message): boolean {
     return value.clientId === this.session.clientId && this.#mayPublish(value.topic);
   }

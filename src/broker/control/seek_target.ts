@@ -4,8 +4,8 @@ import { readMoment } from "../../platform/moment.ts";
 import type { Offset } from "../../storage/record.ts";
 
 /**
- * The position from which a client wants to read a channel. It is the oldest stored record
- * (`floor`), the end, an offset or a time.
+ * The position from which a client wants to read a channel: the oldest stored record (called
+ * `floor`), the end, an offset or a time.
  */
 export type SeekTarget =
   | { readonly kind: "floor" }

@@ -1,4 +1,7 @@
-/** Connects the existing sessions and retained messages to the channels that a reload adds. */
+/**
+ * Sets up the channels that a configuration reload adds. Existing subscribers start to read them,
+ * and matching retained messages are moved or deleted.
+ */
 import { errorText } from "../../platform/log.ts";
 import { type LatestStore, type Provider, sessionReader } from "../../storage/contract.ts";
 import { groupReader } from "../../storage/readers.ts";
@@ -19,7 +22,7 @@ import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Sessions } from "./sessions.ts";
 import { QUEUE_FORM } from "../../topics/queue_filter.ts";
 
-/** The parts of the broker that an added channel concerns. */
+/** The components of the broker that are needed to add a channel during a configuration reload. */
 export interface AdditionDependencies extends Pick<LifecycleDependencies, "routes" | "shares"> {
   readonly context: Context;
   readonly sessions: Sessions;
@@ -35,15 +38,20 @@ const UNUSED_TOPIC = "$saguin/reload";
 /**
  * Adds channels to a running broker in three steps:
  *
- * 1. `savePositions` stores where the existing subscribers begin, so that a crash skips no record.
- * 2. `route` sends publishes to the channels and joins the subscribers, in one event-loop turn.
- * 3. `settle` does the work that a start does: it moves retained messages and opens groups.
+ * 1. `savePositions` stores the offsets at which existing subscribers start, so that a crash skips
+ * no record.
+ * 2. `route` directs publishes to the new channels and attaches the subscribers, in one event-loop
+ * turn.
+ * 3. `settle` moves retained messages into the channels and opens consumer groups, as at startup.
  */
 export class AddedChannels {
   readonly #appends: readonly AppendChannel[];
   /** The offset at which the existing subscribers begin to read each new `append` channel. */
   readonly #starts = new Map<AppendChannel, Offset>();
-  /** The topics of the new `latest` channels that were published to since `route`. */
+  /**
+   * The topics of newly added `latest` channels that clients have published to since the channels
+   * became active.
+   */
   readonly #published = new Set<string>();
   readonly #watcher: Copying;
 
@@ -91,7 +99,10 @@ export class AddedChannels {
     await Promise.all(writes);
   }
 
-  /** Routes publishes to the new channels from now on, and joins their subscribers. */
+  /**
+   * Starts routing publishes to the newly added channels, and attaches the existing subscribers to
+   * them.
+   */
   route(): void {
     const { routes, sessions, publisher, context } = this.deps;
     const concerned = [...sessions.values()].flatMap((session) => {
@@ -133,7 +144,11 @@ export class AddedChannels {
     }
   }
 
-  /** Finishes the addition. Logs a failure instead of throwing, because the channels are in use. */
+  /**
+   * Completes the setup of newly added channels: stores read positions, opens consumer groups and
+   * moves retained messages. A failure is logged instead of thrown, because the channels are
+   * already in use.
+   */
   async settle(): Promise<void> {
     const { context, routes, retained, groups, publisher } = this.deps;
     const attempt = (work: Promise<void>) =>
@@ -152,8 +167,9 @@ export class AddedChannels {
   }
 
   /**
-   * Resolves when the retained messages from before `route` are stored. A provider stores publishes
-   * in order, so this sends one more that changes nothing, and waits for it.
+   * Resolves when all retained messages that were published before `route` was called are stored.
+   * Storage completes writes in order, so this method submits a write that changes nothing and
+   * waits for it.
    */
   #earlierPublishes(): Promise<unknown> {
     const { publisher, retained: store, retainedProvider } = this.deps;
@@ -166,8 +182,9 @@ export class AddedChannels {
   }
 
   /**
-   * Joins the subscribers to the new `latest` channels, which then send their current values. This
-   * follows the move of retained messages, so that no moved message arrives as a new publish.
+   * Starts delivering the newly added `latest` channels to existing subscribers, beginning with the
+   * current values. Call it after retained messages were moved into these channels. Otherwise a
+   * moved message would arrive as a new publish.
    */
   #joinLatest(): void {
     const { sessions, routes } = this.deps;
@@ -190,7 +207,7 @@ export class AddedChannels {
     }
   }
 
-  /** Returns the session's ordinary filters that match a topic of a new channel. */
+  /** Returns the session's non-shared topic filters that match topics of a newly added channel. */
   #filtersOf(session: Session): string[] {
     return plainFilters(session).filter((filter) =>
       this.placements.some(({ filters }) => filters.some((claim) => intersects(claim, filter)))

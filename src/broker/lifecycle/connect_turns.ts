@@ -5,9 +5,9 @@
 export interface WaitingConnect {
   readonly clientId: string;
   /**
-   * True if the CONNECT asks to resume a persistent session (no Clean Start, and an expiry above
-   * 0). Only such a CONNECT can be skipped when a newer CONNECT with the same client id is waiting
-   * to take over the session.
+   * True if this CONNECT may be skipped when a newer CONNECT with the same client id is already
+   * waiting. This is allowed only if it asks to resume a persistent session (Clean Start is 0, and
+   * the expiry is above 0).
    */
   readonly passable: boolean;
 }
@@ -28,8 +28,9 @@ interface Queue {
   /** The arrival sequence number of each CONNECT. */
   readonly order: Map<WaitingConnect, number>;
   /**
-   * The result of the last successful CONNECT with this client id. `order` is its arrival sequence
-   * number. A waiting CONNECT with a lower number has already lost the session to it.
+   * The result of the last successful CONNECT with this client id. `order` is that CONNECT's
+   * position in the order of arrival. A waiting CONNECT that arrived earlier counts as already
+   * taken over.
    */
   owned: (Owned & { readonly order: number }) | undefined;
 }

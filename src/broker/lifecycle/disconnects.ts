@@ -44,9 +44,9 @@ export class Disconnects {
   ) {}
 
   /**
-   * Discards the session's Will as soon as a normal DISCONNECT is read. This cannot wait for the
-   * rest of the disconnect handling, which runs after the client's earlier publishes are stored. A
-   * reconnect during that wait would look like a session takeover and publish the Will.
+   * Discards the session's Will as soon as a normal DISCONNECT is read. The rest of the disconnect
+   * handling runs later, after the client's earlier publishes are stored. If the Will still existed
+   * then, a quick reconnect would count as a session takeover and publish it.
    */
   announced(session: Session, link: ClientLink, how: DisconnectCause): void {
     if (session.link === link && how.kind === "clean" && !how.will) {
@@ -122,7 +122,10 @@ export class Disconnects {
     for (const queue of this.deps.queueChannels) queue.connectionEnded(session);
   }
 
-  /** Marks the job that has been with `session` longest, in any queue, as the cause of its loss. */
+  /**
+   * Marks the worker's oldest unfinished job, across all queues, as the likely cause of its lost
+   * connection. The delivery of that job may then count as a failed attempt.
+   */
   #blameOldestJob(session: Session): void {
     const queues = this.deps.queueChannels;
     const oldest = oldestJob(queues.map((queue) => queue.oldestJobOf(session)));

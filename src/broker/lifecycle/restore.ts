@@ -29,7 +29,10 @@ const MIN_WILL_GRACE_MS = 5_000;
 const MAX_WILL_GRACE_MS = 60_000;
 
 const SESSIONS_A_READ = 500;
-/** The limits of one read of the log. Each read costs a round trip to a PostgreSQL server. */
+/**
+ * The maximum number of queued messages that one read loads at startup. The number is large,
+ * because with PostgreSQL each read costs a network round trip.
+ */
 const READ_RECORDS = 2_048;
 const READ_BYTES = 2 * 1024 * 1024;
 
@@ -49,12 +52,18 @@ interface RestoredGroup {
  * at startup, before any listener opens.
  */
 export class Restoration {
-  /** The restored sessions, each with the log offset before which it needs no new message. */
+  /**
+   * Maps each restored session to its read position in the log of queued messages. Messages below
+   * that offset are not queued for the session again.
+   */
   readonly #sessions = new Map<Session, Offset>();
   /** The deliveries that were in flight, by log offset. */
   readonly #inFlight = new Map<Offset, { session: Session; row: InFlight }[]>();
   readonly #groups = new SubscriptionTree<RestoredGroup>();
-  /** The shared subscriptions to which a message was returned, by log offset. */
+  /**
+   * Maps the offset of each requeued message to the shared subscriptions that must deliver it
+   * again.
+   */
   readonly #returned = new Map<Offset, ShareGroup[]>();
   readonly #channelRows: SessionRow[] = [];
   readonly #limitGarbage: () => void;
@@ -159,9 +168,11 @@ export class Restoration {
 
   /**
    * Rebuilds the message queues of all sessions and shared subscriptions at startup, from the log
-   * of stored messages. A message is queued for a subscriber if it comes after the subscriber's
-   * stored position in the log, and matched a subscription when it was published. Messages that
-   * were in flight keep their packet identifiers.
+   * of stored messages. A subscriber gets a message if both conditions hold:
+   * - The message comes after the subscriber's stored position in the log.
+   * - It matched one of the subscriber's subscriptions when it was published.
+   *
+   * Messages that were in flight keep their packet identifiers.
    */
   async #readLog(): Promise<void> {
     const { broadcastLog } = this.deps;

@@ -52,12 +52,11 @@ export interface SessionRow extends InFlight {
 }
 
 /**
- * At startup, restores the deliveries from channels that each session had not acknowledged. Returns
- * those that a session received as a member of a consumer group.
+ * Restores each session's unacknowledged deliveries from channels at startup. Returns the
+ * deliveries that came through a consumer group.
  *
- * Call this only after each session's queue of messages on ordinary topics has been rebuilt. This
- * function also saves the session's position in that queue, which would be wrong for an incomplete
- * queue.
+ * Call this only after the sessions' offline message queues have been rebuilt. This function saves
+ * each session's position in its queue, and an incomplete queue would give a wrong position.
  */
 export async function restoreChannelRows(
   all: readonly SessionRow[],
@@ -135,8 +134,7 @@ async function readUnanswered(
 class ChannelRestoration {
   /**
    * Maps each delivery that was loaded from storage to its new entry in the session's in-flight
-   * window. It omits the deliveries that a session read from an `append` channel on its own,
-   * outside a consumer group.
+   * window. For an `append` channel, only deliveries from consumer groups are listed.
    */
   readonly entries = new Map<SessionRow, WindowEntry>();
 
@@ -171,11 +169,11 @@ class ChannelRestoration {
   }
 
   /**
-   * At startup, restores how far a session has read in an `append` channel (a message log).
+   * Restores a session's read position in an `append` channel (a message log) at startup.
    *
-   * The stored read position may be out of date, so it is corrected with `rows`, the deliveries
-   * that were still unacknowledged. Messages are sent in order. So a message before the last of
-   * `rows` counts as acknowledged, unless it is in `rows` itself.
+   * The stored position may be out of date. It is corrected with `rows`, the deliveries that were
+   * still unacknowledged. Messages are sent in order, so every other message before the last of
+   * `rows` has been acknowledged.
    */
   async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
     const position = await channel.store.position(sessionReader(session.clientId));

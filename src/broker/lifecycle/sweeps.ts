@@ -49,12 +49,12 @@ export class Sweeps {
   readonly #retainedPeriodMs: number | undefined;
   readonly #startedAt: number;
   /**
-   * The stores of retained messages and `latest` channels that must still be scanned once for
-   * messages dated in the future. If the clock was wrong before the broker started, such messages
-   * would outlive their retention period.
+   * The stores that still need a one-time scan for messages with timestamps in the future. Such
+   * messages come from a wrong clock in an earlier run, and would outlive the store's retention
+   * period (`periodMs`).
    *
-   * Only stores that held messages at startup are listed. `periodMs` is the store's retention
-   * period.
+   * The map lists only the stores of retained messages and `latest` channels that held messages at
+   * startup.
    */
   readonly #inherited = new Map<
     LatestStore,
@@ -68,7 +68,7 @@ export class Sweeps {
     configuration: Configuration,
     private readonly channels: readonly Channel[],
     private readonly retained: LatestStore,
-    /** The sweeps that these replace after a reload. */
+    /** The previous `Sweeps` object, if this one replaces it after a configuration reload. */
     earlier?: Sweeps,
   ) {
     this.#startedAt = earlier === undefined ? context.clock.monotonic() : earlier.#startedAt;

@@ -67,10 +67,11 @@ export class SessionTeardown {
   }
 
   /**
-   * Ends an old session after a new session with the same client id has overwritten it in storage.
+   * Cleans up after an old session that a new session with the same client id has overwritten in
+   * storage.
    * @param channels the channels in which the old session's read position must be deleted
-   * @param rows the unacknowledged messages that storage has already moved from the old session
-   *   back to its shared subscriptions
+   * @param rows the old session's unacknowledged messages from shared subscriptions, which are
+   *   already requeued in storage
    */
   replaced(
     session: Session,
@@ -170,9 +171,10 @@ export class SessionTeardown {
   }
 
   /**
-   * Deletes a session from storage. The same write gives its unacknowledged messages back to the
-   * shared subscriptions that sent them. Returns those messages. If storage has no space for that,
-   * only the session is deleted and the result is empty.
+   * Deletes a session from storage. The same write requeues the session's unacknowledged messages
+   * in the shared subscriptions that sent them. If storage has no space to requeue them, only the
+   * session is deleted.
+   * @return the requeued messages
    */
   async #storeEnd(
     clientId: string,
@@ -192,9 +194,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Removes an ended session from its shared subscriptions in memory. Its unacknowledged messages
-   * go back to their subscription only if they are in `rows` and the subscription still has
-   * members. The others are dropped.
+   * Removes an ended session from its shared subscriptions in memory. Each message that it did not
+   * acknowledge is requeued or dropped. A message is requeued only if it is in `rows` and its
+   * subscription still has members.
    * @param rows the messages that have already been requeued in storage
    */
   #finishGroups(

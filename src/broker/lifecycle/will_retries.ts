@@ -14,8 +14,8 @@ const MAX_BYTES = 64 * 1024 * 1024;
 export interface RetriedWill {
   readonly clientId: string;
   /**
-   * A key for the storage that this Will is written to, such as a channel name. Of the Wills with
-   * the same key, only one is retried until it succeeds. Then the others are retried.
+   * Identifies where this Will is stored, for example by a channel name. Retries are grouped by
+   * destination: one Will is tried first, and the others follow if it succeeds.
    */
   readonly destination: string;
   readonly bytes: number;

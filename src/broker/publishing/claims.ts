@@ -26,8 +26,8 @@ const PAGE = 4_096;
 const MOVED_AT_ONCE = 256;
 
 /**
- * Counts the retained messages whose topics now belong to one channel: those that were moved into
- * the channel at startup, and those that were deleted instead.
+ * The counts of the retained messages whose topics were newly assigned to one channel. Each message
+ * was either moved into the channel or deleted.
  */
 interface ClaimCounts {
   moved: number;
@@ -39,9 +39,9 @@ interface ClaimCounts {
  * publishes go to the channel, so nothing would ever replace these messages. They are moved into
  * the channel if its type is `latest` (last value per topic). Otherwise they are deleted.
  *
- * This runs at startup before sessions are restored, so that sessions receive the moved messages.
- * @param published the topics that clients publish to meanwhile. Their retained messages are out of
- *   date, and are not moved.
+ * At startup, this runs before sessions are restored, so that sessions receive the moved messages.
+ * @param published the topics that clients publish to while this function runs. Their retained
+ *   messages are outdated and are not moved.
  * @throws StorageFailure if a channel has no space. The next start continues with the remaining
  *   messages.
  */
@@ -101,9 +101,9 @@ async function takeOver(
 }
 
 /**
- * Removes the retained messages of `topics`, which now belong to `channel`. If the channel is of
- * type `latest`, each message is first copied into it, unless the message has expired or the
- * channel has a newer one. Copying comes first, so that a crash loses nothing.
+ * Removes the retained messages of `topics`, because these topics now belong to `channel`. A
+ * `latest` channel gets a copy of each message first, so that a crash loses nothing. A message is
+ * not copied if it has expired or the channel has a newer one.
  */
 async function take(
   context: Context,

@@ -21,34 +21,35 @@ export interface Copies {
    */
   readonly permanent?: true;
   /**
-   * Makes these copies optional. The publish waits for their write, but is not refused if that
-   * write fails. This function is called after such a failure.
+   * Called if the extra copies of a message could not be stored. If this callback is set, such a
+   * failure does not refuse the publish. The publish still waits until the write has ended.
    */
   readonly unstored?: () => void;
   /**
-   * Called when the publish is accepted, so that these copies of its message can now be delivered.
-   * The call comes before the publisher's acknowledgement.
+   * Called when a publish is accepted, before the publisher gets its acknowledgement. The component
+   * may now deliver its own copies of the message.
    */
   accepted(): void;
   /**
-   * Called when the publish that these copies were made for is refused.
-   * @param written true if the copies were stored anyway, because only a write to another storage
+   * Called when a publish is refused after this component has prepared its own copies of the
+   * message.
+   * @param written true if those copies were stored anyway, because only a write to another storage
    *   backend failed
    */
   refused(written: boolean): void;
 }
 
 /**
- * The storage write that marks an incoming QoS 2 publish as complete after its PUBREL. If the
- * message also goes to other storage backends, this write comes last. So after a crash between the
- * writes, the publish is still pending, and the client repeats its PUBREL.
+ * The storage write that marks an incoming QoS 2 publish as complete after its PUBREL. It runs
+ * after the message's writes to other storage backends. If the broker crashes in between, the
+ * publish is still pending and the client repeats its PUBREL.
  */
 export interface Release {
   readonly provider: Provider;
   readonly row: ReleaseRow;
   /**
-   * The storage backends that a retry of this QoS 2 publish must not copy the message to. They
-   * already stored their copies, for example in SQL tables, in an earlier attempt that then failed.
+   * The storage backends that already hold their copy of this QoS 2 message, for example in an SQL
+   * table. If the publish fails and is retried, these backends are skipped.
    */
   readonly copiedTo: Provider[];
   /**
@@ -68,7 +69,7 @@ export interface OfferedMessage extends Pick<Message, "topic" | "payload" | "ret
   readonly properties: Message["properties"] & { readonly userProperties?: Message["headers"] };
 }
 
-/** The publishing user and the ACL rules of that client. */
+/** The publisher's user name and ACL rules. */
 export interface Rights {
   readonly user: string;
   readonly rules: ClientRules;

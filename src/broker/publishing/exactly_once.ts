@@ -54,8 +54,8 @@ class Qos2Exchange {
    */
   message: Message | undefined;
   /**
-   * The storage backends that a repeated PUBREL must not copy this message to. They already stored
-   * their copies, for example in SQL tables, for an earlier PUBREL that then failed.
+   * The storage backends that already hold their copy of this message, for example in an SQL table.
+   * If handling the PUBREL fails and the client repeats it, these backends are skipped.
    */
   readonly copiedTo: Provider[] = [];
 
@@ -74,9 +74,9 @@ class Qos2Exchange {
 const MOST_REMEMBERED_BYTES = 8 * 1024 * 1024;
 
 /**
- * The limit in bytes on a session's unfinished QoS 2 publishes, once their number exceeds
- * `max_inflight_per_client`. That number alone is not enforced, because MQTT 3.1.1 clients cannot
- * learn it.
+ * The maximum total size in bytes of a session's unfinished QoS 2 publishes, once their number
+ * exceeds `max_inflight_per_client`. A session is allowed to exceed that number, because MQTT 3.1.1
+ * cannot tell clients about the limit.
  */
 const MOST_HELD_BYTES = 64 * 1024 * 1024;
 

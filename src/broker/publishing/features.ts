@@ -8,11 +8,11 @@ import type { Headers } from "../../storage/record.ts";
 const FEATURES_HEADER = "bridge-features";
 
 /**
- * The extensions that this broker knows.
- * - `batch`: messages travel in compressed batches with compact properties.
+ * The bridge protocol extensions that this broker supports.
+ * - `batch`: messages are sent in compressed batches with compact properties.
  * - `received`: each message carries the time at which the first broker received it.
- * - `values`: the bridge may compare its values with the broker's, and each delivery from a channel
- *   carries its place in the channel.
+ * - `values`: the two brokers can compare their stored topic values. Each message from a channel
+ *   also carries its position in that channel.
  */
 const KNOWN_FEATURES = ["batch", "values", "received"] as const;
 

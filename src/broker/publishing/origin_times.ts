@@ -1,4 +1,4 @@
-/** Carries the times of a message from the broker that first received it to other brokers. */
+/** Passes a message's original receive time and expiry time over bridges, as User Properties. */
 import { adjustForClockStep, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/clock.ts";
 import { type Headers, type Message, NO_HEADERS } from "../../storage/record.ts";
 import { EXPIRES_HEADER } from "../session/delivery.ts";
@@ -23,8 +23,9 @@ export function firstReceivedMs(message: Message): number {
 }
 
 /**
- * Returns a copy of a message whose timestamp is the time at which the first broker received it. A
- * time in the future is not used, because it comes from a clock that is ahead.
+ * Returns `message` with its timestamp set to the time at which the first broker received it. The
+ * timestamp is never moved forward, because a later time means that the first broker's clock is
+ * ahead.
  */
 export function atFirstReceipt(message: Message): Message {
   const earlierMs = toMilliseconds(message.timestamp) - firstReceivedMs(message);
@@ -34,10 +35,12 @@ export function atFirstReceipt(message: Message): Message {
 }
 
 /**
- * Returns `delivery` without the broker's labels, as it must be sent to another broker. A channel
- * also forwards expired messages. Such a message gets `saguin-expires`, so that it cannot look valid.
- * @param saguin true if the receiver is a saguin. It then also gets a Message Expiry Interval of 0,
- *   which an older saguin stores. mosquitto would take that value to mean no expiry.
+ * Prepares `delivery` for sending to another broker. Removes the User Properties that this broker
+ * has added. If the message has already expired, adds its expiry time as the User Property
+ * `saguin-expires`.
+ * @param saguin true if the receiver is a saguin broker. An expired message then also gets a
+ *   Message Expiry Interval of 0, for older saguin versions. Other brokers get no interval, because
+ *   mosquitto reads 0 as "never expires".
  */
 export function forAnotherBroker(delivery: Delivery, saguin: boolean): Delivery {
   const { message, message: { properties: { messageExpiry } } } = delivery;
@@ -51,7 +54,10 @@ export function forAnotherBroker(delivery: Delivery, saguin: boolean): Delivery 
   return { ...delivery, labels, expiry: saguin ? 0 : undefined };
 }
 
-/** Returns a copy of a new message that keeps the times which the sending broker has reported. */
+/**
+ * Returns a bridged message with its original receive time and expiry time added as User
+ * Properties. The sending broker has reported these times.
+ */
 export function withOriginTimes(
   message: Message,
   receivedMs: number | undefined,

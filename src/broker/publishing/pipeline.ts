@@ -42,8 +42,8 @@ export interface PublishRequest {
 /** Receives the result once a publish is stored or refused. One object can serve many publishes. */
 export interface PublishCallback {
   /**
-   * True if the broker has already promised to publish the message, as with a Will. Nobody could
-   * send it again, so it is not refused when an AMQP queue is full.
+   * True if the publisher cannot retry this message, as with a Will. Such a message is accepted
+   * even when an AMQP queue is full.
    */
   readonly promised?: true;
   /**
@@ -99,7 +99,7 @@ export interface Pipeline {
   ): void;
 }
 
-/** The parts of an accepted publish that an observer sees. */
+/** The fields of an accepted publish that are passed to the `onPublish` observer. */
 export type AcceptedMessage =
   & Pick<PublishRequest, "topic" | "payload" | "qos" | "retain">
   & { readonly clientId?: string };

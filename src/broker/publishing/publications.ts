@@ -203,8 +203,8 @@ abstract class LoggedPublication {
    */
   protected abstract answered(logged: boolean): void;
   /**
-   * Called when persistent sessions and shared subscriptions lose this message, because storage is
-   * at its `max_bytes` limit and has no space for their copy.
+   * Called when the message cannot be stored for persistent sessions and shared subscriptions,
+   * because storage has reached `max_bytes`. These subscribers lose the message.
    */
   protected abstract lost(): void;
   /**
@@ -247,9 +247,9 @@ abstract class LoggedPublication {
   }
 
   /**
-   * Registers `then` to run when this publish submits its last storage write, or fails before that.
-   * Only a QoS 2 publish delays its last write. If no write is delayed, returns false and never
-   * calls `then`.
+   * Registers the callback `then` for a QoS 2 publish whose last storage write has not been
+   * submitted yet. It runs when that write is submitted, or when the publish fails earlier. If
+   * there is no such write, returns false and never calls `then`.
    */
   protected onceSubmitted(then: () => void): boolean {
     if (this.#last === undefined) return false;

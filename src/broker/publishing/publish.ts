@@ -81,7 +81,10 @@ export class Publisher implements Pipeline {
    * call.
    */
   onPublish: { published(message: AcceptedMessage, clientId: string): void } | undefined;
-  /** Remembers the deleted values for bridges. */
+  /**
+   * A hook that records the deletions of retained and `latest` values, so that bridges can pass
+   * these deletions on later.
+   */
   deletions: { copies(message: Message, channel?: Destination): Copies | undefined } | undefined;
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
   #sessionHome: Provider | undefined;
@@ -332,10 +335,9 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Returns the shared subscriptions to which a message on `topic` must be pushed when it is
-   * published to `channel`. Only `latest` channels (last value per topic) push messages this way,
-   * so the result is empty for other types. Shared subscriptions pull from an `append` channel, and
-   * cannot use a `queue` channel.
+   * Returns the shared subscriptions that must be given a message published on `topic` to
+   * `channel`. The result is empty unless `channel` is a `latest` channel (last value per topic).
+   * Shared subscriptions read an `append` channel themselves, and cannot use a `queue` channel.
    */
   #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;

@@ -1,11 +1,11 @@
 /**
- * The weight of one connected subscriber in the estimate of how much work a publish causes. A
- * subscriber for which the message is only queued has weight 1.
+ * The estimated cost of sending a message to one connected subscriber. It is relative to the cost
+ * of only queueing the message for a subscriber, which is 1.
  */
 export const SENT_AT_ONCE = 4;
 
 /**
- * The number of subscribers from which a channel starts to estimate the work of delivering each
- * message. With fewer subscribers, the work is small and is counted as zero.
+ * The minimum number of subscribers at which a channel estimates the cost of delivering each
+ * message. With fewer subscribers, the cost counts as zero.
  */
 export const FEW_READERS = 64;

@@ -38,9 +38,9 @@ export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 const NAME_HEADER = "broker";
 const VIA_HEADER = "saguin-via";
 /**
- * The number of characters in the name that identifies a broker for loop detection. A bridged
- * message carries the names of the last 32 brokers that it passed through. A longer loop is not
- * detected.
+ * The length, in characters, of the name that identifies a broker for loop detection. A bridged
+ * message carries the names of the last 32 brokers that it passed through, so a loop of more than
+ * 32 brokers is not detected.
  */
 const NAME_LENGTH = 10;
 const LONGEST_TRAIL = 32 * (NAME_LENGTH + 1) - 1;
@@ -54,7 +54,10 @@ const VIA = new RegExp(
  * entry takes about 100 bytes.
  */
 const REMEMBERED = 32_768;
-/** The number of stored records, and their bytes, that a broker reads at its start to find ids. */
+/**
+ * The maximum number of stored records that are read at startup to recover the message ids for
+ * duplicate detection. `RESTORED_BYTES` limits their total size.
+ */
 const RESTORED_RECORDS = 16_384;
 const RESTORED_BYTES = 16 * 1024 * 1024;
 /**
@@ -90,9 +93,12 @@ export interface Arrival {
   readonly expiredMs?: number;
 }
 
-/** The facts that a broker adds to a message that it sends to another broker. */
+/** The metadata that a broker adds to a message that it sends to another broker over a bridge. */
 export interface RelayLabels {
-  /** The message id. It is undefined if the message has none, or has it as a User Property. */
+  /**
+   * The message id to send to the other broker. Undefined if the message has no id, or if the id is
+   * already among its User Properties.
+   */
   readonly id: string | undefined;
   /** The QoS of the original publish. */
   readonly qos: QoS;
@@ -101,7 +107,7 @@ export interface RelayLabels {
   readonly receivedMs: number | undefined;
 }
 
-/** Returns the User Properties that stand for `labels` in a PUBLISH. */
+/** Encodes the bridge metadata `labels` as the User Properties of a PUBLISH. */
 export function headersOf(labels: RelayLabels, content: TopicAndPayload): Headers {
   const { id, qos, trail, turn, receivedMs } = labels;
   const place = turn === undefined ? "" : `;${turn.own};${turn.after}`;
@@ -111,7 +117,10 @@ export function headersOf(labels: RelayLabels, content: TopicAndPayload): Header
   return headers;
 }
 
-/** Returns a copy of `delivery` that has `labels` as User Properties before its own labels. */
+/**
+ * Returns a copy of `delivery` with the bridge metadata `labels` added as User Properties. They
+ * come before the User Properties that the broker has already added.
+ */
 export function labelled(delivery: Delivery, labels: RelayLabels): Delivery {
   return { ...delivery, labels: [...headersOf(labels, delivery.message), ...delivery.labels] };
 }
@@ -126,8 +135,9 @@ export class Relays {
   #recent = new Set<string>();
   #older = new Set<string>();
   /**
-   * The last messages that other brokers' bridges delivered before this broker started. They are
-   * never discarded, because one bridge may reconnect long after the other bridges.
+   * The keys of the last messages that arrived over bridges before this broker started, used to
+   * detect duplicates. These keys are never discarded, because a bridge may reconnect and resend
+   * much later.
    */
   readonly #beforeStart = new Set<string>();
   /**
@@ -168,9 +178,9 @@ export class Relays {
   }
 
   /**
-   * Returns the labels with which a message is sent to another broker. They replace the usual
-   * `saguin-*` properties.
-   * @param features the extensions that the other broker knows
+   * Returns the metadata that is sent with a message to another broker, such as the message id and
+   * the list of brokers passed. It replaces the usual `saguin-*` User Properties.
+   * @param features the protocol extensions that the other broker supports
    */
   labels(message: Message, features: BridgeFeatures, turn?: SequenceNumbers): RelayLabels {
     const { messageId, headers, timestamp, qos } = message;
@@ -192,17 +202,18 @@ export class Relays {
 
   /**
    * Returns true if an outbound bridge may forward the message. To prevent loops, it returns false
-   * if the message has been through this broker before, or came in through a bridge that is
-   * configured on this broker.
+   * in two cases:
+   * - The message has passed through this broker before.
+   * - The message came in through one of this broker's own bridges.
    */
   mayLeave({ bridge: mark }: Message): boolean {
     return mark === "" || (mark.startsWith("@") && !this.returned(mark));
   }
 
   /**
-   * Stores a message from another broker by calling `store`, unless the message is a duplicate or
-   * is looping. `answer` gets the result in either case. If the message has sequence numbers, it
-   * first waits for its predecessor on the same connection (`link`).
+   * Stores a message from another broker by calling `store`. Duplicates and looping messages are
+   * not stored. The callback `answer` always gets the result. A message with sequence numbers first
+   * waits for the previous message of its topic on the connection `link`.
    */
   take(
     link: object,
@@ -253,9 +264,10 @@ export class Relays {
   }
 
   /**
-   * Finds the newest records that the bridges of other brokers have stored in `stores`. After a
-   * crash or a takeover, those bridges resend the records that were stored but not acknowledged.
-   * A failed read is only logged, because the broker can work without duplicate detection.
+   * Restores duplicate detection at startup, from the newest records in `stores` that came from
+   * other brokers' bridges. After a crash or a takeover, those bridges resend records that were
+   * stored but not acknowledged. A failed read is only logged, because the broker can work without
+   * duplicate detection.
    */
   async restore(stores: readonly AppendStore[], log: Log): Promise<void> {
     try {

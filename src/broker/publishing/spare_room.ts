@@ -1,7 +1,7 @@
 import type { Clock } from "../../platform/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
 
-/** How long in ms a measurement of the provider's size is used. */
+/** How long the measured size of a storage provider is cached, in ms. */
 const MEASURED_FOR_MS = 250;
 
 /**
@@ -20,8 +20,9 @@ export class SpareRoom {
   ) {}
 
   /**
-   * Returns true if the provider stays at most half full with `bytes` more, and counts them.
-   * @param urgent true to allow the provider to become three quarters full
+   * Reserves `bytes` of storage for optional data. Returns false and reserves nothing if storage
+   * would become more than half full.
+   * @param urgent true to raise that limit to three quarters
    */
   take(bytes: number, urgent = false): boolean {
     if (this.maxBytes === undefined) return true;
@@ -30,12 +31,18 @@ export class SpareRoom {
     return true;
   }
 
-  /** The number of bytes that recorded deletions may take when the provider is over half full. */
+  /**
+   * The space in bytes that is always allowed for remembering deleted topics for bridges, even when
+   * storage is more than half full. It is a sixteenth of `max_bytes`.
+   */
   get reserve(): number {
     return (this.maxBytes ?? Infinity) / 16;
   }
 
-  /** The number of bytes by which the provider is more than three quarters full, or 0. */
+  /**
+   * The number of stored bytes above three quarters of the storage limit `max_bytes`, or 0 if usage
+   * is below that level.
+   */
   get excess(): number {
     return this.maxBytes === undefined ? 0 : Math.max(0, this.#used() - this.maxBytes * 3 / 4);
   }

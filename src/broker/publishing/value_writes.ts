@@ -30,9 +30,9 @@ export interface ValueWrite {
   readonly line: TopicWrites;
   readonly turn: number;
   /**
-   * True if storage is full and earlier, failed writes for the same topic are waiting for this
-   * write's outcome. This write then saves space: it stores only the topic's new value, and no
-   * extra copy for offline subscribers.
+   * True if earlier writes of the same topic failed because storage was full, and are waiting for
+   * this write's result. To save space, this write stores only the topic's new value, without the
+   * copy for offline subscribers.
    */
   readonly awaited: boolean;
 }
@@ -50,8 +50,8 @@ export class ValueWrites {
   #turns = 0;
 
   /**
-   * Returns true if `topic` has an unfinished write that may be retried. If so, later writes of the
-   * topic must be tracked too, so that the retry cannot overwrite them.
+   * Returns true if a new write of `topic` must be tracked. That is so while an earlier write of
+   * the topic may still be retried, because the retry must not overwrite the newer value.
    */
   follows(topic: string): boolean {
     return this.#lines.size > 0 && this.#lines.has(topic);

@@ -145,12 +145,12 @@ export class ChannelRows {
   }
 
   /**
-   * Unlinks a stored in-flight delivery from its message, so that a restart does not use it to
-   * compute how far the client has read the channel.
+   * Detaches a stored in-flight delivery from its message. After a restart, the delivery then has
+   * no effect on the client's read position.
    *
-   * Usually the delivery is simply deleted from storage. An unfinished QoS 2 delivery is kept
-   * without the message's offset, to reserve its packet identifier. If the identifier were reused,
-   * the client would discard the new message as a duplicate.
+   * Usually the delivery is deleted from storage. An unfinished QoS 2 delivery is kept, without the
+   * message's offset, to reserve its packet identifier. If the identifier were reused, the client
+   * would discard the new message as a duplicate.
    */
   disown(entry: WindowEntry): void {
     const row = this.#rowOf(entry);

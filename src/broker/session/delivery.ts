@@ -81,8 +81,8 @@ export interface PublishedHeaders {
   /** The User Properties whose names do not begin with `saguin-`. */
   readonly headers: Headers;
   /**
-   * The publisher's `saguin-id`. It is undefined if the property is absent, empty, or given twice
-   * with different values.
+   * The message id that the publisher gave in the User Property `saguin-id`. It is undefined if the
+   * property is absent, empty, or given twice with different values.
    */
   readonly messageId: string | undefined;
 }

@@ -16,9 +16,9 @@ export interface SubscriptionGrant {
   readonly retainAsPublished: boolean;
   readonly identifiers: readonly number[];
   /**
-   * True if one of the subscriptions that match the topic also covers other channels. The delivered
-   * message must then carry its channel's name, because an offset has meaning only within one
-   * channel.
+   * True if a delivery on this topic must include the name of its channel (configured message
+   * store). This is needed if a matching subscription covers several channels, because each channel
+   * has its own offsets.
    */
   readonly several: boolean;
 }
@@ -34,8 +34,8 @@ export interface TopicGrants {
    */
   readonly others: SubscriptionGrant | undefined;
   /**
-   * The options for messages that the session itself published. Only subscriptions without No Local
-   * count.
+   * The delivery options, such as the QoS, for messages that this client itself published.
+   * Subscriptions with No Local are ignored.
    */
   readonly own: SubscriptionGrant | undefined;
 }
@@ -53,7 +53,10 @@ const NO_SUBSCRIPTIONS: SubscriptionList = new Map();
  * repeat topics.
  */
 const CACHED_TOPICS = 1_024;
-/** The same maximum while the process is short of memory. */
+/**
+ * The maximum number of topics whose match result a session caches while the process is short of
+ * memory.
+ */
 const CACHED_WHILE_SHORT = 16;
 
 /**
@@ -104,8 +107,9 @@ export class SessionFilters {
   }
 
   /**
-   * Moves the subscriptions to a form that takes less memory and is slower to read. A session with
-   * many filters is left as it is, because the smaller form has no index.
+   * Converts the session's subscriptions to a compact form that uses less memory but is slower to
+   * read. Does nothing if the session has many filters, because the compact form has no index for
+   * matching topics.
    */
   pack(): void {
     if (this.#subscriptions instanceof Map && this.#subscriptions.size > 0 && !this.#tree) {
@@ -113,7 +117,7 @@ export class SessionFilters {
     }
   }
 
-  /** Undoes `pack`. */
+  /** Converts the subscriptions from the compact form that `pack` made back into a map. */
   unpack(): void {
     if (this.#subscriptions !== undefined) this.#asMap();
   }

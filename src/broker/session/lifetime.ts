@@ -81,9 +81,9 @@ export class Lifetime {
    */
   ready: Promise<boolean> = NOTHING_LEFT;
   /**
-   * The read positions, by channel name, that this session took over from the client's previous
-   * session. It is set when that session could not be resumed, because retention had deleted unread
-   * messages in some channels. Only the other channels are listed.
+   * The read positions, by channel name, that were copied from the client's previous session. They
+   * are copied when that session cannot be resumed, because retention deleted messages that it had
+   * not read. Only channels that lost no messages are included.
    */
   inherited: ReadonlyMap<string, Offset> | undefined;
 }

@@ -69,8 +69,8 @@ export class Outbox implements Taker {
   #resends: WindowEntry[] | undefined;
   #pumping: DeliverySource | undefined;
   /**
-   * True if the message source whose turn it is had to stop, because the in-flight window or the
-   * socket buffer was full. Its next turn then waits until there is space.
+   * True if sending from the current message source stopped because the in-flight window or the
+   * socket buffer was full. That source sends again only when there is space.
    */
   #roomRefused = false;
 
@@ -125,8 +125,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * The number of acknowledgements received so far. Each one proves that the client has read a
-   * delivery.
+   * The number of acknowledgements that the client has sent so far. An increase shows that the
+   * client is still reading.
    */
   get answers(): number {
     return this.#answers;
@@ -253,8 +253,9 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Returns true once all unacknowledged deliveries of an earlier connection have been resent.
-   * Until then, channels send no new messages, not even at QoS 0. That keeps the messages in order.
+   * Returns true once all unacknowledged deliveries of an earlier connection have been resent. To
+   * keep messages in order, the client gets no new messages from channels (configured message
+   * stores) until then, not even at QoS 0.
    */
   resent(): boolean {
     const resent = !this.#resends?.length;

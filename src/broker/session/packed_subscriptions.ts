@@ -10,10 +10,16 @@ export interface SubscriptionList {
   values(): IteratorObject<StoredSubscription>;
 }
 
-/** The character between the filters of a packed list. MQTT forbids it in a topic filter. */
+/**
+ * The separator used when a session's topic filters are joined into one string. MQTT forbids this
+ * character in a topic filter.
+ */
 const SEPARATOR = "\0";
 
-/** The options that were packed last. Devices of one fleet usually subscribe with equal options. */
+/**
+ * The most recently packed subscription options. The next subscription reuses this object if its
+ * options are equal, which is common in a fleet of devices.
+ */
 let lastOptions: StoredSubscription | undefined;
 
 /**

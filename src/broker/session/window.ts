@@ -198,8 +198,8 @@ export class Window {
   }
 
   /**
-   * True if the Receive Maximum of the current connection allows one more entry of an earlier
-   * connection to be resent.
+   * True if one more unacknowledged delivery from an earlier connection can be resent without
+   * exceeding the client's Receive Maximum.
    */
   get mayResend(): boolean {
     return this.#onWire < this.#receiveMaximum;

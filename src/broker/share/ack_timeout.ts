@@ -15,7 +15,10 @@ import { Member } from "./member.ts";
 /** The number of times that the members of a group are checked within one timeout. */
 const CHECKS_PER_TIMEOUT = 8;
 
-/** The oldest unacknowledged delivery of a member, and the time since when it has been the oldest. */
+/**
+ * The oldest unacknowledged delivery to one member of a shared subscription. `since` is the time at
+ * which it became the oldest.
+ */
 interface OldestDelivery {
   readonly entry: WindowEntry;
   readonly state: WindowEntry["state"];
@@ -24,9 +27,9 @@ interface OldestDelivery {
 }
 
 /**
- * Applies `broker.share.ack_timeout` to the members of one group. A member hangs if the same
- * delivery has been its oldest unacknowledged delivery for the whole timeout. A slow member that
- * works through a large window therefore does not count as hung.
+ * Detects hung members of one shared subscription group, for `broker.share.ack_timeout`. A member
+ * is hung if its oldest unacknowledged delivery stays the same for the whole timeout. A slow member
+ * that keeps acknowledging messages is not hung.
  *
  * The timer runs only while a member has an unacknowledged delivery.
  */
@@ -41,7 +44,10 @@ export class AckTimeout {
     private readonly context: Context,
   ) {}
 
-  /** Starts checking the members. Call it whenever the group may have sent a message. */
+  /**
+   * Starts the timer that checks a shared subscription's members for overdue acknowledgements. Call
+   * it whenever the group may have sent a message.
+   */
   watch(): void {
     this.#timer ??= this.context.timers.after(this.timeoutMs / CHECKS_PER_TIMEOUT, this.#check);
   }
@@ -68,9 +74,11 @@ export class AckTimeout {
   };
 
   /**
-   * Disconnects a hung member. Records of append channels return to their groups when the
-   * connection ends, and all other messages when the session ends. A persistent session does not
-   * end, so its QoS 1 messages are taken back here.
+   * Disconnects a member of a shared subscription that has stopped acknowledging messages.
+   *
+   * Its messages from append channels (stored message logs) are requeued when the connection
+   * closes. Its other messages are requeued when the session ends. A persistent session does not
+   * end, so this method requeues its QoS 1 messages directly.
    */
   #disconnect(session: Session, link: ClientLink): void {
     link.end({
@@ -96,8 +104,9 @@ export class AckTimeout {
   }
 
   /**
-   * Returns the stored QoS 1 messages of a hung member to their groups. Storage marks the messages
-   * as requeued before the session gives them up, so that a crash loses none.
+   * Takes the stored QoS 1 messages away from a member that stopped acknowledging, and requeues
+   * them in their shared subscription groups. The requeue is written to storage before the messages
+   * leave the session, so that a crash loses none.
    */
   async #takeStored(session: Session, hung: ClientLink): Promise<void> {
     const window = logReaders.of(session)?.window;

@@ -66,8 +66,8 @@ export class Backlog implements Flushable, Borrower {
   readonly #owed = new OwedList();
   readonly #returned = new OwedList();
   /**
-   * The offsets of the messages that storage lists as requeued for this group, so that they are
-   * delivered again after a restart.
+   * The offsets of the shared subscription's requeued messages, as recorded in storage. These
+   * messages are delivered again after a restart.
    */
   readonly #rows = new Set<Offset>();
   /**
@@ -125,8 +125,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * The offsets of the messages that storage lists as requeued for this group, so that they are
-   * delivered again after a restart.
+   * The offsets of the shared subscription's requeued messages, as recorded in storage. These
+   * messages are delivered again after a restart.
    */
   get rows(): readonly Offset[] {
     return [...this.#rows];
@@ -136,8 +136,8 @@ export class Backlog implements Flushable, Borrower {
 
   /**
    * Appends a stored message to the shared subscription's queue. If the queue exceeds its size
-   * limit, the oldest messages are dropped. The exception is a burst of publishes: the queue can
-   * then stay over the limit while a subscriber keeps reading.
+   * limit, the oldest messages are dropped. During a burst of publishes, however, the queue may
+   * stay over the limit as long as a subscriber keeps reading.
    */
   owe(owed: Owed, since = this.context.clock.monotonic()): void {
     this.#owed.push(owed);
@@ -261,10 +261,10 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message from the shared subscription's queue when it is sent at QoS 0 or to a
-   * non-persistent session. Storage does not record who got such a message.
-   * @param keeps true for a QoS 1 delivery, which is remembered until it is acknowledged so that it
-   *   can be requeued
+   * Removes the next message from the shared subscription's queue, without storing which member
+   * received it. Used for delivery at QoS 0 or to a non-persistent session.
+   * @param keeps true for QoS 1. The message is then remembered until it is acknowledged, so that
+   *   it can be requeued.
    */
   lentTo(due: DueDelivery, keeps: boolean): void {
     this.#shift();
@@ -327,10 +327,10 @@ export class Backlog implements Flushable, Borrower {
 
   /**
    * Returns the offset from which the shared subscription must resume after a restart, so that no
-   * message is lost. This is the oldest unfinished message that storage does not already list as in
-   * flight or requeued.
-   * @param window a member's in-flight messages that are about to be saved together with the
-   *   result; they count as already listed
+   * message is lost. This is the offset of the oldest unfinished message. Messages that are stored
+   * as in flight or requeued are ignored, because they are restored separately.
+   * @param window a member's in-flight messages that will be stored in the same write as this
+   *   offset. They are ignored too.
    */
   cursorWith(window: LogWindow | undefined): Offset {
     let cursor = this.#owed.firstOffset ?? this.broadcastLog.end;
@@ -349,8 +349,8 @@ export class Backlog implements Flushable, Borrower {
   /**
    * Saves the offset from which the shared subscription resumes after a restart.
    *
-   * A restart would skip older messages that non-persistent members have not acknowledged yet. To
-   * prevent that loss, those messages are first marked as requeued in storage.
+   * Members with non-persistent sessions may still have unacknowledged messages below that offset.
+   * Those messages are first marked as requeued in storage, so that a restart does not skip them.
    */
   flush(priority: Priority): Promise<void> {
     return this.#writes.run(async () => {

@@ -94,10 +94,11 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   readonly #logFeed: Feed;
   readonly #ackTimeout: AckTimeout | undefined;
   /**
-   * The offset that separates messages queued before the last broker restart from newer ones. The
-   * shared subscription delivers the older messages before it reads from any other source. This
-   * keeps the order, because they can be copies of early messages from a channel (a configured
-   * message store).
+   * Queued messages below this offset were stored before the last broker restart. The shared
+   * subscription delivers them first.
+   *
+   * This keeps the message order: they may be copies from a channel (a configured message store),
+   * and older than the messages that the group reads directly from that channel.
    */
   logFirstBelow: Offset = 0;
   /** The number of deliveries that have been assigned to members so far. */
@@ -511,11 +512,12 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------- the end of a member
 
   /**
-   * Requeues the unacknowledged messages of a member whose non-persistent session has ended, so
-   * that other members get them. The call can come long after the member unsubscribed.
+   * Called when a non-persistent session of a shared subscription member has ended, which can be
+   * long after it unsubscribed. Requeues its unacknowledged messages for the other members.
    *
-   * A QoS 2 message that was already sent is never requeued. A stored message is dropped if no
-   * member with a persistent session is left.
+   * Two kinds of messages are dropped instead:
+   * - QoS 2 messages that were already sent.
+   * - Stored messages, if the group no longer has a member with a persistent session.
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
     const returned: LiveEntry[] = [];

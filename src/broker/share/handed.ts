@@ -27,7 +27,7 @@ export interface HandedAtEnd {
    * (MQTT-4.8.2-5).
    */
   readonly dropped: readonly Returning[];
-  /** The QoS 2 deliveries that have a PUBREC, and therefore count as delivered. */
+  /** The QoS 2 deliveries for which the client has sent PUBREC. They count as delivered. */
   readonly delivered: readonly Returning[];
 }
 

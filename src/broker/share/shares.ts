@@ -44,7 +44,10 @@ export class Shares {
      * expire.
      */
     private readonly expiresAfterMs: number | undefined,
-    /** The value of `broker.share.ack_timeout` in ms, or undefined if members may hang for ever. */
+    /**
+     * The value of `broker.share.ack_timeout` in ms, or undefined if there is no time limit for
+     * acknowledgements.
+     */
     private readonly ackTimeoutMs?: number,
   ) {}
 
@@ -110,8 +113,10 @@ export class Shares {
 
   /**
    * Marks the shared subscription groups in `images` as stored, and sets their initial read
-   * positions. Call it after the groups have been written to storage. If a SUBSCRIBE created them,
-   * its session must join them in the same event-loop turn.
+   * positions. Call it after the groups have been written to storage.
+   *
+   * If a SUBSCRIBE created the groups, the subscribing session must join them in the same
+   * event-loop turn as this call.
    */
   founded(images: readonly GroupImage[]): void {
     for (const { name, cursor } of images) {

@@ -41,8 +41,9 @@ export class DeclaredSlices {
   }
 
   /**
-   * Forgets into how many partitions (hash buckets) a client splits the topics of `filter`. Called
-   * when the client unsubscribes, or subscribes again to all of the filter's topics.
+   * Forgets the partition count that a client declared for `filter`. (Clients can split a filter's
+   * topics into partitions by hash.) Called when the client unsubscribes, or subscribes again
+   * without partitions.
    */
   withdraw(filter: string, clientId: string): void {
     const declared = this.#filters.get(filter);

@@ -23,8 +23,8 @@ const QOS2: Refusal = {
 
 /**
  * Returns a refusal if the ACL forbids the Will in a client's CONNECT. The ACL can deny a client
- * all Wills, retained messages or QoS 2. A ban on retained messages applies only to ordinary
- * topics, not to those of a channel (a configured message store).
+ * three features: Wills, retained messages and QoS 2. The ban on retained messages is not applied
+ * if the Will's topic belongs to a channel (a configured message store).
  */
 export function deniedWill(
   rules: ClientRules,

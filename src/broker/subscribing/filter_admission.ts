@@ -22,7 +22,10 @@ export interface FilterRequest {
 /** The User Properties of a SUBSCRIBE that the broker understands. */
 const READ_PROPERTIES = ["saguin-filter", "saguin-deletions", "saguin-prefetch"];
 
-/** The highest prefetch of a worker. MQTT allows no more unacknowledged deliveries. */
+/**
+ * The highest value of `saguin-prefetch`, the number of unacknowledged jobs that a queue consumer
+ * asks for. MQTT cannot have more messages in flight.
+ */
 const MOST_PREFETCH = 65_535;
 
 const SEEK_REPLY = /^\$saguin\/consumer\/[^/+#]+\/seek\/reply$/;
@@ -46,10 +49,11 @@ export class FilterAdmission {
   ) {}
 
   /**
-   * Validates the User Properties of a SUBSCRIBE, and returns a refusal if they are invalid.
-   * Otherwise returns the partitions that the client asked for with the `saguin-filter` property. A
-   * partition is a hash bucket of topics; the client receives only the topics in its partitions.
-   * The result also has the number of jobs that a worker asked for with `saguin-prefetch`.
+   * Parses the User Properties of a SUBSCRIBE. Returns a refusal if they are invalid, and otherwise
+   * these values:
+   * - `partitions`, from `saguin-filter`: the hash buckets of topics that the client wants to
+   *   receive.
+   * - `prefetch`, from `saguin-prefetch`: the number of jobs that a queue consumer asks for.
    */
   packet(
     userProperties: Headers | undefined,

@@ -192,8 +192,8 @@ export class Joins {
 
   /**
    * Stops routing messages to a session that has ended. The session is unregistered from ordinary
-   * topics, work queues and last-value stores. The caller must remove it from its shared
-   * subscriptions.
+   * topics, work queues and `latest` channels (which store the last value of each topic). The
+   * caller must remove it from its shared subscriptions.
    */
   leaveAll(session: Session): void {
     for (const filter of session.subscriptions.keys()) {

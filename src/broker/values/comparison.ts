@@ -17,49 +17,83 @@ import type { ValueKind } from "./values.ts";
 
 export { COMPARISON_TOPIC } from "../routes.ts";
 export const MOST_BUCKETS = 4_096;
-/** The maximum number of topics in one query. */
+/**
+ * The maximum number of topics in one request when a bridge compares its stored values with those
+ * of another broker.
+ */
 export const MOST_QUERY_TOPICS = 256;
 
-/** Selects the values that are compared. */
+/** Selects the topics whose stored values a bridge compares with those of the other broker. */
 export interface ComparedSet {
   readonly filter: string;
-  /** The template of an inbound rule. Topics are hashed under their names at the destination. */
+  /**
+   * The topic rewrite template of the bridge's inbound rule. Topics are rewritten with it before
+   * they are hashed, so that both brokers hash the same names.
+   */
   readonly template?: string;
-  /** True to select only the values that the asking bridge has published. */
+  /** If true, only the values that the requesting bridge itself has published are compared. */
   readonly own: boolean;
   readonly buckets: number;
 }
 
 export type ComparisonQuery =
-  /** Asks for the sum of each bucket. */
+  /**
+   * Asks the other broker for one checksum of its stored values per bucket. A bucket is a group of
+   * topics, chosen by topic hash.
+   */
   | { readonly ask: "sums"; readonly set: ComparedSet }
-  /** Asks for the versions of all values and deletions in some buckets. */
+  /**
+   * Asks the other broker to list the versions (payload hash and time) of its values and deletions.
+   * Only the topics that hash into one of `buckets` are listed.
+   */
   | { readonly ask: "list"; readonly set: ComparedSet; readonly buckets: readonly number[] }
-  /** Asks for the versions of some topics. */
+  /**
+   * Asks the other broker for the version (payload hash and time) of the stored value of each topic
+   * in `topics`.
+   */
   | { readonly ask: "look"; readonly topics: readonly string[] }
-  /** Asks for the values of some topics. The answer may cover only the first topics. */
+  /**
+   * Asks the other broker for the stored values of `topics`. The answer may leave out topics at the
+   * end of the list.
+   */
   | { readonly ask: "read"; readonly topics: readonly string[] };
 
-/** Identifies one value of a topic. */
+/**
+ * Identifies a topic's stored value by its hash and time, so that two brokers can compare values
+ * without sending the payloads.
+ */
 export interface ValueVersion {
   /** A hash of the payload. It is empty for a deletion. */
   readonly hash: string;
-  /** The Unix time in ms at which the first broker received the value. */
+  /**
+   * The Unix time in ms at which the value was received by the broker to which it was originally
+   * published.
+   */
   readonly ms: number;
-  /** True if the value came over the bridge that compares. */
+  /**
+   * True if the value was received over the bridge that requested this comparison of two brokers'
+   * stored values.
+   */
   readonly bridged: boolean;
-  /** The size of the payload in bytes. Only the answering broker sets the size. */
+  /** The size of the payload in bytes. It is set only in a reply from the remote broker. */
   readonly bytes?: number;
 }
 
 export interface TopicVersion {
   readonly topic: string;
-  /** It is `none` also for a value that the bridge may not read and has not published. */
+  /**
+   * Where the topic's value is stored: in a `latest` channel, as a retained message, or nowhere
+   * (`none`). It is also `none` if the requesting bridge may not see the value. A bridge may see
+   * the values that it has permission to read, and those that it published.
+   */
   readonly kind: ValueKind;
   readonly version?: ValueVersion;
 }
 
-/** A value with its payload and Correlation Data in base64. */
+/**
+ * The stored value of a topic, as it is sent to another broker in JSON. The payload and the
+ * Correlation Data are in base64.
+ */
 export interface CopiedValue {
   readonly topic: string;
   readonly payload: string;
@@ -72,15 +106,21 @@ export interface CopiedValue {
 }
 
 export interface ComparisonAnswer {
-  /** The Unix time in ms at the answering broker when it wrote the answer. */
+  /** The current Unix time in ms on the broker that answers the comparison query. */
   readonly now: number;
   readonly error?: string;
   readonly sums?: readonly number[];
-  /** The number of values in the sums. */
+  /** The number of stored values that the checksums in `sums` cover. */
   readonly count?: number;
-  /** It is absent from the answer to `list` if the buckets hold too many topics for one answer. */
+  /**
+   * The version (payload hash and time) of each topic's stored value. It is absent if the other
+   * broker asked to list more topics than fit in one answer.
+   */
   readonly versions?: readonly TopicVersion[];
-  /** The entry is null for a topic without a readable value. */
+  /**
+   * The stored values that the other broker requested, one for each topic. An entry is null if the
+   * topic has no value that can be read.
+   */
   readonly values?: readonly (CopiedValue | null)[];
 }
 
@@ -93,7 +133,10 @@ export function bucketOf(topic: string, buckets: number): number {
   return (crc32c(new TextEncoder().encode(topic)) >>> 0) % buckets;
 }
 
-/** Adds a value to the sum of its bucket. `topic` is the value's topic at the destination. */
+/**
+ * Adds the hash of a stored value to the checksum of the bucket that its topic hashes to. `topic`
+ * is the topic's name on the destination broker.
+ */
 export function addToSums(sums: Uint32Array, topic: string, { payload }: Message): void {
   const hash = createHash("sha256").update(`${topic}\0`).update(payload).digest();
   sums[bucketOf(topic, sums.length)] += hash.readUInt32BE(0);

@@ -11,31 +11,50 @@ import { RECEIVED_HEADER } from "../publishing/origin_times.ts";
 import type { SpareRoom } from "../publishing/spare_room.ts";
 
 const DELETIONS = "$bridge/deletions";
-/** The topic of an entry that keeps the store from being empty. No bridge rule matches the topic. */
+/**
+ * The topic of a dummy entry in the store of deleted values. The entry makes the store exist even
+ * if nothing was deleted, so that the broker resumes recording deletions after a restart. No bridge
+ * rule matches this topic.
+ */
 const IN_USE = "$saguin";
-/** The payload of an entry. An empty payload would delete the entry. */
+/**
+ * The dummy payload that is stored to record the deletion of a topic's value. It has one byte,
+ * because storing an empty payload would remove the record.
+ */
 const ENTRY = Uint8Array.of(1);
 
-/** A site that is offline for longer than this does not learn of a deletion. */
+/**
+ * How long the deletion of a topic's value is remembered. A bridged broker that is offline for
+ * longer does not learn of the deletion.
+ */
 const KEPT_MS = 400 * 24 * 3_600_000;
-/** Above this number of entries, the oldest entries are removed. */
+/** The maximum number of recorded deletions. Above this number, the oldest ones are removed. */
 const MOST_ENTRIES = 100_000;
-/** The maximum total size in bytes of the deletions that wait for the recording to start. */
+/**
+ * The memory limit, in bytes, for deletion records that are not stored yet. Each record says that a
+ * retained or `latest` value was deleted. The broker stores these records only after a bridge has
+ * first been used.
+ */
 const EARLY_BYTES = 256 * 1024;
 const ENTRY_OVERHEAD_BYTES = 200;
 const TRIM_EVERY_MS = 60_000;
 
 /**
- * Remembers when retained messages and the values of `latest` channels were deleted. A bridge needs
- * this record to tell a deleted value from a value that a broker has lost. A broker stores
- * deletions only after it has had a bridge, or a connection from another saguin's bridge.
+ * Records when retained messages and the values of `latest` channels were deleted. A bridge needs
+ * these records to distinguish a value that was deleted on purpose from one that a broker has lost.
+ * Recording starts with the first use of a bridge: this broker's own, or an incoming one from
+ * another saguin broker.
  */
 export class RecordedDeletions {
-  /** The store with one entry for each deleted topic. It is undefined until recording starts. */
+  /**
+   * The store that has one entry for each topic whose value was deleted. It is undefined until the
+   * broker starts to record deletions for bridges.
+   */
   store: LatestStore | undefined;
   /**
-   * The latest deletions from before the recording has started, oldest first. They matter on a new
-   * central broker whose sites have not connected yet.
+   * Recent deletions of retained or `latest` values that are not stored yet, oldest first. The
+   * broker starts to store deletions only when a bridge is first used. This buffer lets that bridge
+   * learn of deletions that happened earlier.
    */
   readonly #early = new Fifo<Message>();
   #earlyBytes = 0;
@@ -44,12 +63,18 @@ export class RecordedDeletions {
 
   constructor(private readonly room: SpareRoom, private readonly context: Context) {}
 
-  /** Continues to record deletions if an earlier run of the broker has recorded them. */
+  /**
+   * At startup, resumes recording the deletions of retained and `latest` values, if an earlier run
+   * of the broker recorded them.
+   */
   async resume(): Promise<void> {
     if (this.room.provider.unopened?.includes(DELETIONS)) await this.start();
   }
 
-  /** Starts to record deletions. A storage failure is logged, and the next call tries again. */
+  /**
+   * Starts to record the deletions of retained and `latest` values. A storage failure is logged,
+   * and the next call tries again.
+   */
   start(): Promise<void> {
     return this.#opening ??= this.#open().catch((error) => {
       this.#opening = undefined;
@@ -79,7 +104,10 @@ export class RecordedDeletions {
     }
   }
 
-  /** Returns the write that records a publish with an empty payload, if the publish deletes. */
+  /**
+   * Handles a publish with an empty payload. If it deletes a retained message or a value of a
+   * `latest` channel, returns the storage write that records the deletion.
+   */
   copies(published: Message, channel: Destination | undefined): Copies | undefined {
     const { store, room } = this;
     const deletes = channel === undefined ? published.retain : channel.kind === "latest";
@@ -109,7 +137,7 @@ export class RecordedDeletions {
     return this.context.clock.monotonic() - this.#trimmedAt >= TRIM_EVERY_MS;
   }
 
-  /** Removes the oldest entries, until at most `most` entries are left. */
+  /** Removes the oldest recorded deletions, until at most `most` are left. */
   async #trim(store: LatestStore, most: number): Promise<void> {
     const { clock } = this.context;
     if (!this.#trimIsDue) return;

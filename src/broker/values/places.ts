@@ -1,6 +1,7 @@
 /**
- * Tells a saguin bridge where a delivered message is stored. The bridge needs the place to
- * recognize the records that this broker sends again after a lost session or a restore.
+ * Adds and parses the User Property `saguin-place`, which tells a bridge where a delivered message
+ * is stored. The bridge uses it to detect duplicates, which this broker can send after a lost
+ * session or a restore.
  */
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
@@ -11,14 +12,20 @@ const PLACE_HEADER = "saguin-place";
 const LATEST = "latest";
 const LOG_PLACE = /^(\d{1,15});(\d{1,15});(.{1,256})$/;
 
-/** The place of a record in an `append` channel, with the Unix time in ms at which it was stored. */
+/**
+ * Identifies a message in an `append` channel (a stored message log). It holds the channel's name,
+ * the message's offset, and the Unix time in ms at which the message was stored.
+ */
 export interface LogPlace {
   readonly channel: string;
   readonly offset: Offset;
   readonly ms: number;
 }
 
-/** Returns the User Property with the place of a delivery, or undefined for an ordinary topic. */
+/**
+ * Returns the User Property `saguin-place`, which tells a bridge where this broker stores a
+ * delivered message. Returns undefined unless the message is in an `append` or `latest` channel.
+ */
 export function placeLabel(
   routes: Routes,
   { message, labels }: Delivery,
@@ -30,7 +37,10 @@ export function placeLabel(
   return [PLACE_HEADER, `${offset};${toMilliseconds(message.timestamp)};${channel.name}`];
 }
 
-/** Returns the place that the User Properties of a delivery give, if they give one. */
+/**
+ * Parses the User Property `saguin-place`, which says where the sending broker stores the message.
+ * Returns undefined if the property is absent or invalid.
+ */
 export function placeIn(userProperties: Headers = []): LogPlace | typeof LATEST | undefined {
   const text = userProperties.find(([name]) => name === PLACE_HEADER)?.[1];
   if (text === undefined || text === LATEST) return text;

@@ -12,8 +12,10 @@ const PAGE_BYTES = 1024 * 1024;
 const EMPTY = new Uint8Array();
 
 /**
- * Says which publishes on a topic leave a value behind. In a `latest` channel every publish does.
- * On an ordinary topic a publish with RETAIN does. In an `append` channel or a queue none does.
+ * Says when a publish is stored as its topic's current value:
+ * - `latest`: always. The topic is in a `latest` channel.
+ * - `retained`: only if RETAIN is set. The topic is an ordinary one.
+ * - `none`: never. The topic is in an `append` channel or a queue.
  */
 export type ValueKind = "latest" | "retained" | "none";
 

@@ -163,7 +163,10 @@ function checkQueue(queue: Block, findings: Findings): void {
   findings.add(alone.place, alone.path, says, alone.text);
 }
 
-/** Checks that the consumer groups' limit of attempts comes with a usable dead-letter channel. */
+/**
+ * Checks that `broker.share.max_attempts` and `broker.share.dead_letter_channel` are set together,
+ * and that the channel can hold dead letters.
+ */
 function checkGroupDeadLetters(settings: Settings, findings: Findings): void {
   const limit = settings.at("broker.share.max_attempts");
   const target = settings.at("broker.share.dead_letter_channel");

@@ -197,9 +197,9 @@ function addRoute(
 }
 
 /**
- * Merges the values that two routes give for the same setting of one SQL table. Returns `earlier`
- * if it is set, and otherwise `setting` unless that is only a default. Reports an error if the user
- * wrote two different values.
+ * Merges the values that two ingest routes give for the same setting of one SQL table. Returns
+ * `earlier` if it is set. If not, returns `setting` if the user wrote it, or undefined. Reports an
+ * error if the user wrote two different values.
  */
 function agreed(
   earlier: Setting | undefined,

@@ -24,7 +24,10 @@ const LONGEST_NAME = 54;
 const MOST_COLUMNS = 1600;
 const MOST_INDEX_COLUMNS = 32;
 const MOST_ROW_BYTES = 8_160;
-/** The most bytes that the header and the fixed columns of an ingest table take in a row. */
+/**
+ * The maximum size in bytes of the row header plus the built-in columns, in a PostgreSQL table of
+ * ingested messages.
+ */
 const FIXED_ROW_BYTES = 128;
 /** The most bytes that one value of each column type takes in a row. */
 const CELL_BYTES = { TEXT: 24, INTEGER: 16, REAL: 8, TIMESTAMP: 8 };
@@ -124,8 +127,9 @@ export function checkPostgresqlNames(
 }
 
 /**
- * Returns a warning for each ingest table whose full row is too large for PostgreSQL. Such a table
- * is no error, because PostgreSQL stores every message that leaves enough columns empty.
+ * Returns a warning for each ingest table whose rows would be too large for PostgreSQL if every
+ * column had a value. This is only a warning, because rows with enough empty columns can still be
+ * stored.
  */
 export function wideTableWarnings({ ingest, storage }: Configuration): string[] {
   if (ingest === undefined || storage.providers.get(ingest.storage)?.type !== "postgresql") {
@@ -138,7 +142,10 @@ export function wideTableWarnings({ ingest, storage }: Configuration): string[] 
   );
 }
 
-/** Returns the most bytes that a row takes in its page. PostgreSQL stores longer texts elsewhere. */
+/**
+ * Returns the maximum size in bytes of one table row inside a PostgreSQL page. Long text values do
+ * not add to it, because PostgreSQL stores them outside the page.
+ */
 function widestRow(table: IngestTable): number {
   const columns = columnsOf(table);
   const nullFlags = Math.ceil(columns.length / 8);

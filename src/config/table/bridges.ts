@@ -88,7 +88,8 @@ export const BRIDGE_KEYS = [
     kind: flag,
     default: "true",
     doc: "Whether the bridge's CONNECT has the User Properties by which two saguin brokers " +
-      "recognise each other. Set it to false for a remote broker that refuses them.",
+      "recognise each other. Set it to false if the remote broker refuses a CONNECT with " +
+      "User Properties.",
   },
   {
     path: "bridges.*.send_retain",
@@ -160,7 +161,7 @@ export const BRIDGE_KEYS = [
     kind: { of: "text", fault: notificationTopicFault },
     default: { says: "`$SYS/broker/connection/<client_id>/state`" },
     doc: "A topic on this broker with the retained message `1` while the link is up and `0` " +
-      "while the link is down. Write `none` for no such topic.",
+      "while the link is down. Write `none` to publish no link state.",
   },
   {
     path: "bridges.*.send_existing_values",
@@ -199,9 +200,9 @@ export const BRIDGE_KEYS = [
     kind: count(1, 65_535),
     default: { says: "1, or the whole window where that cannot change the order" },
     doc: "How many messages of one topic may be in flight at once. A value above 1 can reorder " +
-      "messages: if the remote broker refuses a message, later messages can arrive before the " +
-      "bridge resends it. If the key is not written, one topic may fill the whole window at a " +
-      "saguin broker and over MQTT 3.1.1.",
+      "messages: if the remote broker refuses a message, later messages can arrive before " +
+      "the bridge resends it. By default, one topic may have up to `receive_maximum` " +
+      "messages in flight if the remote broker is saguin or the bridge uses MQTT 3.1.1.",
   },
   {
     path: "bridges.*.max_publish_rate",
@@ -214,16 +215,17 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.publish_timeout",
     kind: seconds("1s", "1d"),
     default: "20s",
-    doc: "How long the bridge waits for the next acknowledgement before it reconnects and sends " +
-      "its messages again. The wait is at most twice `keep_alive`. A large message gets more time.",
+    doc: "How long the bridge waits for the next acknowledgement before it reconnects and " +
+      "sends its messages again. The bridge waits at most twice `keep_alive`, even if " +
+      "`publish_timeout` is longer. The bridge extends the timeout for a large message.",
   },
   {
     path: "bridges.*.parked_retry_bytes",
     kind: size("1KiB"),
     default: "1MiB",
-    doc:
-      "The number of bytes per day that the bridge may spend on failed tries of parked topics. " +
-      "A topic is parked when the remote broker keeps refusing one of its messages.",
+    doc: "How many bytes per day the bridge may send in failed retries of messages that the " +
+      "remote broker keeps refusing. A topic is parked (paused, with occasional retries) " +
+      "when the remote broker keeps refusing one of its messages.",
   },
   {
     path: "bridges.*.ack_interval",
@@ -243,8 +245,8 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.topics.filter",
     kind: filter,
     required: true,
-    doc: "The topic filter that selects the messages to forward. It is matched against the topic " +
-      "on the source broker, before any renaming.",
+    doc: "The topic filter that selects the messages to forward. The filter is matched against " +
+      "the topic on the source broker, before any renaming.",
   },
   {
     path: "bridges.*.topics.topic",
@@ -273,8 +275,8 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.topics.relay",
     kind: flag,
     default: "false",
-    doc: "Whether this outbound rule also forwards the messages that the other bridges of this " +
-      "broker have received.",
+    doc: "Whether this outbound rule also forwards messages that reached this broker over its " +
+      "other bridges.",
   },
 ] as const satisfies readonly Key[];
 

@@ -112,8 +112,9 @@ export const CHANNEL_KEYS: readonly Key[] = [
     kind: word("a way to finish a job", "answer", "puback"),
     default: "answer",
     only: QUEUE,
-    doc: "How an MQTT worker finishes a job. With `answer`, the worker publishes `ack`. With " +
-      "`puback`, the worker's PUBACK finishes the job, so MQTT 3.1.1 clients can be workers.",
+    doc: "How an MQTT worker finishes a job. With `answer`, the worker finishes a job by " +
+      "publishing `ack` to the job's Response Topic. With `puback`, the worker's PUBACK " +
+      "finishes the job, so MQTT 3.1.1 clients can be workers.",
   },
   {
     path: "channels.*.job_expires_after",
@@ -133,8 +134,9 @@ export const CHANNEL_KEYS: readonly Key[] = [
     path: "channels.*.retry.count_lost_connections",
     kind: flag,
     default: "false",
-    doc: "Whether a worker's oldest unfinished job loses an attempt when the worker's " +
-      "connection is lost without a close. A job that crashes its workers then becomes a dead letter.",
+    doc: "Whether a worker's connection that is lost without a clean close counts as a failed " +
+      "attempt for the worker's oldest unfinished job. With `true`, a job that keeps " +
+      "crashing its workers becomes a dead letter.",
   },
   {
     path: "channels.*.retry.backoff",

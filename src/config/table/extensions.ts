@@ -32,13 +32,14 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.vhost",
     kind: text,
     default: "/",
-    doc:
-      "The name of the default virtual host. MQTT topics and `queue` channels belong to this host.",
+    doc: "The name of the default virtual host. MQTT topics and `queue` channels belong to the " +
+      "default virtual host.",
   },
   {
     path: "broker.amqp.definitions_file",
     kind: file,
-    doc: "A `definitions.json` of RabbitMQ or saguin. The broker imports it at every start.",
+    doc: "The path of a `definitions.json` file exported from RabbitMQ or saguin. The broker " +
+      "imports the file at every start.",
   },
   {
     path: "broker.amqp.channel_max",
@@ -89,9 +90,9 @@ export const EXTENSION_KEYS = [
       "no bound on what is stored",
     ),
     default: "none",
-    doc: "The maximum total size of the ready messages in one AMQP queue. With `none`, messages " +
-      "on disk have no limit, but a queue still holds at most 256MiB of messages that exist " +
-      "only in memory.",
+    doc: "The maximum total size of the ready messages in one AMQP queue. With `none`, a queue " +
+      "has no limit for messages on disk, and a limit of 256MiB for messages kept only in " +
+      "memory.",
   },
   {
     path: "broker.amqp.max_unacked",
@@ -145,8 +146,9 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.requeue_counts_attempt",
     kind: flag,
     default: "true",
-    doc: "Whether a job that an AMQP consumer nacks or rejects with `requeue` uses up one of its " +
-      "`retry.max_attempts`. A job is a message in a channel of type `queue`.",
+    doc: "Whether a requeue by an AMQP consumer (a nack or reject with `requeue`) counts " +
+      "towards the job's `retry.max_attempts`. A job is a message in a channel of type " +
+      "`queue`.",
   },
 
   {
@@ -213,16 +215,16 @@ export const EXTENSION_KEYS = [
   {
     path: "ingest.routes.each",
     kind: { of: "text", fault: eachFault },
-    doc: "The path of an array in the payload, such as `values`. Each item of the array becomes " +
-      "one row. Write `$` if the whole payload is the array.",
+    doc: "The path of an array in the payload, such as `values`. Each item of the array " +
+      "becomes one row. Write `$` if the payload itself is an array.",
   },
   {
     path: "ingest.routes.received_at",
     kind: word("a broker", "here", "origin"),
     default: "here",
-    doc: "Which broker's time of receipt the column `_received_at` holds. With `origin`, a " +
-      "message that came over a bridge from another saguin gets the time at which the first " +
-      "broker received it.",
+    doc: "Whether the column `_received_at` holds the time when this broker or the original " +
+      "broker received the message. With `origin`, a message bridged from another saguin " +
+      "broker keeps the time at which the first broker received it.",
   },
   {
     path: "ingest.routes.columns",

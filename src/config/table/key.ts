@@ -8,7 +8,10 @@
 /** The value that turns off a limit, a timeout or a directory, for the keys that accept it. */
 export const NONE = "none";
 
-/** The value of a `password_file` key that stands for `SAGUIN_USER` and `SAGUIN_PASSWORD`. */
+/**
+ * A special value for `password_file`. It means that the user name and password come from the
+ * environment variables `SAGUIN_USER` and `SAGUIN_PASSWORD`, instead of a file.
+ */
 export const ENVIRONMENT_LOGIN = "env:SAGUIN_USER";
 
 /** The parsed value of a key. Durations are in milliseconds and sizes in bytes. */
@@ -146,9 +149,11 @@ export interface Key {
    */
   readonly field?: string | false;
   /**
-   * Whether the user must write this key. A list such as `["sqlite"]` makes it required only in
-   * sections whose `type` is in the list. A required key with a `default` always has a value,
-   * because `prepare.ts` writes the default into the document before validation.
+   * Whether this key must be present when the configuration is validated. A list such as
+   * `["sqlite"]` makes it required only in sections whose `type` is in the list.
+   *
+   * The user may still omit a required key that has a `default`, because `prepare.ts` fills it in
+   * before validation.
    */
   readonly required?: true | readonly string[];
   /**

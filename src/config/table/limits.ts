@@ -133,11 +133,11 @@ export const LIMIT_KEYS = [
         return typeof timeoutMs === "number" && timeoutMs < 5_000 ? "none" : "4KiB";
       },
     },
-    doc: "The slowest speed at which a healthy client is expected to read, in bytes per second. " +
-      "A slow client can look stalled while it is still reading data from the operating " +
-      "system's socket buffers. To avoid disconnecting a slow client, the broker extends " +
-      "`write_timeout` by the time needed to read the already sent data at the " +
-      "`slowest_reader` speed.",
+    doc: "The slowest speed at which a healthy client is expected to read, in bytes per " +
+      "second. A slow client can look stalled while it is still reading data from the " +
+      "operating system's socket buffers. The broker calculates how long a client needs to " +
+      "read the sent data at the `slowest_reader` speed, and adds that time to " +
+      "`write_timeout`.",
   },
   {
     path: "broker.limits.connect_timeout",

@@ -16,8 +16,9 @@ import {
 } from "./kinds.ts";
 
 /**
- * The address of the MQTT listener for a file that configures none, but has every key that the
- * first releases required. Every other configuration gets a listener on `LOOPBACK_HOST`.
+ * The default address of the MQTT listener for old-style configuration files. Such a file has no
+ * MQTT listener and sets every key that early saguin versions required. All other configurations
+ * listen on `LOOPBACK_HOST` by default.
  */
 export const DEFAULT_MQTT_ADDRESS = ":1883";
 
@@ -191,15 +192,18 @@ function mqttKeys(listener: string): readonly Key[] {
   ];
 }
 
-/** Returns the keys with which an MQTT listener restricts or changes a CONNECT. */
+/**
+ * Returns the configuration keys for an MQTT listener's rules on CONNECT packets, such as
+ * `client_id_from_user`.
+ */
 function connectKeys(listener: string): readonly Key[] {
   return [
     {
       path: `${listener}.client_id_from_user`,
       kind: flag,
       default: { says: "false" },
-      doc: "Whether the broker replaces each client's id with the client's user name. The " +
-        "listener then refuses anonymous clients.",
+      doc: "Whether the broker replaces each client's id with the client's user name. With " +
+        "`true`, the listener refuses anonymous clients.",
     },
     {
       path: `${listener}.require_client_id`,
@@ -299,8 +303,9 @@ export const LISTENER_KEYS = [
   {
     path: "broker.operations",
     kind: optionalBlock,
-    doc: "Enables the HTTP server for the web page, health checks, metrics and the API. " +
-      "A complete file without an `operations` block gets no HTTP server.",
+    doc: "Enables the HTTP server for the web page, health checks, metrics and the API. If a " +
+      "[complete configuration file](getting-started.md#write-a-configuration) has no " +
+      "`operations` block, the broker starts no HTTP server.",
   },
   {
     path: "broker.operations.listen",
@@ -336,8 +341,9 @@ export const LISTENER_KEYS = [
     kind: flag,
     default: "false",
     doc: "Whether operators may make changes over HTTP, such as disconnecting a client. " +
-      "Enabling `actions` requires a `password_file`. Writing `false` also removes the token " +
-      "from the link that the broker prints at its start.",
+      "Enabling `actions` requires a `password_file`. If you write `actions: false` " +
+      "explicitly, the broker also disables the access token that it normally prints at " +
+      "startup in the link to its web page.",
   },
   {
     path: "broker.operations.min_scrape_interval",

@@ -53,9 +53,8 @@ export const STORAGE_KEYS = [
     field: false,
     kind: seconds("1s", undefined, KEEP),
     default: "7d",
-    doc: "How long stored messages are kept by default. The default applies to channels of type " +
-      "`append` or `latest` and to `ingest` tables, unless they set their own " +
-      "`retention_period`.",
+    doc: "How long stored messages are kept by default. `append` channels, `latest` channels " +
+      "and `ingest` tables use this period, unless they set their own `retention_period`.",
   },
   {
     path: "broker.storage.default_retention_bytes",
@@ -123,9 +122,9 @@ export const STORAGE_KEYS = [
   {
     path: "broker.storage.providers.*.max_bytes",
     kind: size("1"),
-    doc: "The maximum size of the provider's data. The broker starts to refuse publishes shortly " +
-      "before the data reaches `max_bytes`. The remaining space is reserved for writes that " +
-      "free up storage, such as job acknowledgements.",
+    doc: "The maximum size of the provider's data. The broker starts to refuse publishes " +
+      "shortly before the data reaches `max_bytes`. The last part of `max_bytes` is " +
+      "reserved for writes that free up storage, such as job acknowledgements.",
   },
   {
     path: "broker.storage.providers.*.acknowledge",
@@ -163,8 +162,9 @@ export const STORAGE_KEYS = [
     kind: count(0, 8),
     default: "2",
     only: SQLITE,
-    doc: "The maximum number of database connections for reading. The broker opens them when " +
-      "reads become frequent or slow. With 0, all reads use the write connection.",
+    doc: "The maximum number of database connections for reading. The broker opens read " +
+      "connections when reads become frequent or slow. With 0, all reads use the write " +
+      "connection.",
   },
   {
     path: "broker.storage.providers.*.page_size",
@@ -203,9 +203,8 @@ export const STORAGE_KEYS = [
     kind: count(1),
     default: "7",
     only: SQLITE,
-    doc:
-      "How many backups the broker keeps in `backup_dir`. The broker removes the oldest backup " +
-      "only after a new backup has passed its check.",
+    doc: "How many backups the broker keeps in `backup_dir`. The broker removes the oldest " +
+      "backup only after it has verified a new backup.",
   },
   {
     path: "broker.storage.providers.*.url",
@@ -271,8 +270,8 @@ export const STORAGE_KEYS = [
     path: "broker.retained",
     kind: block,
     why: "retained messages are always kept; deny them to a client in the ACL file",
-    doc: "Settings for ordinary MQTT retained messages. Topics that a channel stores use the " +
-      "channel's settings instead.",
+    doc: "Settings for ordinary MQTT retained messages. These settings do not apply to topics " +
+      "that a channel stores.",
   },
   {
     path: "broker.retained.storage",
@@ -313,24 +312,25 @@ export const STORAGE_KEYS = [
     path: "broker.share.expires_after",
     kind: seconds(),
     default: { says: "kept as long as the group has a member session" },
-    doc: "The age at which the broker drops a message that waits for a shared subscription. An " +
-      "expired message that is stored in a channel is not deleted, but only skipped by the " +
-      "shared subscription.",
+    doc: "The age at which the broker drops a message that waits for a shared subscription. If " +
+      "a channel stores the expired message, the shared subscription skips it, but the " +
+      "message stays in the channel.",
   },
   {
     path: "broker.share.ack_timeout",
     kind: seconds(),
     default: { says: "no timeout" },
     doc: "How long a member of a shared subscription may leave its oldest message " +
-      "unacknowledged. The broker then disconnects the member, and gives its QoS 1 messages to " +
-      "the other members.",
+      "unacknowledged. After `ack_timeout`, the broker disconnects the member, and gives " +
+      "its QoS 1 messages to the other members.",
   },
   {
     path: "broker.share.max_attempts",
     kind: count(1),
     default: { says: "no limit" },
-    doc: "How often members of a consumer group may crash or hang on one record of an `append` " +
-      "channel. The broker then copies the record to `dead_letter_channel`, and the group skips it.",
+    doc: "How many times members of a consumer group may crash or hang while they process the " +
+      "same record of an `append` channel. After `max_attempts` failures, the broker copies " +
+      "the record to `dead_letter_channel`, and the consumer group skips it.",
   },
   {
     path: "broker.share.dead_letter_channel",

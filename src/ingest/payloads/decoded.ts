@@ -5,7 +5,10 @@ import type { Advice } from "../misfit_advice.ts";
 /** The most rows that one message can add to one table. */
 export const MOST_ROWS = 10_000;
 
-/** The most characters that all rows of one message can have in one table, with their topics. */
+/**
+ * The limit on the text that one message can add to one table, in characters. The JSON document and
+ * the topic of every row count.
+ */
 export const MOST_ROW_TEXT = 16 * 1024 * 1024;
 
 /**
@@ -14,17 +17,23 @@ export const MOST_ROW_TEXT = 16 * 1024 * 1024;
  */
 export const LONGEST_READ_BYTES = 1024 * 1024;
 
-/** A problem with a payload, which is reported as a misfit. */
+/**
+ * A problem that was found while decoding a payload. It is reported to the user together with the
+ * values that did not fit their table columns.
+ */
 export interface PayloadFault extends Advice {
   /** The part of the payload that has the problem. The default is the start of the payload. */
   readonly example?: string;
 }
 
-/** The rows that one payload gives. */
+/** The table rows that result from decoding one MQTT payload. */
 export interface Decoded {
-  /** The JSON document of each row that holds a reading. */
+  /** One JSON document for each table row that holds a measurement. */
   readonly docs: readonly string[];
-  /** Further documents that hold no reading. Such a document may leave all columns empty. */
+  /**
+   * The JSON documents of extra rows that hold no measurement, such as a Sparkplug command. It is
+   * not an error if such a row leaves all columns empty.
+   */
   readonly others?: readonly string[];
   readonly faults?: readonly PayloadFault[];
 }
@@ -51,7 +60,10 @@ export class PayloadTooLarge extends RangeError {
   }
 }
 
-/** Returns the misfit for the error that a decoder threw. */
+/**
+ * Converts an error from a payload decoder into a problem report for the user, with a suggested
+ * fix.
+ */
 export function faultOf(error: unknown): PayloadFault {
   if (error instanceof TooManyRows) return TOO_MANY_ROWS;
   const [kind, fix] = error instanceof PayloadTooLarge
@@ -64,8 +76,8 @@ export function faultOf(error: unknown): PayloadFault {
 }
 
 /**
- * Collects the documents of one message. The function stops as soon as a limit is exceeded.
- * @throws TooManyRows
+ * Collects the JSON documents of one message into an array, one for each table row.
+ * @throws TooManyRows as soon as their number or total size exceeds its limit
  */
 export function withinLimits(docs: Iterable<string>, topic: string): string[] {
   const all: string[] = [];

@@ -11,17 +11,24 @@ import { binaryDocument, textDocument } from "../../storage/tables/document.ts";
 import { type Decoded, LONGEST_READ_BYTES, PayloadTooLarge } from "./decoded.ts";
 import type { Births } from "./sparkplug_births.ts";
 
-/** Converts the payloads of one route. */
+/** Converts MQTT payloads into the JSON documents of table rows, for one ingest route. */
 export interface PayloadDecoder {
   /**
-   * Returns the documents of a payload.
-   * @param receivedMs the time at which the first broker received the message
+   * Decodes a payload into JSON documents, one for each table row.
+   * @param receivedMs the time at which the message was received. For a bridged message, it is the
+   *   time at the original broker.
    * @throws Error if the payload is not in the expected format, or exceeds a limit
    */
   decode(payload: Uint8Array, topic: string, receivedMs: number): Decoded;
-  /** True if a payload that cannot be decoded is stored as on a JSON route, and not as base64. */
+  /**
+   * Decides how a payload is stored if decoding fails. If true, it is stored in the same way as
+   * when no payload format is configured. If false, it is stored as base64.
+   */
   readonly readable?: boolean;
-  /** The Sparkplug births, if the route reads Sparkplug B. */
+  /**
+   * The Sparkplug birth messages, which declare each device's metrics. Set only if this decoder
+   * reads Sparkplug B.
+   */
   readonly births?: Births;
 }
 
@@ -29,16 +36,18 @@ type Decode = PayloadDecoder["decode"];
 
 export class Decoders {
   /**
-   * The Sparkplug births. All tables share them, because the birth messages and the data messages
-   * of a device may go to different tables. Undefined until a route reads Sparkplug B.
+   * The Sparkplug birth messages, which declare each device's metrics. All tables share them,
+   * because a device's birth and data messages may go to different tables. Undefined until an
+   * ingest route uses Sparkplug B.
    */
   births: Births | undefined;
 
   constructor(private readonly provider: Provider, private readonly log: Log) {}
 
   /**
-   * Returns the decoder of a route, or undefined if the route stores each JSON payload unchanged.
-   * @param ofTable all routes that write to the route's table
+   * Returns the payload decoder of an ingest route (a rule that copies messages into an SQL table).
+   * Returns undefined if the route stores each JSON payload unchanged.
+   * @param ofTable all routes that write to the same table
    */
   async of(
     { payload, each }: IngestRoute,
@@ -100,14 +109,17 @@ export class Decoders {
   }
 }
 
-/** Returns the top-level keys of a document from which the table's `unique` columns read. */
+/**
+ * Returns the top-level JSON keys that supply the values of the table's `unique` columns. Those
+ * columns are used to detect duplicate rows.
+ */
 function uniqueKeysOf(table: IngestTable): string[] {
   return columnsOf(table).flatMap(({ name, source }) =>
     table.unique?.includes(name) && "path" in source ? [String(source.path[0])] : []
   );
 }
 
-/** Makes a decoder return a reading only once if one message has exact copies of the reading. */
+/** Wraps a decoder so that it removes exact duplicates among the rows of one message. */
 function withoutRepeats(decode: Decode): Decode {
   return (payload, topic, receivedMs) => {
     const decoded = decode(payload, topic, receivedMs);

@@ -1,12 +1,22 @@
-/** Splits a JSON document into one document for each item of an array, for the route key `each`. */
+/**
+ * Splits a JSON payload into one table row for each item of an array. The `each` setting of an
+ * ingest route names the array.
+ */
 import type { DocumentPath } from "../../config/ingest_table.ts";
 import { Spellings } from "../../storage/tables/spellings.ts";
 import { type Decoded, type PayloadFault, withinLimits } from "./decoded.ts";
 
-/** The key for the name of an item that is a member of an object. */
+/**
+ * The JSON key that is added to a table row when a JSON object is split into one row for each
+ * member. It holds the member's name.
+ */
 const KEY = "_key";
 
-/** The key for the members of the message that have the same name as a member of the item. */
+/**
+ * The JSON key that resolves name conflicts when an array item becomes a row. The row has the
+ * fields of both the item and the enclosing message. If both have a field with the same name, the
+ * message's field moves under this key.
+ */
 const OUTER = "_outer";
 
 const NO_ARRAY: PayloadFault = {
@@ -20,10 +30,10 @@ const NO_ARRAY: PayloadFault = {
 type Container = Record<string | number, unknown>;
 
 /**
- * Replaces each document with one document for each item of its array.
+ * Splits each decoded JSON document into one document for each item of an array in it.
  * @param paths the path to the array. Each further path leads from an item to an inner array.
- * @param uniqueKeys the keys from which the table's `unique` columns read. An item that has one of
- *   these keys gives no row if the item is an exact copy of an earlier item of its array.
+ * @param uniqueKeys the JSON keys that the table uses to detect duplicate rows. An item with one of
+ *   these keys is skipped if it is an exact copy of an earlier item in its array.
  * @throws TooManyRows
  */
 export function splitEach(
@@ -59,12 +69,19 @@ export function splitEach(
   };
 }
 
-/** Returns the path of a payload that is an array, or an empty path if the payload is an object. */
+/**
+ * Returns the JSON path of the original MQTT payload within its parsed document. The path is empty
+ * if the payload is an object. It is `["payload"]` if the payload is an array, because the broker
+ * wraps an array as `{"payload": [...]}`.
+ */
 function wholePayload(parsed: Container): DocumentPath {
   return Array.isArray(parsed.payload) ? ["payload"] : [];
 }
 
-/** Yields one document for each item. The document has the item's and the message's members. */
+/**
+ * Yields one JSON document for each item in `items`. Each document has the item's own fields, plus
+ * the fields of the enclosing message.
+ */
 function* itemDocuments(
   doc: string,
   parsed: Container,
@@ -97,8 +114,10 @@ function* itemDocuments(
 }
 
 /**
- * Returns the name and the JSON text of each member of `container`, which is at the path `at`. The
- * value at the relative path `leftOut` is removed. In an array, null takes its place.
+ * Returns the name and JSON text of each member of a JSON object or array, with one nested value
+ * removed. A removed array item becomes null.
+ * @param at the path of `container` in the document
+ * @param leftOut the path of the value to remove, relative to `container`
  */
 function membersWithout(
   spellings: Spellings,

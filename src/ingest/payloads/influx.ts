@@ -7,7 +7,10 @@ import { textDocument } from "../../storage/tables/document.ts";
 import { withLatin1 } from "../../storage/tables/repair.ts";
 import { type Decoded, type PayloadFault, withinLimits } from "./decoded.ts";
 
-/** White space and comments between the lines. Some devices end their payload with NUL. */
+/**
+ * Matches the white space and comments between lines of InfluxDB line protocol. It also matches
+ * NUL, because some devices end their payload with it.
+ */
 const GAP = /(?:[\s\0]+|#[^\r\n]*)*/y;
 const MEASUREMENT = /(?:\\[^\r\n]|[^\\, \r\n])+/y;
 const TAG = /,((?:\\[^\r\n]|[^\\,= \r\n])+)=((?:\\[^\r\n]|[^\\, \r\n])*)/y;
@@ -20,7 +23,8 @@ const REST_OF_LINE = /[^\r\n]*/y;
 const NUMBER = /^(?:\+|(-))?(?=\.?\d)(\d*)(?:\.(\d*))?(e[+-]?\d+)?$/i;
 
 /**
- * Decodes line protocol. The lines that are not valid are stored together in one further row.
+ * Decodes a payload in InfluxDB line protocol into one table row for each line. All invalid lines
+ * are stored together in one extra row.
  * @param receivedMs the time for the lines that have no timestamp
  * @throws TooManyRows
  */
@@ -61,7 +65,10 @@ class LineReader {
     }
   }
 
-  /** Reads one line and returns its document. Returns undefined if the line is not valid. */
+  /**
+   * Parses one line of InfluxDB line protocol into a JSON document. Returns undefined if the line
+   * is not valid.
+   */
   #line(): string | undefined {
     const measurement = this.#take(MEASUREMENT)?.[0].replace(/\\([\\, ])/g, "$1");
     const tags = new Map<string, string>();
@@ -100,7 +107,10 @@ function objectText(members: ReadonlyMap<string, string>): string {
   return `{${[...members].map(([key, value]) => `${key}:${value}`)}}`;
 }
 
-/** Returns the JSON text of a field value without quotes, or undefined if the value is not valid. */
+/**
+ * Converts an unquoted InfluxDB field value, such as a number or a boolean, to JSON text. Returns
+ * undefined if the value is not valid.
+ */
 function bareValue(text: string): string | undefined {
   if (/^(t|true)$/i.test(text)) return "true";
   if (/^(f|false)$/i.test(text)) return "false";

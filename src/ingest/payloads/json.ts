@@ -2,8 +2,9 @@ import { documentOf, REPAIRED_PAYLOAD } from "../../storage/tables/document.ts";
 import { Spellings } from "../../storage/tables/spellings.ts";
 
 /**
- * Returns the JSON document of a payload that will be split into rows. A repaired document loses its
- * copy of the original text, because every row would repeat that copy.
+ * Returns a payload as JSON text, so that it can be split into table rows. Malformed JSON is
+ * repaired if possible. The original text is not kept in the result, because every row would repeat
+ * it.
  * @throws Error if the payload is not JSON and cannot be repaired
  */
 export function jsonDocument(payload: Uint8Array): string {

@@ -1,36 +1,51 @@
 /**
- * Converts a SenML pack (RFC 8428), in JSON or CBOR, to one document for each record. A document is
- * a resolved record (section 4.6), so it has no base fields and no relative time.
+ * Converts a SenML payload (RFC 8428), in JSON or CBOR, into one JSON document for each record.
+ * Each record is resolved as in section 4.6: base fields, such as the base name, are merged into
+ * it, and its time is made absolute.
  */
 import { Spellings } from "../../storage/tables/spellings.ts";
 import { cborAsJson } from "./cbor.ts";
 import { type Decoded, withinLimits } from "./decoded.ts";
 import { jsonDocument } from "./json.ts";
 
-/** The labels in the order of their numbers in CBOR, from -6 to 8 (section 6). */
+/**
+ * The SenML field names, in the order of the integers that replace them in CBOR. The first is -6
+ * and the last is 8 (RFC 8428, section 6).
+ */
 const LABELS = "bs bv bu bt bn bver n u v vs vb s t ut vd".split(" ");
 const CBOR_LABELS = new Map(LABELS.map((label, i) => [String(i - 6), label]));
 
 const BASE_LABELS = new Set(["bn", "bu", "bt", "bv", "bs", "bver"]);
 
-/** A time below this number of seconds is relative to the present (section 4.5.3). */
+/**
+ * The smallest SenML time, in seconds, that is an absolute Unix time. Smaller values are relative
+ * to the current time (RFC 8428, section 4.5.3).
+ */
 const FIRST_ABSOLUTE_TIME = 2 ** 28;
 
 const VERSION = 10;
 
-/** The version of packs with secondary units (RFC 9100). The broker stores any unit as it is. */
+/**
+ * The SenML version number that allows the additional units of RFC 9100. The broker needs no extra
+ * code for this version, because it stores units unchanged.
+ */
 const VERSION_WITH_SECONDARY_UNITS = 26;
 
-/** The value of each base field that is in effect, by label. */
+/**
+ * The SenML base fields, such as base name (`bn`) and base time (`bt`), that apply to the current
+ * record.
+ */
 type BaseFields = Record<string, unknown>;
 
-/** The JSON text of each field of a record, by label. */
+/** The fields of one SenML record. Maps each field name to its value as JSON text. */
 type RecordFields = Map<string, string>;
 
 /**
- * Decodes a SenML pack.
- * @param receivedMs the time from which relative times count
- * @throws Error if the payload is no SenML pack, or if RFC 8428 forbids using the pack
+ * Decodes a SenML pack (an array of sensor records, RFC 8428) into table rows.
+ * @param receivedMs the time at which the message was received. Relative SenML times are added to
+ *   it.
+ * @throws Error if the payload is not a SenML pack, or if RFC 8428 says that the pack must be
+ *   rejected
  */
 export function decodeSenml(payload: Uint8Array, topic: string, receivedMs: number): Decoded {
   // A CBOR array begins with a byte from 0x80 to 0x9f. No UTF-8 text begins with such a byte.
@@ -72,7 +87,10 @@ function* resolvedRecords(doc: string, isCbor: boolean, now: number): Generator<
   }
 }
 
-/** Applies the base fields to the fields of one record. */
+/**
+ * Completes one SenML record with the base fields that apply to it, such as the base name and base
+ * time.
+ */
 function resolve(fields: RecordFields, { bn, bu, bt = 0, bv, bs }: BaseFields, now: number): void {
   const valueOf = (label: string): unknown => JSON.parse(fields.get(label) ?? "null");
   const set = (label: string, value: unknown) => fields.set(label, JSON.stringify(value));

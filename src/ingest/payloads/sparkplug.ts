@@ -1,6 +1,7 @@
 /**
- * Converts Sparkplug B payloads to JSON documents. A message gives one document. Historical samples
- * and repeated samples of a metric get further documents, with the times of those samples.
+ * Converts Sparkplug B payloads to JSON documents, one for each table row. A message normally gives
+ * one document. If it has historical values, or several values of one metric, these go into extra
+ * documents with their own timestamps.
  */
 import {
   type Decoded,
@@ -34,30 +35,40 @@ const UNKNOWN_SIGN: PayloadFault = {
   setting: null,
 };
 
-/** One value of a metric or of a template's member. */
+/**
+ * One value in a Sparkplug message. It belongs to a metric, or to a member of a template (a
+ * structured metric).
+ */
 interface MetricSample {
-  /** The name of the metric, followed by the names of the members that lead to the value. */
+  /**
+   * The name of the Sparkplug metric. For a value inside a template, the names of the nested
+   * template members follow.
+   */
   readonly path: readonly string[];
   readonly value: unknown;
   readonly timestamp: string | undefined;
   readonly historical: boolean;
-  /** The entry for the document's `details`. Only the first sample of a metric has the entry. */
+  /**
+   * Extra information about the Sparkplug metric, which is stored under `details` in the table
+   * row's JSON document. If a metric has several values, it is set only on the first.
+   */
   details?: object;
 }
 
-/** The keys of a document below which the values of a message are stored. */
+/** The top-level keys under which a row's JSON document holds the values of a Sparkplug message. */
 type ValueKeys = readonly ("metrics" | "commands")[];
 
-/** The samples that share one table row. */
+/** The Sparkplug metric values that are stored together in one table row, with their timestamp. */
 interface SampleRow {
   readonly timestamp: string | undefined;
   readonly samples: MetricSample[];
 }
 
 /**
- * Decodes a Sparkplug B payload. If it is a birth message, `births` remembers it.
- * @param onlyCommands true if the table gets only commands. A command then fills `metrics` too,
- *   because nobody can take its values for readings.
+ * Decodes a Sparkplug B payload. A birth message is also saved in `births`.
+ * @param onlyCommands true if the SQL table stores only Sparkplug commands and no measurements. A
+ *   command's values are then also put under the JSON key `metrics`, which normally holds only
+ *   measurements.
  * @throws Error if the payload is not Sparkplug B
  */
 export function decodeSparkplug(
@@ -97,13 +108,19 @@ export function decodeSparkplug(
   }
 }
 
-/** Collects the samples of one message. It takes missing names and types from the births. */
+/**
+ * Collects the metric values of one Sparkplug message. If a metric has no name or type, the reader
+ * looks them up in the sender's birth message.
+ */
 class MetricReader {
   readonly samples: MetricSample[] = [];
-  /** One example of each problem. */
+  /** The problems found in the message's metrics, with one example of each kind. */
   readonly faults = new Map<string, PayloadFault>();
 
-  /** @param nodeBirth returns the birth of the edge node, which has the template definitions */
+  /**
+   * @param nodeBirth returns the metrics from the Sparkplug edge node's birth message, which
+   *   include the template definitions
+   */
   constructor(private readonly nodeBirth: () => Declarations | undefined) {}
 
   read(
@@ -122,8 +139,10 @@ class MetricReader {
   }
 
   /**
-   * Adds at least one sample for a metric or a member. Returns its name, its value and its details.
-   * @param declarations the places in which the metric may be declared, with the best place first
+   * Reads one Sparkplug metric or template member, and adds its values to `samples`. Returns its
+   * name, its value and its details.
+   * @param declarations the definitions in which to look up a missing name or type, in order of
+   *   preference
    */
   #read(
     metric: SparkplugMetric,
@@ -185,8 +204,9 @@ class MetricReader {
 }
 
 /**
- * Distributes samples over rows, in the order of their times. A sample keeps its own time if it is
- * historical or if its metric is repeated. Returns undefined if the message has no such sample.
+ * Groups the metric values of one Sparkplug message into table rows, sorted by time. A value uses
+ * its own timestamp if it is historical, or if its metric occurs more than once. All other values
+ * use the message's timestamp. Returns undefined if no value needs its own timestamp.
  */
 function rowsOf(
   samples: readonly MetricSample[],
@@ -214,8 +234,9 @@ function rowsOf(
 }
 
 /**
- * Returns the JSON document of one row.
- * @param isFirst true for the first row of a message, which also gets the message's `body`
+ * Builds the JSON document for one table row of a Sparkplug message.
+ * @param isFirst true for the message's first row. Only that row includes the Sparkplug `body`
+ *   field.
  */
 function documentOf(
   payload: Payload,

@@ -1,9 +1,10 @@
 /**
- * Keeps the newest birth message of each Sparkplug node and device, because their data messages
- * omit names and types. A device behind a bridge does not repeat its birth when this broker starts.
+ * Keeps the newest birth message of each Sparkplug node and device. It is needed to decode their
+ * data messages, which omit metric names and types.
  *
- * Each birth is stored apart from the table rows, so retention does not delete it. Each birth is
- * also in memory in compressed form, because a publish cannot wait for a read.
+ * Birth messages are stored, because a device behind a bridge does not resend them when this broker
+ * restarts. They are stored outside the tables, so retention does not delete them. A compressed
+ * copy stays in memory, because a publish cannot wait for a storage read.
  */
 import { Buffer } from "node:buffer";
 import { errorText, type Log } from "../../platform/log.ts";
@@ -14,17 +15,28 @@ import { type MessageRecordRow, noteRow, retainedText, storeRows } from "../../s
 import { Declarations, packDeclarations } from "./sparkplug_declarations.ts";
 import { readSparkplugTopic } from "./sparkplug_topic.ts";
 
-/** The name of the internal store. Its topics are `birth/<topic>` and `recalled/<table>`. */
+/**
+ * The name of the internal store for Sparkplug birth messages. It has two kinds of entries:
+ * - `birth/<topic>` holds one birth message.
+ * - `recalled/<table>` marks an SQL table as migrated: the birth messages that earlier saguin
+ *   versions kept in it have been copied into this store.
+ */
 const BIRTHS = "$saguin/births";
 const BIRTH = "birth/";
 
-/** The limit of all compressed births. Above the limit, the least recently used birth is deleted. */
+/**
+ * The limit on the total size of all compressed Sparkplug birth messages, in bytes. Above the
+ * limit, the least recently used one is deleted.
+ */
 const MOST_BYTES = 64 * 1024 * 1024;
 
-/** The estimated memory of one birth, without its topic and its compressed metrics. */
+/**
+ * The estimated memory overhead, in bytes, of one Sparkplug birth message. Its topic and compressed
+ * metrics are counted separately.
+ */
 const BYTES_OF_A_BIRTH = 400;
 
-/** The limit of the cache of uncompressed births. */
+/** The size limit, in bytes, of the cache of uncompressed Sparkplug birth messages. */
 const MOST_CACHED_BYTES = 16 * 1024 * 1024;
 
 const BIRTHS_AT_ONCE = 250;
@@ -32,22 +44,34 @@ const BIRTHS_AT_ONCE = 250;
 interface Birth {
   readonly topic: string;
   readonly packed: Uint8Array;
-  /** True if the birth is in the database, or if a write of the birth has begun. */
+  /** True if the Sparkplug birth message is in the database, or is being written to it. */
   saved: boolean;
 }
 
-/** The writes that store a birth. They join the transaction of a publish. */
+/**
+ * The storage writes that save a Sparkplug birth message. They become part of the transaction that
+ * stores a published message.
+ */
 export interface BirthWrites {
   readonly rows: readonly MessageRecordRow[];
-  /** Call this function if the transaction fails. The sender's next message then tries again. */
+  /**
+   * Call this function if the transaction fails. The Sparkplug birth message is then stored with
+   * the sender's next message instead.
+   */
   failed(): void;
 }
 
 export class Births {
-  /** The births by sender. The sender that has been silent for the longest time comes first. */
+  /**
+   * The newest Sparkplug birth message of each node or device. The one that has been silent for the
+   * longest time comes first.
+   */
   readonly #births = new Map<string, Birth>();
   readonly #cache = new Map<string, Declarations>();
-  /** The topics of the births that were dropped from memory, but are still in the database. */
+  /**
+   * The topics of the Sparkplug birth messages that were dropped from memory, but are still in the
+   * database.
+   */
   readonly #dropped = new Set<string>();
   #bytes = 0;
   #cachedBytes = 0;
@@ -67,7 +91,7 @@ export class Births {
     private readonly mostBytes: number,
   ) {}
 
-  /** Loads the stored births. */
+  /** Loads the Sparkplug birth messages from storage. */
   static async open(provider: Provider, log: Log, mostBytes = MOST_BYTES): Promise<Births> {
     await provider.addStores([{ channel: BIRTHS, kind: "latest" }]);
     const births = new Births(provider, provider.latest(BIRTHS), log, mostBytes);
@@ -84,8 +108,8 @@ export class Births {
   }
 
   /**
-   * Copies the births from the rows of a table, because earlier releases stored births only as rows.
-   * Each table is read only once.
+   * Copies the Sparkplug birth messages from a table's rows into their own store. Earlier saguin
+   * versions kept them only as table rows. Each table is read only once.
    */
   async recall(tables: IngestStore, table: number): Promise<void> {
     const { name } = tables.tables[table];
@@ -118,7 +142,11 @@ export class Births {
     await this.#save(senders, noteRow(this.store, note, true));
   }
 
-  /** Stores births and then a note. A failure must not stop the start, as the disk may be full. */
+  /**
+   * Stores the Sparkplug birth messages of `senders`. Then stores `note`, which marks their
+   * migration from a table as complete. A failure is only logged, so that the broker can start even
+   * if the disk is full.
+   */
   async #save(senders: string[], note: MessageRecordRow): Promise<void> {
     let writes: BirthWrites[] = [];
     try {
@@ -135,7 +163,10 @@ export class Births {
     }
   }
 
-  /** Replaces the birth of a sender in memory. `writesFor` then returns the rows that store it. */
+  /**
+   * Keeps a Sparkplug birth message in memory, in place of the sender's previous one. To store it
+   * too, use the writes from `writesFor`.
+   */
   remember(topic: string, packed: Uint8Array): void {
     const known = this.#births.get(readSparkplugTopic(topic).sender);
     if (known?.topic === topic && Buffer.compare(known.packed, packed) === 0) return;
@@ -144,7 +175,10 @@ export class Births {
     this.#add({ topic: structuredClone(topic), packed, saved: false });
   }
 
-  /** Returns the metrics of a sender's birth, and notes that the sender is active. */
+  /**
+   * Returns the metrics that a Sparkplug node or device declared in its birth message. Also marks
+   * that sender as recently used.
+   */
   of(sender: string): Declarations | undefined {
     const birth = this.#births.get(sender);
     if (birth === undefined) return undefined;
@@ -164,7 +198,10 @@ export class Births {
     return declarations;
   }
 
-  /** Returns the writes that store the birth of a topic's sender, or undefined if it is stored. */
+  /**
+   * Returns the storage writes that save the Sparkplug birth message of the node or device that
+   * publishes on `topic`. Returns undefined if there is nothing new to save.
+   */
   writesFor(topic: string): BirthWrites | undefined {
     return this.#writes(readSparkplugTopic(topic).sender);
   }
@@ -188,8 +225,11 @@ export class Births {
   }
 
   /**
-   * Deletes the stored births whose topics match, when an operator deletes a device. The births stay
-   * in memory, so a device that goes on sending keeps its names and is stored again.
+   * Deletes the matching Sparkplug birth messages from storage. Called when an operator deletes a
+   * device.
+   *
+   * The copies in memory are kept, so that the metric names are still known if the device keeps
+   * publishing. In that case, its birth message is stored again.
    */
   async erase(matches: (topic: string) => boolean): Promise<void> {
     const births = [...this.#births.values()].filter(({ topic }) => matches(topic));
@@ -200,7 +240,10 @@ export class Births {
     }
   }
 
-  /** Returns the write that stores a birth. Without `packed`, the write deletes the birth. */
+  /**
+   * Returns the storage write that saves a Sparkplug birth message. If `packed` is omitted, the
+   * write deletes the stored one.
+   */
   #row(topic: string, packed: Uint8Array = new Uint8Array(0)): MessageRecordRow {
     const message = { ...retainedText(BIRTH + topic, ""), payload: packed };
     return { kind: "retain", store: this.store, message, offset: 0 };

@@ -5,7 +5,10 @@ import type { SparkplugMetric } from "./sparkplug_schema.ts";
 /** The estimated memory of one metric in the lookup maps, without its name. */
 const BYTES_OF_A_METRIC = 200;
 
-/** One metric of a birth message. A stored birth is a compressed JSON array of its metrics. */
+/**
+ * The stored form of one metric from a Sparkplug birth message. The whole birth message is stored
+ * as a compressed JSON array of these.
+ */
 type PackedMetric = [
   name: string,
   alias: string | null,
@@ -27,7 +30,7 @@ export interface Declared {
 }
 
 export class Declarations {
-  /** The estimated memory use. */
+  /** The estimated memory of these metric declarations, in bytes. */
   readonly bytes: number = BYTES_OF_A_METRIC;
   readonly #byName = new Map<string, Declared>();
   readonly #byAlias = new Map<string, Declared>();

@@ -42,8 +42,8 @@ const PAYLOAD = protobuf.parse(`
 `).root.lookupType("Payload");
 
 /**
- * The value fields of a metric, a property or a data set element. 64-bit numbers are decimal
- * strings.
+ * The fields that hold the value of a Sparkplug metric, property or data set element. 64-bit
+ * numbers are decimal strings.
  */
 export interface Valued {
   readonly datatype?: number;
@@ -69,7 +69,7 @@ export interface Template {
   readonly version?: string;
   readonly metrics: SparkplugMetric[];
   readonly parameters: (Valued & { readonly name?: string })[];
-  /** The name of the template definition that this instance follows. */
+  /** The name of the Sparkplug template definition, if this template is an instance of one. */
   readonly ref?: string;
   readonly isDefinition?: boolean;
 }

@@ -1,14 +1,23 @@
 /** The kind of a Sparkplug B message and its sender, as its topic gives them. */
 export interface SparkplugTopic {
-  /** Undefined if the topic does not have the form that Sparkplug prescribes. */
+  /** The Sparkplug message type. It is undefined if the topic is not a valid Sparkplug topic. */
   readonly kind: "BIRTH" | "DATA" | "DEATH" | "CMD" | undefined;
-  /** The topic without its message type. The text identifies one edge node or one device. */
+  /**
+   * Identifies the Sparkplug edge node or device that sent the message. It is the topic without the
+   * message type.
+   */
   readonly sender: string;
-  /** Identifies the edge node. For a message of an edge node, it equals `sender`. */
+  /**
+   * Identifies the Sparkplug edge node. It equals `sender` if the node itself sent the message, and
+   * not one of its devices.
+   */
   readonly node: string;
 }
 
-/** The message type is the level before the edge node's id. A bridge may have added a prefix. */
+/**
+ * The patterns of Sparkplug topics. The message type, such as `NDATA`, is the topic level before
+ * the edge node's id. Any prefix is accepted, because a bridge may have added one.
+ */
 const FORMS = [
   /^(.*)\/N(BIRTH|DATA|DEATH|CMD)(\/[^/]*)()$/s,
   /^(.*)\/D(BIRTH|DATA|DEATH|CMD)(\/[^/]*)(\/[^/]*)$/s,

@@ -22,7 +22,10 @@ const NUMBER_ARRAYS = [
 ];
 const [FIRST_ARRAY, BOOLEAN_ARRAY, STRING_ARRAY, TIME_ARRAY] = [22, 32, 33, 34];
 
-/** Returns the value of a metric, a property, a template parameter or a data set element. */
+/**
+ * Returns the JavaScript value of a Sparkplug metric, property, template parameter or data set
+ * element.
+ */
 export function valueOf(valued: Valued, datatype = valued.datatype ?? 0): unknown {
   const { isNull, single, bytes, dataset, set, list } = valued;
   if (isNull) return null;
@@ -47,7 +50,10 @@ export function propertiesOf({ keys, values }: Properties): Map<string, unknown>
   return new Map(values.map((value, i) => [keys[i], valueOf(value)]));
 }
 
-/** Returns true if a value would be negative under a signed type of its full width. */
+/**
+ * Returns true if the top bit of a 32-bit or 64-bit Sparkplug integer is set. Such a value is
+ * negative if its data type is signed.
+ */
 export function mayBeNegative({ int, long }: Valued): boolean {
   return int !== undefined ? int >= 2 ** 31 : long !== undefined && BigInt(long) >= 2n ** 63n;
 }

@@ -21,24 +21,35 @@ export const BatchMode = { Plain: 0, Deflated: 1 } as const;
 /** The size in bytes above which a receiver refuses the unpacked records of one batch. */
 export const MOST_UNPACKED_BYTES = 64 * 1024;
 
-/** Bits 0 and 1 hold the QoS on this connection, and bits 4 and 5 the QoS of the first publish. */
+/**
+ * The bits of a message's delivery flags in a batch. In addition, bits 0 and 1 hold the QoS on this
+ * connection, and bits 4 and 5 hold the QoS of the original publish.
+ */
 export const DeliveryFlag = { Retain: 4, Dup: 8, Properties: 64 } as const;
 
 export const LabelFlag = { UuidId: 1, TextId: 2, Received: 4, Trail: 8, Turn: 16 } as const;
 
 /**
- * The number before a topic. `Once` and `Kept` are followed by the topic's text. Both sides add a
- * `Kept` topic to a list, and `FirstKnown` plus its index then stands for the topic.
+ * The code that precedes each topic in a batch:
+ * - `Once`: the topic's text follows.
+ * - `Kept`: the topic's text follows, and both brokers add the topic to a list.
+ * - `FirstKnown` + n: the topic is entry n of that list.
  */
 export const TopicCode = { Once: 0, Kept: 1, FirstKnown: 2 } as const;
 
-/** The bound on the list of topics of one connection, as a sum of `topicCost`. */
+/**
+ * The memory limit, in bytes, of a connection's topic table. Message batches refer to these topics
+ * by index instead of repeating them. `topicCost` gives the size of each entry.
+ */
 export const MOST_TOPIC_BYTES = 256 * 1024;
 
-/** Returns the estimated number of bytes that a topic takes in the list of a connection. */
+/**
+ * Returns the estimated memory, in bytes, of one entry in a connection's list of known topics.
+ * Batches refer to those topics by index.
+ */
 export function topicCost(topic: string): number {
   return 2 * topic.length + 32;
 }
 
-/** The number of bytes that follow the time in a UUID of version 7. */
+/** The number of bytes in a version 7 UUID after its timestamp. */
 export const RANDOM_ID_BYTES = 10;

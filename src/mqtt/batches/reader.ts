@@ -19,12 +19,18 @@ import {
   topicCost,
 } from "./format.ts";
 
-/** The longest trail that a batch may set. Each later record repeats the trail when it is unpacked. */
+/**
+ * The maximum length of a trail, the list of brokers that a message has passed through. A batch
+ * sends a trail only when it changes, but each unpacked message repeats it.
+ */
 const LONGEST_TRAIL = 512;
 
 /** Unpacks the batches that arrive on one connection into PUBLISH packets, one packet at a time. */
 export class BatchReader {
-  /** Why the properties of the last record were invalid. It is set only if `ofServer` is true. */
+  /**
+   * The reason why the MQTT properties of the last unpacked message were invalid. It is set only
+   * for batches that come from a server (`ofServer`).
+   */
   fault: string | undefined;
   readonly #reader: PacketReader = new PacketReader();
   #unopened: Uint8Array | undefined;
@@ -38,8 +44,9 @@ export class BatchReader {
   #trail = "";
 
   /**
-   * @param ofServer true if a server sends the batches. An invalid topic or property is then no
-   *   error, because the server would send the message again on every new connection.
+   * @param ofServer true if this broker is the client and receives the batches from a server. An
+   *   invalid topic or property is then tolerated. Disconnecting would not help, because the server
+   *   would resend the message on every new connection.
    * @param largest the receiver's limit on the size of a packet
    */
   constructor(private readonly ofServer: boolean, private readonly largest = Infinity) {
@@ -52,7 +59,10 @@ export class BatchReader {
     return this.#unopened !== undefined || this.#reader.at < this.#reader.end;
   }
 
-  /** Starts on the payload of a batch. The payload must not change while records are pending. */
+  /**
+   * Sets the payload of the next batch to unpack. The payload must not change until all its
+   * messages have been read.
+   */
   open(payload: Uint8Array): void {
     this.#unopened = payload;
   }

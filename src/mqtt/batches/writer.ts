@@ -29,9 +29,15 @@ import {
 
 /** The maximum size of a batch before compression. A larger message travels as a plain PUBLISH. */
 const BATCH_BYTES = 32 * 1024;
-/** A smaller batch is not compressed, because compression would cost time and save little. */
+/**
+ * The minimum size in bytes at which a batch is compressed. For a smaller batch, compression would
+ * cost time and save little.
+ */
 const LEAST_DEFLATED_BYTES = 200;
-/** An upper bound on the bytes of a record's flags and numbers, and on the header of a batch. */
+/**
+ * The bytes reserved for overhead when the size of a batch is estimated. They cover the flags and
+ * numeric fields of a message, and the header of the batch.
+ */
 const FIXED_BYTES = 64;
 
 const UUID_7 = /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}$/;
@@ -44,7 +50,10 @@ export class BatchWriter {
   /** The size in bytes of the largest batch that was written. The caller may reset it. */
   largest = 0;
   readonly #records = new OutputBuffer(sharedPages, PAGE_BYTES);
-  /** The random parts of the message ids of the open batch, in hexadecimal. */
+  /**
+   * The random bytes of the message UUIDs in the current batch, in hexadecimal. They are kept
+   * separately because they cannot be compressed.
+   */
   #randoms = "";
   readonly #topics = new Map<string, number>();
   #topicBytes = 0;
@@ -102,7 +111,10 @@ export class BatchWriter {
     this.#topicBytes += topicCost(topic);
   }
 
-  /** Writes the labels of a record, and returns the flags that say which labels it has. */
+  /**
+   * Writes a message's bridge metadata: its id, arrival time, list of brokers passed, and sequence
+   * numbers. Returns the flags that say which of these were written.
+   */
   #labels({ id, receivedMs, trail, turn }: RelayLabels): number {
     let flags = 0;
     if (id !== undefined && UUID_7.test(id)) {
@@ -133,7 +145,7 @@ export class BatchWriter {
     this.#timeMs = ms;
   }
 
-  /** Writes a number that may be negative. Odd numbers stand for negative values. */
+  /** Writes a signed number in zigzag encoding: 0, -1, 1, -2 become 0, 1, 2, 3. */
   #difference(value: number): void {
     this.#number(value < 0 ? -2 * value - 1 : 2 * value);
   }

@@ -184,9 +184,9 @@ export function readDeclaredLevel(
 }
 
 /**
- * Rejects a CONNECT whose first byte has any of its four flag bits set, unless the client uses MQTT
- * 3.1. `body` may be incomplete, so the packet is rejected only once the received bytes differ from
- * the protocol name of MQTT 3.1.
+ * Rejects a CONNECT that has a reserved flag set in its first byte, unless it is MQTT 3.1, whose
+ * clients may set these flags. Does nothing if `body` is still too short to tell the version from
+ * the protocol name.
  */
 export function checkConnectHeaderFlags(
   reader: PacketReader,

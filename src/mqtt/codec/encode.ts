@@ -61,10 +61,16 @@ export class PacketWriter {
 
   /** The number of packets written but not yet added to the metrics. The caller resets it to 0. */
   uncounted = 0;
-  /** The connection that the packets are for, if they can be traced. */
+  /**
+   * The connection under which these packets appear in a packet trace. Undefined if they cannot be
+   * traced.
+   */
   traced: TracedConnection | undefined = undefined;
 
-  /** If set, it is called before a packet is written, to write messages that must come first. */
+  /**
+   * An optional callback that runs before each packet is written. It writes any pending messages
+   * that must precede that packet.
+   */
   beforePacket: (() => void) | undefined = undefined;
 
   readonly output: OutputBuffer;

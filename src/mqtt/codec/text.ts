@@ -72,7 +72,7 @@ const LONGEST_CACHED_BYTES = 128;
  * client does not seem to repeat its topics.
  */
 const MOST_MISSES = 64;
-/** How long the topic cache stays switched off after too many misses, as a number of lookups. */
+/** After too many misses, the topic cache is bypassed for this number of lookups. */
 const LOOKUPS_SKIPPED = 1024;
 
 /**

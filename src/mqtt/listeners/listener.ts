@@ -130,8 +130,9 @@ export class MqttListener {
   }
 
   /**
-   * Accepts no more publishes, and waits up to `deadlineMs` until the accepted ones have their
-   * acknowledgements. A client would send a stored publish again if it got no acknowledgement.
+   * Stops accepting publishes, and waits up to `deadlineMs` until those already accepted are
+   * acknowledged. Without the acknowledgement, a client would resend a message that is already
+   * stored.
    */
   async finishAccepted(deadlineMs: number): Promise<void> {
     let waiting = [...this.#connections];
@@ -155,6 +156,6 @@ export class MqttListener {
 
 /**
  * The default authentication, which checks no password. The user name comes from a client
- * certificate or a PROXY header; without one, the client is anonymous.
+ * certificate or a PROXY header. A client with neither is anonymous.
  */
 const onlyProved: Identify = ({ proved }) => Promise.resolve({ user: proved ?? "" });

@@ -1,7 +1,10 @@
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import { sharedPages } from "../../platform/page_pool.ts";
 
-/** The most bytes that a frame has before its payload: the header, the length and the mask. */
+/**
+ * The maximum size of a WebSocket frame header in bytes, including the extended length and the
+ * masking key.
+ */
 const LONGEST_HEAD_BYTES = 14;
 
 const OPCODE_CONTINUATION = 0x0;

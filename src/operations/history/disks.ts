@@ -8,7 +8,7 @@ export interface Disk {
 }
 
 /**
- * Caches the free space on the disk of each storage provider. A call never waits for a disk: it
+ * Caches the free space on the disk of each storage backend. A call never waits for a disk: it
  * returns the previous result and starts a refresh.
  */
 export class Disks {
@@ -18,8 +18,9 @@ export class Disks {
   constructor(private readonly configuration: Configuration) {}
 
   /**
-   * Returns the last known size and free space of the disk that a storage provider uses. Returns
-   * undefined if the provider has no local folder, or if no measurement has succeeded.
+   * Returns the last known size and free space of the disk that the storage backend `provider`
+   * uses. Returns undefined if that backend has no local folder, or if no measurement has
+   * succeeded.
    */
   of(provider: string): Disk | undefined {
     const folder = this.folderOf(provider);

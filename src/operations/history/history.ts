@@ -84,8 +84,8 @@ export class History {
   }
 
   /**
-   * Takes a last sample and passes all unsaved samples to the storage provider, which writes them
-   * before it closes.
+   * Takes a last sample of the broker's statistics, and passes all unsaved samples to storage.
+   * Storage writes them before it closes.
    */
   async stop(): Promise<void> {
     this.#stopped = true;

@@ -3,7 +3,7 @@ import { memory } from "../../platform/memory/account.ts";
 import { TemporaryFile } from "../../platform/temporary_file.ts";
 import type { BodyStream } from "./message.ts";
 
-/** The limit on the memory of all bodies that wait for their clients. */
+/** The maximum total memory for HTTP response bodies that their clients have not read yet. */
 const MOST_BYTES_IN_MEMORY = 32 * 1024 * 1024;
 
 /** A body of at most this size always stays in memory. */
@@ -11,23 +11,27 @@ const SMALL_BYTES = 128 * 1024;
 const BYTES_A_READ = 64 * 1024;
 
 /**
- * Stores complete response bodies. A body stays in memory while all bodies together are small. The
- * rest of a body goes to a temporary file, so clients that do not read cannot fill the memory.
+ * Buffers HTTP response bodies until their clients read them. Bodies stay in memory up to a total
+ * size limit. Data beyond that goes to temporary files, so clients that do not read cannot fill the
+ * memory.
  */
 export class Spool {
   #bytes = 0;
 
-  /** @param folder the folder for the files, or undefined for the system's temporary folder */
+  /**
+   * @param folder the folder for the temporary files of large response bodies, or undefined for the
+   *   system's temporary folder
+   */
   constructor(private readonly folder: string | undefined) {}
 
-  /** The size of the bodies that are in memory. */
+  /** The total size in bytes of the HTTP response bodies that are buffered in memory. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Reads `source` to its end and returns the stored body.
-   * @param table the table that the body's memory is attributed to
+   * Reads an HTTP response body from `source` and buffers all of it. Returns the buffered body.
+   * @param table the SQL table under whose name the body's memory use is reported
    * @throws TemporaryFileFailure
    */
   async store(

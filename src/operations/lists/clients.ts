@@ -50,7 +50,10 @@ function* positions(broker: Broker) {
   }
 }
 
-/** Lists the readers. A reader is `forgettable` if the action `forget-reader` would accept it. */
+/**
+ * Lists the read positions of clients, groups and bridges in the message logs. A row is
+ * `forgettable` if an operator may delete that position with the action `forget-reader`.
+ */
 export function readerRows(broker: Broker, bridges: readonly BridgeRow[]): Iterable<object> {
   const fixed = new Set(bridges.flatMap(({ rules }) => rules.map(({ reader }) => reader)));
   fixed.add(GROUP_START);

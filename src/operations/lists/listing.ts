@@ -14,11 +14,11 @@ const LONGEST_FILTER = 1_024;
 const ROWS_A_STEP = 256;
 
 /**
- * The number of rows up to which a sorted list is trimmed while its rows are collected. Trimming
- * sorts the rows and discards those after the requested page, which saves memory.
+ * The maximum number of rows that are sorted while a list is still being collected. This early sort
+ * saves memory, because the rows after the requested page can be discarded.
  *
- * If the requested page ends after this many rows, nothing is trimmed, because such a large sort
- * would block the event loop.
+ * If the requested page ends beyond this many rows, there is no early sort, because it would block
+ * the event loop.
  */
 export const DEEPEST_SORT = 10_000;
 
@@ -78,8 +78,8 @@ export class Listing<T extends object = object> {
   readonly #began: number;
   readonly #kept: T[] = [];
   /**
-   * The cutoff row of a sorted list. Enough rows before it have been collected to reach the end of
-   * the requested page, so rows that sort after it are discarded.
+   * The last row, in sort order, that can still be on the requested page. Rows that sort after it
+   * are discarded.
    */
   #last: T | undefined;
 

@@ -1,8 +1,9 @@
 /**
  * The handlers of the HTTP routes from which the web page loads its data, by path.
  *
- * Each path extends the path of the public API for the same data, as `sessions/list` extends
- * `sessions`. Permissions apply to path prefixes, so the web page needs no separate permissions.
+ * Each path begins with the public API's path for the same data. For example, `sessions/list`
+ * begins with `sessions`. Permissions apply to path prefixes, so the web page needs no separate
+ * permissions.
  */
 import { ACTION_NAMES, ACTIONS, MESSAGES, scopesReach } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
@@ -136,7 +137,10 @@ export function queueList(
   return listMessages(messages, request.query, gate.look(request, caller), clock);
 }
 
-/** Lists the AMQP queues with their virtual hosts. The default host is the empty text. */
+/**
+ * Lists the AMQP queues with their virtual hosts. The default virtual host is shown as an empty
+ * string.
+ */
 function amqpQueueRows(amqp: AmqpView): Iterable<object> {
   return Iterator.from(amqp.queues()).map((row) => {
     const [vhost, name] = amqp.splitName(row.queue);
@@ -144,7 +148,10 @@ function amqpQueueRows(amqp: AmqpView): Iterable<object> {
   });
 }
 
-/** Empties the addresses of refusals, unless the operator may see the addresses of sessions. */
+/**
+ * Removes the client addresses from the list of refused requests, unless the user has permission to
+ * see the addresses of sessions.
+ */
 function refusalsFor(caller: Caller | undefined, rows: readonly object[]): readonly object[] {
   if (scopesReach(caller?.scopes, "/v1/operations/sessions")) return rows;
   return rows.map((row) => ({ ...row, address: "" }));

@@ -2,7 +2,10 @@
 import { columnsOf } from "../../config/ingest_table.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 
-/** Returns one row for each table. `rows` and `misfits` count from the start of the broker. */
+/**
+ * Returns statistics for each SQL table of published messages. `rows` counts the written rows, and
+ * `misfits` the values that did not fit their column. Both count from broker startup.
+ */
 export function tableRows(ingest: Ingest | undefined): object[] {
   return ingest?.store.tables.map((table, i) => ({
     table: table.name,

@@ -1,7 +1,7 @@
 /**
- * The Prometheus metrics of consumer groups (shared subscriptions). They cover only groups that
- * read a stored message log (an `append` channel). Other groups have no metrics, because they
- * disappear when their clients leave.
+ * The Prometheus metrics of shared subscription groups that read a stored message log (an `append`
+ * channel). Other shared subscriptions have no metrics, because they disappear when their clients
+ * leave.
  */
 import type { GroupRow } from "../v1/groups.ts";
 import type { Family } from "./exposition.ts";

@@ -1,4 +1,4 @@
-/** The metrics of storage providers. */
+/** The Prometheus metrics of the storage backends (providers). */
 import type { ClosedBy } from "../../storage/contract.ts";
 import type { ProviderStats } from "../stats.ts";
 import type { Family } from "./exposition.ts";
@@ -87,7 +87,7 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
 ];
 
 /**
- * The metric for the number of worker threads of each storage provider. It is defined separately
+ * The metric for the number of worker threads of each storage backend. It is defined separately
  * because `/metrics` lists it after the runtime metrics.
  */
 export const WORKERS_FAMILY: Family<Scrape> = perProvider(

@@ -19,7 +19,7 @@ export interface Presentation {
   readonly types: ReadonlyMap<string, ColumnType>;
   readonly zone: Zone;
   readonly csv: boolean;
-  /** Sentences that tell the client which data the answer may lack. */
+  /** Warnings for the HTTP client about data that may be missing from the query result. */
   readonly notes: readonly string[];
 }
 

@@ -1,4 +1,7 @@
-/** Finds the document keys that a request may use, in a table that has no payload columns. */
+/**
+ * Lets an HTTP query use the keys of JSON payloads as if they were columns. This applies to SQL
+ * tables that have no columns configured for payload fields.
+ */
 import { columnName } from "../../config/ingest_names.ts";
 import { type Column, type IngestTable, typesOf } from "../../config/ingest_table.ts";
 import { findKeys, hasNoPayloadColumns, keyColumn, MOST_KEYS } from "../../ingest/document_keys.ts";
@@ -6,16 +9,24 @@ import type { IngestStore } from "../../storage/ingest.ts";
 import { BadParameter, NUMBER, PARAMETERS_OF, readFilter, splitComparison } from "./parameters.ts";
 
 export interface KeyedTable {
-  /** The table's definition, with one more column for each key. */
+  /**
+   * The table's definition, with an extra column for each JSON payload key that the request reads.
+   */
   readonly table: IngestTable;
   readonly keys: readonly Column[];
   readonly notes: readonly string[];
 }
 
-/** A number with more characters than this may lose digits, so `=` compares it as text. */
+/**
+ * The maximum number of characters of a number that a query's equality condition compares
+ * numerically. A longer number could lose digits, so it is compared as text.
+ */
 const LONGEST_EXACT = 15;
 
-/** Returns the table that a request reads. A table with payload columns gets no further keys. */
+/**
+ * Returns the definition of the table that a request reads. If the table has no columns for payload
+ * fields, the JSON keys that the request needs are added as columns.
+ */
 export async function tableWithKeys(
   store: IngestStore,
   place: number,
@@ -51,7 +62,10 @@ export async function tableWithKeys(
   };
 }
 
-/** Returns the keys that the parameters name, with the type that the use of each key demands. */
+/**
+ * Returns the JSON payload keys that the query parameters mention. Each key maps to the SQL type
+ * that the query needs for it, if any.
+ */
 function namedKeys(
   table: IngestTable,
   kind: keyof typeof PARAMETERS_OF,

@@ -1,6 +1,6 @@
 /**
- * Parses the query parameters of a request for an ingest table. Column names are checked against
- * the configuration, and values never become SQL text.
+ * Parses the query parameters of an HTTP request that reads an SQL table of published messages.
+ * Column names are checked against the configuration, and values never become SQL text.
  */
 import { columnName } from "../../config/ingest_names.ts";
 import {
@@ -33,7 +33,10 @@ const COMPARISONS: ReadonlyMap<string, IngestCondition["is"]> = new Map([
 
 const OF_LAST = ["by", "values", "time", "from", "to", "time_zone", "format"];
 
-/** The parameters of each kind of request. Any other parameter is a condition on a column. */
+/**
+ * The reserved query parameters of each kind of HTTP request that reads an SQL table. Any other
+ * parameter filters the rows by a column.
+ */
 export const PARAMETERS_OF = {
   rows: ["topic", "from", "to", "before", "limit"],
   last: OF_LAST,

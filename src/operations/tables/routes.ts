@@ -49,7 +49,10 @@ export class TableRoutes {
     private readonly topics: TopicsRoute | undefined,
   ) {}
 
-  /** The spool is made at its first use, because a reload can add the first ingest table. */
+  /**
+   * The buffer for HTTP response bodies that wait to be sent. It is created at first use, because
+   * the setting for its folder may only appear after a configuration reload.
+   */
   get #spool(): Spool {
     return this.#madeSpool ??= new Spool(this.tablesNow()?.queries.folder);
   }

@@ -1,6 +1,7 @@
 /**
- * The route `ingest/<table>`, which returns rows of an ingest table, newest first. A request
- * contains no SQL: it names configured columns, and its values are passed as bound parameters.
+ * The HTTP route `ingest/<table>`, which returns rows of an SQL table of published messages, newest
+ * first. A request contains no SQL: it names configured columns, and its values are passed as bound
+ * parameters.
  */
 import { columnName } from "../../config/ingest_names.ts";
 import { Zone } from "../../platform/buckets.ts";

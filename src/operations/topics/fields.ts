@@ -3,14 +3,17 @@ import { TooManyRows } from "../../ingest/payloads/decoded.ts";
 import { decodeInflux } from "../../ingest/payloads/influx.ts";
 import { documentOf } from "../../storage/tables/document.ts";
 
-/** A longer payload is not parsed, because parsing it would delay publishes. */
+/**
+ * The largest payload that is parsed for the dashboard, in bytes. Parsing a larger one would delay
+ * publishes.
+ */
 const LONGEST_PARSED_BYTES = 256 * 1024;
-/** The time for an Influx line without a timestamp. Only the form of that time matters here. */
+/** A placeholder time for InfluxDB lines that have no timestamp. Any valid time would work here. */
 const ANY_TIME_MS = 1_700_000_000_000;
 export const DEEPEST = 8;
 const LONGEST_NAME = 200;
 
-/** The maximum number of field names that one answer lists. */
+/** The maximum number of payload field names in one HTTP response. */
 export const MOST_FIELDS = 256;
 
 const DECIMAL = /^\s*[-+]?(\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?\s*$/i;
@@ -18,10 +21,16 @@ const SWITCH = /^(?:(on|true)|off|false)$/i;
 
 export type PayloadValue = string | number | boolean;
 
-/** The keys by which an item of an array says which reading it is, as in Kepware and SenML. */
+/**
+ * The JSON keys that can give an array item its name, such as the name of a sensor reading. Kepware
+ * and SenML payloads use them.
+ */
 const ITEM_NAMES = ["id", "n", "name"];
 
-/** Returns the JSON document that an ingest table would store for a payload. */
+/**
+ * Converts a payload to the JSON document that would be stored in an SQL table of published
+ * messages. Returns undefined if the payload is empty or too large.
+ */
 export function parsedPayload(payload: Uint8Array): unknown {
   const isRead = payload.length > 0 && payload.length <= LONGEST_PARSED_BYTES;
   return isRead ? documentOf(payload).parsed : undefined;
@@ -51,11 +60,11 @@ export function influxLines(payload: Uint8Array, parsed: unknown): InfluxLine[] 
 }
 
 /**
- * Calls `visit` for each text, number and boolean in a payload. A field's name is its path, such as
- * `ENERGY.Power` or `values[0]`. A payload that is not a JSON object has the name `payload`.
+ * Calls `visit` for each string, number and boolean in a payload. A field's name is its path, such
+ * as `ENERGY.Power` or `values[0]`. A payload that is not a JSON object has the name `payload`.
  *
- * A device may send only the readings that have changed, so a position in an array can hold another
- * reading in each message. An item that has a name is therefore called by it: `values[Oven].v`.
+ * If an array item has its own name, that name replaces the index: `values[Oven].v`. The index is
+ * not stable, because a device may send only the readings that have changed.
  */
 export function visitFields(
   payload: Uint8Array,

@@ -21,20 +21,32 @@ import { Thinning } from "./thinning.ts";
 
 const UTC = new Zone("UTC");
 
-/** A plot with more points is thinned. */
+/** The maximum number of points in a chart. A chart with more points is downsampled. */
 const MOST_POINTS = 12_000;
 
-/** A plot that takes longer is answered with the part that has been read. */
+/**
+ * The time limit for reading the data of a chart. After this time, the response contains only the
+ * data read so far.
+ */
 const PLOT_MS = 20_000;
 
-/** The number of newest records from which CSV columns and table columns are chosen. */
+/**
+ * How many of a topic's newest messages are sampled to choose the columns of a CSV export or a
+ * suggested SQL table.
+ */
 const SAMPLE_RECORDS = 20;
 const SAMPLE_BYTES = 64 * 1024;
 
-/** The memory that one request needs for a page of records, the plot's points and the answer. */
+/**
+ * The memory in bytes that one request about a topic needs for a batch of messages, the chart
+ * points and the response.
+ */
 const WORK_BYTES = 4 * 1024 * 1024;
 
-/** A message as these routes show it. `payload` can be only the start of the `bytes` bytes. */
+/**
+ * A message as the HTTP API shows it. `bytes` is the full size of the payload; `payload` may hold
+ * only its beginning.
+ */
 interface ShownMessage {
   readonly payload: Uint8Array;
   readonly bytes: number;
@@ -94,7 +106,10 @@ export class TopicRequest {
     }
   }
 
-  /** @throws HttpError or StorageFailure */
+  /**
+   * Answers the HTTP request for `route`, such as the topic's last message or its CSV export.
+   * @throws HttpError or StorageFailure
+   */
   async answer(route: MessageRoute): Promise<HttpResponse> {
     if (route === "csv") return await this.#csv();
     const reservation = reserve(WORK_BYTES);
@@ -118,7 +133,9 @@ export class TopicRequest {
     return TopicRecords.open(channel.store, this.#topic, this.#range);
   }
 
-  /** Returns the topic's last message, from memory if it is whole there, and else from storage. */
+  /**
+   * Returns the topic's last message. Reads it from storage unless a complete copy is in memory.
+   */
   async #last(): Promise<ShownMessage | undefined> {
     const seen = this.seen.watch(this.#topic);
     const remembered = seen && {
@@ -162,7 +179,10 @@ export class TopicRequest {
     }));
   }
 
-  /** Builds an answer with a whole payload. JSON needs up to six characters for one byte. */
+  /**
+   * Builds a JSON response that contains a complete payload. It first reserves memory for several
+   * times the payload's size, because JSON can need six characters for one byte.
+   */
   #withPayload(message: ShownMessage | undefined, body: (fields: object | null) => object) {
     const reservation = reserve(8 * (message?.payload.length ?? 0));
     try {
@@ -248,7 +268,10 @@ export class TopicRequest {
     return (await (await this.#stored()).newest(SAMPLE_RECORDS, copy)).reverse();
   }
 
-  /** Answers with all records of the range. The records are read as fast as the client reads. */
+  /**
+   * Returns a CSV response with the topic's stored messages in the requested time range. Messages
+   * are read from storage only as fast as the client downloads them.
+   */
   async #csv(): Promise<HttpResponse> {
     const stored = await this.#stored();
     const names = (await this.#sample()).flatMap((payload) => [...numbersIn(payload).keys()]);

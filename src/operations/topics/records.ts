@@ -1,18 +1,26 @@
-/** Reads the records of one topic from an `append` channel, by time range. */
+/**
+ * Reads the stored messages of one topic from a message log (an `append` channel), by time range.
+ */
 import { setImmediate } from "node:timers/promises";
 import { firstReceivedMs } from "../../broker/publishing/origin_times.ts";
 import { adjustForClockStep, fromMilliseconds, toMilliseconds } from "../../platform/clock.ts";
 import type { AppendStore } from "../../storage/contract.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 
-/** The size of one read. It is small, so that publishes never wait long behind a read. */
+/**
+ * The maximum number of messages in one storage read. It is small, so that a read never delays
+ * publishes for long.
+ */
 const PAGE_RECORDS = 64;
 const PAGE_BYTES = 256 * 1024;
 
 /** The number of records that are processed in one turn of the event loop. */
 const TURN_RECORDS = 16;
 
-/** The number of offsets that the search for the newest records looks at first. */
+/**
+ * How many offsets at the end of the log are read in the first step of a search for a topic's
+ * newest messages.
+ */
 const FIRST_WINDOW = 64;
 
 /** A time range in Unix milliseconds. It includes `from` and excludes `to`. */
@@ -39,7 +47,8 @@ export class TopicRecords {
   ) {}
 
   /**
-   * Finds the offsets at which a time range begins and ends.
+   * Creates a reader for a topic's stored messages in a time range. It finds the log offsets at
+   * which that range begins and ends.
    * @throws StorageFailure
    */
   static async open(store: AppendStore, topic: string, range: TimeRange) {

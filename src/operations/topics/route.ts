@@ -13,7 +13,7 @@ import { payloadFields, PREVIEW_BYTES } from "../lists/payload.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 
-/** The routes below `messages/`, each of which answers about one topic. */
+/** The HTTP routes under `messages/`. Each returns data about one topic. */
 export const MESSAGE_ROUTES = ["last", "records", "series", "csv", "suggestion"] as const;
 
 export type MessageRoute = typeof MESSAGE_ROUTES[number];
@@ -76,8 +76,8 @@ export class TopicsRoute {
   }
 
   /**
-   * Answers a request about one topic. The code for these answers is loaded at its first use.
-   * @param tables the names of the ingest tables
+   * Answers an HTTP request about one topic. The module that does this is loaded at its first use.
+   * @param tables the names of the SQL tables that store published messages
    * @throws HttpError if the request is invalid
    */
   async about(route: MessageRoute, request: HttpRequest, tables: readonly string[]) {

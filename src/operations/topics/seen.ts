@@ -10,7 +10,10 @@ import { PREVIEW_BYTES } from "../lists/payload.ts";
  * clients can create any number of topics. About 150,000 topics with short payloads fit.
  */
 const MOST_BYTES = 64 * 1024 * 1024;
-/** The lower limit that applies while `broker.operations.actions` is off. */
+/**
+ * The reduced memory limit of the dashboard's topic list, in bytes. It applies while the setting
+ * `broker.operations.actions` is off.
+ */
 export const MOST_BYTES_WITHOUT_ACTIONS = 16 * 1024 * 1024;
 /** The estimated memory overhead of one topic, in bytes. */
 const TOPIC_BYTES = 344;
@@ -22,8 +25,10 @@ const TOPIC_BYTES = 344;
 const SILENT_SECONDS = 600;
 
 /**
- * A payload of up to `WHOLE_BYTES` is kept whole, as long as all long payloads together stay below
- * `LONG_PAYLOADS_BYTES`. The topic that an operator has opened last is kept whole at any size.
+ * The largest payload that the dashboard's topic list keeps in full. All long payloads together
+ * must also stay below `LONG_PAYLOADS_BYTES`.
+ *
+ * Exception: for the topic that an operator opened last, the payload is kept in full at any size.
  */
 const WHOLE_BYTES = 16 * 1024;
 const LONG_PAYLOADS_BYTES = 4 * 1024 * 1024;
@@ -44,11 +49,15 @@ export class SeenTopic {
   buffer = NO_BYTES;
   qos = 0;
   retain = false;
-  /** The client id of the last publisher, or empty if the publisher was no MQTT client. */
+  /**
+   * The client id of the topic's last publisher. It is empty if that publisher was not an MQTT
+   * client.
+   */
   publisher = "";
   /**
-   * The number of messages on this topic since the broker started. `inMinute` counts only those in
-   * the minute of the topic's last message, and `inMinuteBefore` those in the minute before that.
+   * The number of messages on this topic since the broker started. The next two fields count
+   * messages per minute. `inMinute` is for the minute of the topic's last message, and
+   * `inMinuteBefore` for the minute before it.
    */
   messages = 0;
   inMinute = 0;
@@ -56,15 +65,18 @@ export class SeenTopic {
 
   constructor(readonly topic: string) {}
 
-  /** The kept bytes of the last payload. The next publish overwrites them. */
+  /**
+   * The topic's last payload, or only its start if it was too large to keep. The next publish on
+   * the topic overwrites these bytes.
+   */
   get payload(): Uint8Array {
     return this.buffer.subarray(0, this.bytes <= this.buffer.length ? this.bytes : PREVIEW_BYTES);
   }
 
   /**
    * Estimates the number of messages on this topic in the last 60 seconds. Messages are counted per
-   * whole minute, so the estimate adds a proportional share of the previous minute's count to the
-   * current minute's count.
+   * whole minute. The estimate is the current minute's count plus a proportional share of the
+   * previous minute's count.
    */
   perMinute(now: number): number {
     const passed = Math.floor(now / 60) - Math.floor(this.at / 60);
@@ -86,7 +98,10 @@ export class SeenTopics {
    */
   overflowed = false;
   #charged = 0;
-  /** The size of all buffers that are longer than a preview. */
+  /**
+   * The total size in bytes of the buffers that hold long payloads, which are those larger than
+   * `PREVIEW_BYTES`.
+   */
   #long = 0;
   #watched: SeenTopic | undefined;
   #now = -1;
@@ -109,12 +124,15 @@ export class SeenTopics {
     return this.#now;
   }
 
-  /** The estimated memory of the list, in bytes. */
+  /** The estimated memory use of the dashboard's topic list, in bytes. */
   get bytes(): number {
     return this.#charged;
   }
 
-  /** Returns a topic's entry, and keeps the topic's next payloads whole. */
+  /**
+   * Returns a topic's entry in the dashboard's topic list. From now on, that topic's payloads are
+   * kept in full and not truncated.
+   */
   watch(topic: string): SeenTopic | undefined {
     const [before, seen] = [this.#watched, this.topics.get(topic)];
     const isListed = before !== undefined && this.topics.get(before.topic) === before;

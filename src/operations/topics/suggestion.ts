@@ -1,4 +1,7 @@
-/** Suggests the ingest route that would copy the payloads of a topic into an SQL table. */
+/**
+ * Suggests the configuration (an ingest route) that would copy a topic's payloads into an SQL
+ * table.
+ */
 import { stringify } from "yaml";
 import { pathOf } from "../../config/ingest_items.ts";
 import { columnName, FIXED_COLUMNS } from "../../config/ingest_names.ts";
@@ -17,7 +20,9 @@ import {
 const MOST_COLUMNS = 32;
 const LONGEST_COLUMN = 30;
 
-/** The number of items of one array that are examined. */
+/**
+ * The maximum number of items of a JSON array that are examined when table columns are suggested.
+ */
 const MOST_ITEMS = 8;
 
 const PLAIN_PATH = /^[A-Za-z]\w*(\.[A-Za-z]\w*)?$/;
@@ -37,7 +42,10 @@ const SENML_COLUMNS = {
 
 type PayloadObject = Record<string, unknown>;
 
-/** The keys of a route that say how to read a payload, and the documents of the route's rows. */
+/**
+ * The detected format of a topic's payloads. `keys` has the configuration settings needed to decode
+ * them into an SQL table. `documents` has the decoded samples, one for each table row.
+ */
 interface PayloadLayout {
   readonly keys: PayloadObject;
   readonly documents: readonly unknown[];
@@ -52,7 +60,10 @@ function hasOneOf(item: PayloadObject, ...keys: string[]): boolean {
   return keys.some((key) => key in item);
 }
 
-/** Returns the document of a payload, without the copy of the original that a repair adds. */
+/**
+ * Returns the fields of a payload as a JSON object. If the payload had to be repaired to be parsed,
+ * the repair adds a copy of the original payload. That copy is left out.
+ */
 function ownValues(payload: Uint8Array): PayloadObject {
   const document = (parsedPayload(payload) ?? {}) as PayloadObject;
   const isRepaired = Object.keys(document).length > 1 && documentOf(payload).text === undefined;
@@ -61,7 +72,10 @@ function ownValues(payload: Uint8Array): PayloadObject {
   return own === undefined ? others : { ...others, payload: own };
 }
 
-/** Recognizes the format of a topic's payloads by the topic and by the newest payload. */
+/**
+ * Detects a topic's payload format, such as Sparkplug, InfluxDB line protocol or JSON. It looks at
+ * the topic name and the newest payload.
+ */
 function layoutOf(topic: string, payloads: readonly Uint8Array[]): PayloadLayout {
   const [namespace, group] = topic.split("/");
   if (namespace === "spBv1.0" && group !== "STATE") {
@@ -94,14 +108,14 @@ function layoutOf(topic: string, payloads: readonly Uint8Array[]): PayloadLayout
   };
 }
 
-/** Writes a path as the key `from` of a column takes it. */
+/** Formats a JSON path, such as `a.b[0]`, in the syntax of a column's `from` setting. */
 function pathText(path: DocumentPath): string {
   return path.map((step) =>
     typeof step === "number" ? `[${step}]` : /^\w+$/.test(step) ? `.${step}` : `["${step}"]`
   ).join("").replace(/^\./, "");
 }
 
-/** Collects the values of the documents, by the text of their path. */
+/** Collects the values of all fields in the JSON documents, grouped by the field's path. */
 function fieldsOf(documents: readonly unknown[]) {
   const fields = new Map<string, { path: DocumentPath; values: PayloadValue[] }>();
   const walk = (value: unknown, path: DocumentPath) => {
@@ -121,7 +135,10 @@ function fieldsOf(documents: readonly unknown[]) {
   return fields;
 }
 
-/** Returns the type of a column, and the time zone if its times have none. */
+/**
+ * Chooses the SQL column type for the sample `values`. For timestamps that have no time zone, it
+ * also suggests UTC.
+ */
 function typeOf(
   name: string,
   found: readonly PayloadValue[],
@@ -143,7 +160,10 @@ function typeOf(
   return { type: values.every(isNumber) ? "REAL" : "TEXT" };
 }
 
-/** Returns a free column name, made from as few of the path's last steps as possible. */
+/**
+ * Returns an unused column name for a JSON path. It tries the last part of the path, then the last
+ * two parts, and so on.
+ */
 function freeName(path: DocumentPath, taken: ReadonlySet<string>): string | undefined {
   return path.map((_, i) =>
     path.slice(-1 - i).join("_").replace(/\W+/g, "_").replace(/^_+/, "").slice(0, LONGEST_COLUMN)
@@ -151,7 +171,8 @@ function freeName(path: DocumentPath, taken: ReadonlySet<string>): string | unde
 }
 
 /**
- * Returns a block of YAML for the configuration, and the fields that the block gives no column.
+ * Suggests a YAML configuration block that stores a topic's payloads in an SQL table. Also returns
+ * the payload fields that get no column.
  * @param tables the names of the tables that exist already
  */
 export function suggestRoute(

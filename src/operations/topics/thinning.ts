@@ -13,7 +13,10 @@ export class Thinning {
   #intervals: { low: PlotPoint; high: PlotPoint }[] | undefined;
   #begin = 0;
 
-  /** @param end the end of the time range, in Unix milliseconds */
+  /**
+   * @param most the maximum number of chart points to keep
+   * @param end the end of the chart's time range, in Unix milliseconds
+   */
   constructor(private readonly most: number, private readonly end: number) {}
 
   get thinned(): boolean {
@@ -38,7 +41,7 @@ export class Thinning {
     if (point[1] >= interval.high[1]) interval.high = point;
   }
 
-  /** Returns the kept points, oldest first. */
+  /** Returns the chart points that remain after downsampling, oldest first. */
   points(): PlotPoint[] {
     const kept = this.#intervals?.flatMap(({ low, high }) => low === high ? [low] : [low, high]);
     return (kept ?? this.#all).sort((a, b) => a[0] - b[0]);

@@ -112,7 +112,7 @@ function onOne(
   };
 }
 
-/** Builds an administrative action that is done when `act` returns. */
+/** Builds a synchronous administrative action. The action is complete when `act` returns. */
 function once(keys: string[], act: (body: Body) => void): Action {
   return {
     keys,

@@ -1,9 +1,14 @@
-/** The routes that list, retry and skip the topics that a bridge has parked. */
+/**
+ * The HTTP routes that list, retry and skip a bridge's parked topics. A topic is parked (paused)
+ * when the remote broker keeps refusing its next message.
+ */
 import type { DashboardDependencies } from "../dashboard.ts";
 import { HttpError, jsonResponse } from "../http/message.ts";
 import type { ParkedView } from "../views.ts";
 
-/** The maximum number of parked topics in one answer. */
+/**
+ * The maximum number of topics in one HTTP response that lists a bridge's paused (parked) topics.
+ */
 const PAGE_ROWS = 1_000;
 
 function parkedOf({ parked }: DashboardDependencies, bridge: string): ParkedView {
@@ -12,7 +17,10 @@ function parkedOf({ parked }: DashboardDependencies, bridge: string): ParkedView
   return view;
 }
 
-/** Answers `GET /v1/operations/bridges?parked=<bridge>&from=<number of rows to leave out>`. */
+/**
+ * Lists the topics that a bridge has paused (parked) because the remote broker refused a message.
+ * The request is `GET /v1/operations/bridges?parked=<bridge>&from=<rows to skip>`.
+ */
 export function parkedTopics(deps: DashboardDependencies, query: URLSearchParams) {
   const from = query.get("from") ?? "0";
   if (!/^\d{1,9}$/.test(from)) throw new HttpError(400, "from is a whole number");
@@ -21,14 +29,20 @@ export function parkedTopics(deps: DashboardDependencies, query: URLSearchParams
   return jsonResponse(200, { parked: rows.slice(0, PAGE_ROWS), next });
 }
 
-/** Tries one parked topic of a bridge now, or all of them. Returns the number of topics. */
+/**
+ * Retries a topic that a bridge has paused (parked) because the remote broker refused a message.
+ * Without `topic`, retries all such topics. Returns the number of topics retried.
+ */
 export function retryParked(deps: DashboardDependencies, bridge: string, topic?: string): number {
   const count = parkedOf(deps, bridge).retry(topic);
   if (count === 0 && topic !== undefined) throw new HttpError(404, "there is no such parked topic");
   return count;
 }
 
-/** Gives up the refused record of a parked topic, or all its records. Returns how many. */
+/**
+ * Skips the message that the remote broker refused and that blocks a bridge's topic. Can also skip
+ * all waiting messages of the topic. Returns the number skipped.
+ */
 export async function skipParked(
   deps: DashboardDependencies,
   bridge: string,

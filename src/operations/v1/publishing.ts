@@ -39,8 +39,9 @@ export async function publishMessage(
 }
 
 /**
- * Deletes a retained value in the way of MQTT, by publishing an empty retained message. Subscribers
- * and bridges therefore learn of the deletion. Returns false if the topic has no such value.
+ * Deletes a retained message by publishing an empty retained message, as an MQTT client would. This
+ * lets subscribers and bridges see the deletion. Returns false if the topic has no retained
+ * message.
  */
 export async function deleteRetained(broker: Broker, topic: string): Promise<boolean> {
   if (await currentValue(broker, topic) === undefined) return false;

@@ -1,4 +1,7 @@
-/** The action that moves the rules of a bridge to a time or an offset. */
+/**
+ * The administrative action that moves a bridge's read positions to a time or an offset, so that it
+ * resends or skips stored messages.
+ */
 import { parseSeekTarget, type SeekTarget } from "../../broker/control/seek_target.ts";
 import type { AppendStore } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
@@ -7,14 +10,24 @@ import { HttpError } from "../http/message.ts";
 
 interface BridgeSeek {
   readonly bridge: string;
-  /** The filter of the rule to move. Without it, all outbound rules are moved. */
+  /**
+   * The topic filter of the bridge rule whose read position is moved. If undefined, the positions
+   * of all outbound rules are moved.
+   */
   readonly filter: string | undefined;
-  /** The channel in which to move. Without it, the rules are moved in all their channels. */
+  /**
+   * The channel in which to move the bridge's read position. If undefined, the positions in all
+   * channels are moved.
+   */
   readonly channel: string | undefined;
   readonly to: string;
 }
 
-/** Moves the positions, and calls `done` for each. The bridge also refills the peer's values. */
+/**
+ * Moves a bridge's read positions, so that it resends or skips stored messages. Calls `done` for
+ * each moved position. The bridge also sends the retained messages and last values that the remote
+ * broker may lack.
+ */
 export async function seekBridge(
   { broker, seekable }: DashboardDependencies,
   { bridge: name, filter, channel, to }: BridgeSeek,

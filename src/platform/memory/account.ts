@@ -1,16 +1,18 @@
 /**
- * Enforces `broker.limits.memory`, the one limit for the whole process.
+ * Enforces `broker.limits.memory`, the memory limit of the whole process.
  *
- * The account measures the process to learn how full it is, so no allocation can escape the limit.
- * The holders only estimate their sizes. Their estimates decide whose work is refused first.
+ * The broker measures the process itself, so no allocation can escape the limit. Each part of the
+ * broker also estimates its own memory use. These estimates only decide whose work is refused
+ * first.
  *
- *     fill   0 ......... 0.70 ....... 0.80 ........ 0.85 ............. 1
- *     state    normal       short        slowing       refusing           full
+ * The state depends on the fraction of the limit that is in use:
  *
- * - `short`: caches are dropped, and garbage is collected
- * - `slowing`: connections that send much are read more slowly
- * - `refusing`: new work for the largest users of memory is refused
- * - `full`: all new work is refused, except small work of small users up to a fill of 1.05
+ * - `normal`: below 0.70
+ * - `short`, from 0.70: caches are dropped, and garbage is collected
+ * - `slowing`, from 0.80: connections that send a lot are read more slowly
+ * - `refusing`, from 0.85: new work for the largest memory users is refused
+ * - `full`, from 1: all new work is refused, except small requests of small memory users, which are
+ *   accepted up to 1.05
  */
 import type { Clock } from "../clock.ts";
 import type { Timer, Timers } from "../timers.ts";
@@ -22,39 +24,68 @@ import type { MemoryReading, ProcessMemory } from "./process_memory.ts";
 export const MEMORY_STATES = ["normal", "short", "slowing", "refusing", "full"] as const;
 export type MemoryState = typeof MEMORY_STATES[number];
 
-/** The fill at which each state begins, in the order of `MEMORY_STATES`. */
+/**
+ * The memory use at which each state in `MEMORY_STATES` begins, as a fraction of the memory limit.
+ */
 const BEGINS_AT = [0, 0.7, 0.8, 0.85, 1];
 const [NORMAL, SHORT, SLOWING, REFUSING, FULL] = BEGINS_AT.keys();
 
-/** A state ends only this far below its beginning, so that the state does not flap. */
+/**
+ * The broker leaves a low-memory state only when memory use is this far below the state's
+ * threshold, as a fraction of the limit. This keeps the state from flapping.
+ */
 const HYSTERESIS = 0.02;
 
-/** While memory is reserved, the state `full` begins later by at most this share of the limit. */
+/**
+ * The most that memory reservations can raise the threshold for refusing all new work, as a
+ * fraction of the memory limit. A reservation is for a large task that ends soon, so it should not
+ * cause other clients to be refused.
+ */
 const MOST_RESERVED_PEAK = 0.04;
 
 /**
- * Up to this fill, the state `full` admits small work of owners that are no large users. Other
- * clients can push the process over its limit until the next cleanup ends.
+ * The broker accepts small requests until memory use reaches this multiple of the limit. This
+ * margin does not apply to the largest memory users. It protects small clients while others have
+ * pushed memory use over the limit, until the next cleanup ends.
  */
 const SMALL_WORK_UNTIL = 1.05;
 const SMALL_WORK_BYTES = 4 * 1024;
 
-/** From this fill on, every owner that holds a noticeable amount counts as a large user. */
+/**
+ * When memory is low, the broker first refuses new work only for the clients and queues that use
+ * the most. Above this fraction of the memory limit, it does so for all that hold a noticeable
+ * amount.
+ */
 const ALL_ARE_LARGE_AT = 0.9;
 
-/** A group of owners with less than this share of the limit is never the cause of a shortage. */
+/**
+ * When memory is low, the broker looks for the clients, queues or components that cause the
+ * shortage. It ignores any group of them that holds less than this fraction of the limit.
+ */
 const LEAST_CAUSE = 0.01;
 
-/** The process is measured again after this many bytes of new work. */
+/**
+ * Memory use is measured again each time the broker has allocated about this many bytes for new
+ * work.
+ */
 const MEASURE_EVERY_BYTES = 512 * 1024;
 
-/** The interval of measurements while memory grows or is short. An idle broker has no timer. */
+/**
+ * How often memory use is measured while it is growing or near the limit. An idle broker does not
+ * run this timer.
+ */
 const MEASURE_EVERY_MS = 250;
 
-/** While reading is slowed, all connections together need this long to send the limit's bytes. */
+/**
+ * Limits how fast the broker reads from sockets when memory is low. Within this time, all
+ * connections together may send as many bytes as the memory limit.
+ */
 const SLOW_FILL_MS = 20_000;
 
-/** Smaller reads are never slowed, so that acknowledgements and modest publishers go on. */
+/**
+ * Socket reads below this size are never delayed when memory is low, so that acknowledgements and
+ * low-volume publishers keep working.
+ */
 const SMALL_READ_BYTES = 4 * 1024;
 const LONGEST_REST_MS = 2_000;
 
@@ -63,7 +94,7 @@ export const NO_MEMORY = "the broker is near its memory limit (broker.limits.mem
 
 /** Memory that was set aside for one large piece of work. */
 export interface Reservation {
-  /** Gives the memory back. A second call does nothing. */
+  /** Releases the reserved memory. A second call does nothing. */
   readonly release: () => void;
 }
 
@@ -73,7 +104,7 @@ export interface MemoryAccountOptions {
   readonly process: ProcessMemory;
   readonly clock: Pick<Clock, "monotonic">;
   readonly timers: Timers;
-  /** Called after the state has changed. */
+  /** Called when the memory state changes, for example from `normal` to `short`. */
   changed(status: MemoryStatus): void;
   /** Called if freed memory could not be returned to the operating system. */
   trimFailed(error: unknown): void;
@@ -85,9 +116,12 @@ export interface MemoryStatus extends MemoryReading {
   readonly limit: number;
 }
 
-/** The account of the process's memory. It refuses nothing until `enforce` is called. */
+/**
+ * Tracks the memory use of the process and refuses new work near the memory limit. It refuses
+ * nothing until `enforce` is called.
+ */
 export class MemoryAccount {
-  /** The number of requests that were refused for lack of memory, by holder. */
+  /** The number of requests that each part of the broker has refused for lack of memory. */
   readonly refused = new Map<string, number>();
   readonly #holders = new Set<MemoryHolder>();
   #options: MemoryAccountOptions | undefined;
@@ -96,15 +130,24 @@ export class MemoryAccount {
   #untilMeasure = MEASURE_EVERY_BYTES;
   #timer: Timer | undefined;
   #largest: LargestUsers | undefined;
-  /** The monotonic time at which the largest users must be chosen again. */
+  /** The monotonic time at which the list of the largest memory users must be recomputed. */
   #chooseAt = 0;
-  /** The most bytes that the holders have counted since the last cleanup. */
+  /**
+   * The peak of the broker's estimated memory use since it last freed memory, in bytes. The
+   * estimate is the sum over all components.
+   */
   #counted = 0;
-  /** The monotonic time at which the slowed connections have all finished their rests. */
+  /**
+   * The monotonic time at which the last read pause ends. The broker pauses reading from
+   * connections when memory is low.
+   */
   #readAgainAt = 0;
   readonly #reserved = { bytes: 0, onHeap: 0 };
 
-  /** Starts to enforce a limit. Resolves when the state reflects the memory that is in use. */
+  /**
+   * Starts to enforce the memory limit. Resolves when the first measurement, and any cleanup that
+   * it started, has finished.
+   */
   async enforce(options: MemoryAccountOptions): Promise<void> {
     this.#options = options;
     this.#gauge = new MemoryGauge(options.limit, BEGINS_AT[SHORT], options.process, options.clock, {
@@ -119,18 +162,25 @@ export class MemoryAccount {
     await this.#gauge.cleaning;
   }
 
-  /** Registers a holder or a cache. Returns a function that removes the registration. */
+  /**
+   * Registers a part of the broker, such as a cache, that reports its memory use. Returns a
+   * function that removes the registration.
+   */
   add(holder: MemoryHolder): () => void {
     this.#holders.add(holder);
     return () => void this.#holders.delete(holder);
   }
 
-  /** Tells the account that about `bytes` were allocated for work that cannot be refused. */
+  /** Records that about `bytes` bytes of memory were allocated for work that cannot be refused. */
   grew(bytes: number): void {
     if ((this.#untilMeasure -= bytes) <= 0) this.#measure();
   }
 
-  /** Returns whether new work may add about `bytes` to the memory of an owner in a holder. */
+  /**
+   * Returns true if there is memory for new work of about `bytes` bytes. `holder` is the part of
+   * the broker that would keep the bytes. `kind` and `name` identify the client, queue or other
+   * owner.
+   */
   admits(holder: string, bytes: number, kind: OwnerKind, name: string): boolean {
     this.grew(bytes);
     if (this.#level < REFUSING) return true;
@@ -140,21 +190,25 @@ export class MemoryAccount {
   }
 
   /**
-   * Returns whether a client may connect or subscribe. Receivers free memory, so they are admitted
-   * even when memory is full. They are refused only if they are among the largest users themselves.
+   * Returns true if a client may connect or subscribe, given the current memory use. When memory is
+   * low, only a client that is among the largest memory users is refused. Others are accepted even
+   * at the limit, because delivering messages frees memory.
    */
   admitsReceiver(holder: string, bytes: number, kind: OwnerKind, name: string): boolean {
     this.grew(bytes);
     return this.#level < REFUSING || !this.isLarge(holder, kind, name) || this.#refuse(holder);
   }
 
-  /** Returns whether memory is near the limit and the owner is among its largest users. */
+  /**
+   * Returns true if memory is near the limit and the given client, queue or other owner is among
+   * the largest memory users.
+   */
   isLarge(holder: string, kind: OwnerKind, name: string): boolean {
     return this.#largest?.include(holder, kind, name) ?? false;
   }
 
   /**
-   * Sets memory aside for large work that ends soon. Returns undefined if there is no room.
+   * Reserves memory for a large, short-lived task. Returns undefined if there is not enough memory.
    * @param onHeap how many of the bytes are JavaScript objects and strings, and not buffers
    */
   reserve(
@@ -193,7 +247,10 @@ export class MemoryAccount {
     return fits();
   }
 
-  /** Returns whether reserved bytes still fit beside the memory that is in use now. */
+  /**
+   * Returns true if `bytes` more bytes fit within the memory limit, in addition to the memory in
+   * use now. `onHeap` is how many of them are on the JavaScript heap.
+   */
   fits(bytes: number, onHeap: number): boolean {
     return (this.#gauge?.fillWith(bytes, onHeap) ?? 0) <= 1 + HYSTERESIS;
   }
@@ -204,8 +261,8 @@ export class MemoryAccount {
   }
 
   /**
-   * Counts bytes that were read from a connection. Returns the time in milliseconds that the
-   * connection must wait before it handles them. Small reads never wait.
+   * Slows down reading when memory is low. Given the size of a socket read, returns how many
+   * milliseconds the connection must wait before handling those bytes. Small reads never wait.
    */
   restAfter(bytes: number): number {
     this.grew(bytes);
@@ -225,12 +282,15 @@ export class MemoryAccount {
     return this.#level >= SHORT;
   }
 
-  /** Whether all new work is refused. */
+  /** True if the memory limit is reached, so that the broker refuses new work. */
   get full(): boolean {
     return this.#level === FULL;
   }
 
-  /** Measures the process and returns the result. Returns undefined if no limit is enforced. */
+  /**
+   * Measures and returns the memory use of the process. Returns undefined if no memory limit is
+   * enforced.
+   */
   status(): MemoryStatus | undefined {
     const gauge = this.#gauge;
     if (gauge === undefined) return undefined;
@@ -244,7 +304,10 @@ export class MemoryAccount {
     return { ...reading, limit, state: MEMORY_STATES[this.#level] };
   }
 
-  /** Asks every holder how much memory it holds, and for whom. */
+  /**
+   * Returns the estimated memory use of each part of the broker, and of each client, queue or other
+   * owner.
+   */
   holdings(): Holdings {
     return measureHoldings(this.#holders);
   }
@@ -276,7 +339,10 @@ export class MemoryAccount {
     });
   }
 
-  /** Derives the state from the fill, and keeps the choice of the largest users up to date. */
+  /**
+   * Updates the memory state (such as `normal` or `full`) from the current memory use. Also
+   * refreshes the list of the largest memory users.
+   */
   #judge(): void {
     const { pressure: fill, limit } = this.#gauge!;
     // Reserved work ends soon. Its peak is no reason to refuse every other client.
@@ -317,5 +383,5 @@ export class MemoryAccount {
   }
 }
 
-/** The one account of the process. */
+/** The single object that tracks the memory use of this process and enforces the memory limit. */
 export const memory = new MemoryAccount();

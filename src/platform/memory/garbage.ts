@@ -1,4 +1,7 @@
-/** Runs garbage collections that the runtime would start too late for the memory limit. */
+/**
+ * Forces garbage collections, because the runtime's own collections would come too late to keep the
+ * process within its memory limit.
+ */
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 

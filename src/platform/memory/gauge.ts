@@ -2,51 +2,70 @@ import type { Clock } from "../clock.ts";
 import type { MemoryReading, ProcessMemory } from "./process_memory.ts";
 
 /**
- * The share of the runtime's heap limit that counts as completely full. The rest is for garbage,
- * and for the temporary objects that the next start needs to load the same data.
+ * The fraction of the JavaScript heap limit at which the broker treats the heap as full. The rest
+ * is left for garbage, and for the temporary objects needed to load the same data after a restart.
  */
 const USABLE_HEAP = 0.75;
 
-/** The most garbage that a measurement is assumed to contain, as a part of the fill. */
+/**
+ * When the broker estimates its real memory use, it assumes that a measurement includes at most
+ * this much garbage. The value is a fraction of the memory limit.
+ */
 const ASSUMED_GARBAGE = 0.05;
 
-/** From this fill on, a growing heap is collected at once, before its garbage causes a refusal. */
+/**
+ * Above this fraction of the memory limit, heap growth triggers an immediate garbage collection.
+ * This prevents the broker from refusing clients only because of uncollected garbage.
+ */
 const COLLECT_AT_ONCE_FROM = 0.85;
 
-/** A cleanup runs again when the fill has grown by this much since the last cleanup. */
+/**
+ * The broker tries to free memory again when its use has grown by this fraction of the limit since
+ * the last cleanup.
+ */
 const GROWTH_PER_CLEANUP = 0.04;
 
-/** From this fill on, growth starts a cleanup even if the last cleanup was very recent. */
+/**
+ * Above this fraction of the memory limit, the broker tries to free memory whenever its use grows,
+ * even if the last attempt was very recent.
+ */
 const CLEAN_AT_ONCE_FROM = 0.95;
 
-/** The time between two cleanups is normally at least this many times the last pause. */
+/**
+ * Limits the time spent freeing memory. Each cleanup pauses the broker. The next cleanup normally
+ * waits at least the length of that pause multiplied by this number.
+ */
 const PAUSES_BETWEEN_CLEANUPS = 4;
 
-/** While memory stays short without growing, the time between cleanups doubles within this range. */
+/**
+ * The first and the longest delay between attempts to free memory. The delay doubles while memory
+ * use stays high but does not grow.
+ */
 const RETRY_MS = { first: 1_000, last: 30_000 };
 
 /**
- * Measures how full the process is. The fill is 1 when resident memory is at the limit, or when the
- * heap is at its usable size.
+ * Measures the memory use of the process as a fraction of its limit, called the fill. The fill is 1
+ * when resident memory is at the limit, or when the JavaScript heap is at its usable size.
  *
- * A measurement includes garbage, which is no reason to refuse a client. So a high measurement
- * first starts a cleanup, which drops caches, collects garbage and releases freed memory.
+ * A measurement includes garbage, and garbage alone must not make the broker refuse a client. A
+ * high measurement therefore first starts a cleanup, which drops caches, collects garbage and
+ * releases freed memory.
  */
 export class MemoryGauge {
-  /** The fill without garbage, as far as that is known. */
+  /** The estimated memory use without garbage, as a fraction of the memory limit. */
   #fill = 0;
   reading: MemoryReading;
-  /** The cleanup that is running, if any. The promise never rejects. */
+  /** The running attempt to free memory, if there is one. The promise never rejects. */
   cleaning: Promise<void> | undefined;
   #cleanedAt = -Infinity;
   #pauseMs = 0;
-  /** The size of the heap after the last collection. */
+  /** The size of the heap after the last garbage collection. */
   #collectedHeap = 0;
   #retryMs = RETRY_MS.first;
 
   /**
-   * @param cleanFrom the fill from which cleanups run
-   * @param events `dropCaches` is called before a cleanup, and `cleaned` after it
+   * @param cleanFrom the fraction of the memory limit above which the gauge tries to free memory
+   * @param events `dropCaches` is called before each such cleanup, and `cleaned` after it
    */
   constructor(
     readonly limit: number,
@@ -58,26 +77,35 @@ export class MemoryGauge {
     this.reading = process.read();
   }
 
-  /** The number of bytes that the process can use in the tighter of its two limits. */
+  /**
+   * The number of bytes that the process may use: the memory limit or the usable size of the
+   * JavaScript heap, whichever is smaller.
+   */
   get capacity(): number {
     return Math.min(this.limit, this.reading.heapLimit * USABLE_HEAP);
   }
 
   /**
-   * The fill that decisions are based on. Input can be faster than a cleanup, so only a small part
-   * of the last measurement is assumed to be garbage.
+   * The estimated memory use without garbage, as a fraction of the limit. The broker uses it to
+   * decide whether to refuse work.
+   *
+   * The estimate counts only a small part of the last measurement as garbage, because data can
+   * arrive faster than garbage collection frees memory.
    */
   get pressure(): number {
     return Math.max(this.#fill, this.fillWith(0, 0) - ASSUMED_GARBAGE);
   }
 
-  /** Returns the fill of the last measurement with more bytes, of which `onHeap` are in the heap. */
+  /**
+   * Returns the fraction of the memory limit that would be in use if `bytes` were added to the last
+   * measurement. `onHeap` is how many of those bytes are on the JavaScript heap.
+   */
   fillWith(bytes: number, onHeap: number): number {
     const { resident, heap, heapLimit } = this.reading;
     return Math.max((resident + bytes) / this.limit, (heap + onHeap) / (heapLimit * USABLE_HEAP));
   }
 
-  /** Measures the process, and starts a cleanup if one is due. */
+  /** Measures the memory use of the process, and starts to free memory if necessary. */
   measure(): void {
     let now = this.#read();
     const heapGrowth = (this.reading.heap - this.#collectedHeap) / this.capacity;
@@ -98,7 +126,10 @@ export class MemoryGauge {
     }
   }
 
-  /** Starts a cleanup, unless the last cleanup was too recent. Returns whether one was started. */
+  /**
+   * Starts to free memory, unless the last such cleanup was too recent. Returns true if a cleanup
+   * was started.
+   */
   cleanSoon(): boolean {
     const sinceMs = this.clock.monotonic() - this.#cleanedAt;
     if (this.cleaning || sinceMs < this.#pauseMs * PAUSES_BETWEEN_CLEANUPS) return false;
@@ -111,12 +142,15 @@ export class MemoryGauge {
     return this.fillWith(0, 0);
   }
 
-  /** Starts a cleanup and collects garbage at once, unless the last cleanup was too recent. */
+  /**
+   * Starts to free memory with an immediate garbage collection. Does nothing if the last cleanup
+   * was too recent.
+   */
   collectNow(): void {
     if (this.cleanSoon()) this.#collect();
   }
 
-  /** Collects garbage, and returns the fill afterwards. */
+  /** Runs a garbage collection. Returns the memory use afterwards, as a fraction of the limit. */
   #collect(): number {
     this.process.collect();
     const fill = this.#read();

@@ -1,6 +1,9 @@
-/** Lists the parts of the broker that hold memory, and finds the owners that hold the most. */
+/**
+ * Estimates where the broker's memory goes. A holder is a part of the broker that keeps data in
+ * memory. An owner is the client, queue or other object that the data belongs to.
+ */
 
-/** The kind of thing that memory is held for. */
+/** The kind of object to which memory use is attributed, such as a client or a queue. */
 export type OwnerKind =
   | "client"
   | "user"
@@ -12,10 +15,16 @@ export type OwnerKind =
   | "table"
   | "broker";
 
-/** Reports that `bytes` are held for one owner. The name is a client id, a queue name and so on. */
+/**
+ * A callback that reports how many bytes of memory one owner, such as a client or a queue, uses.
+ * `name` is the client id or the queue name.
+ */
 export type ReportBytes = (bytes: number, kind: OwnerKind, name: string) => void;
 
-/** A part of the broker whose memory grows with input. */
+/**
+ * A part of the broker whose memory use grows with client traffic, and which reports an estimate of
+ * that use.
+ */
 export interface MemoryHolder {
   /**
    * What the memory is used for, such as `sessions`. The name appears in the log and as a metric's
@@ -23,15 +32,16 @@ export interface MemoryHolder {
    */
   readonly name: string;
   /**
-   * Calls `report` with an estimate for each owner. The account calls this method only when memory
-   * is short or when an operator asks, so the method may visit every owner.
+   * Calls `report` with the estimated memory use of each client, queue or other owner. The method
+   * may be slow, because it runs only when memory is low or when an operator asks.
    */
   measure(report: ReportBytes): void;
   /** Frees everything that can be read or computed again. Only a cache has this method. */
   drop?(): void;
   /**
-   * Ends the unfinished and unacknowledged work of the owners that hold the most memory. The account
-   * calls this method regularly while it refuses work, so that a stalled client keeps no memory.
+   * Frees memory by aborting the unfinished and unacknowledged work of the largest memory users. It
+   * is called regularly while the broker refuses work for lack of memory, so that a stalled client
+   * cannot keep its memory.
    */
   giveUp?(): void;
 }
@@ -41,24 +51,39 @@ export interface OwnerBytes {
   readonly kind: OwnerKind;
   readonly name: string;
   readonly bytes: number;
-  /** The name of the holder that has the largest part of the owner's bytes. */
+  /**
+   * The name of the broker component, such as `sessions`, that holds the most memory for this
+   * client or queue.
+   */
   readonly holder: string;
 }
 
-/** The estimates of all holders at one moment. */
+/** A snapshot of the estimated memory use of each part of the broker. */
 export interface Holdings {
-  /** The bytes of each holder, largest first. */
+  /** The estimated memory use of each part of the broker, largest first. */
   readonly holders: readonly { readonly name: string; readonly bytes: number }[];
-  /** The owners that hold at least `SMALL_OWNER_BYTES` in one holder, largest first. */
+  /**
+   * The clients, queues and other owners of memory, largest first. An owner is listed only if one
+   * broker component holds at least `SMALL_OWNER_BYTES` for it.
+   */
   readonly owners: readonly OwnerBytes[];
-  /** For each holder, the total bytes of the owners that are too small to be listed. */
+  /**
+   * For each part of the broker, the total bytes of the clients, queues and other memory users that
+   * are too small to be listed individually.
+   */
   readonly small: ReadonlyMap<string, number>;
 }
 
-/** Owners below this size are only summed, so that 100,000 sessions do not make a long list. */
+/**
+ * A client, queue or other memory user below this size is not listed individually, but only added
+ * to a total. This keeps the list short even with 100,000 sessions.
+ */
 export const SMALL_OWNER_BYTES = 64 * 1024;
 
-/** Asks every holder for its estimates, and sums them by holder and by owner. */
+/**
+ * Collects the memory estimates of all parts of the broker. Sums them per part, and per client,
+ * queue or other owner.
+ */
 export function measureHoldings(holders: Iterable<MemoryHolder>): Holdings {
   const totals = new Map<string, number>();
   const small = new Map<string, number>();
@@ -89,7 +114,7 @@ export function measureHoldings(holders: Iterable<MemoryHolder>): Holdings {
   };
 }
 
-/** Returns the key of an owner in a set or a map. */
+/** Returns a map key that identifies a memory user, such as a client or a queue. */
 export function ownerKey(kind: OwnerKind, name: string): string {
   return `${kind} ${name}`;
 }

@@ -1,23 +1,32 @@
 import { type Holdings, ownerKey, type OwnerKind } from "./holders.ts";
 
-/** If all listed owners together hold less than this share of the counted memory, none is chosen. */
+/**
+ * When memory is low, the broker can throttle individual clients and queues that use the most. It
+ * does so only if they together hold at least this fraction of the estimated memory.
+ */
 const LEAST_SHARE_OF_OWNERS = 0.1;
 
 /**
- * A whole holder is chosen if this many of its owners of modest size are chosen. The memory then grows through new
- * owners, such as ever new client ids, which would all be admitted one by one.
+ * If the broker throttles this many medium-sized clients or queues within one component, it
+ * throttles the whole component. This stops memory growth that comes from many new owners, such as
+ * a stream of new client ids. Each of those alone is small enough to be admitted.
  */
 const MANY_OWNERS = 16;
 
-/** The owners and holders that use the most memory. The broker slows and refuses their work first. */
+/**
+ * The clients, queues and parts of the broker that use the most memory. When memory is low, the
+ * broker slows and refuses their work first.
+ */
 export class LargestUsers {
   readonly #owners = new Set<string>();
   readonly #holders = new Set<string>();
 
   /**
-   * Chooses owners, largest first, until they hold `share` of the counted memory. If the listed
-   * owners do not hold that much, whole holders with many small owners are chosen too.
-   * @param leastBytes the size below which a group is too small to explain a shortage
+   * Selects the clients, queues and other owners that use the most memory, until they add up to the
+   * fraction `share` of the estimated total. If they add up to less, it also selects whole broker
+   * components that have many small owners.
+   * @param leastBytes a group of owners with fewer bytes than this is not treated as the cause of a
+   *   memory shortage
    */
   constructor({ owners, small }: Holdings, share: number, leastBytes: number) {
     const ofOwners = owners.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -41,7 +50,10 @@ export class LargestUsers {
     }
   }
 
-  /** Returns whether the owner was chosen, or the holder with all its owners. */
+  /**
+   * Returns true if the client, queue or other owner `name` is among the largest memory users. Also
+   * returns true if the broker component `holder`, such as `sessions`, is among them as a whole.
+   */
   include(holder: string, kind: OwnerKind, name: string): boolean {
     return this.#holders.has(holder) || this.#owners.has(ownerKey(kind, name));
   }

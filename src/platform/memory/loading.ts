@@ -1,21 +1,31 @@
-/** Keeps the garbage of a start within the memory limit. The account only begins after the start. */
+/**
+ * Collects garbage while the broker loads its stored data at startup, to stay within the memory
+ * limit. The normal enforcement of that limit begins only after startup.
+ */
 import { collectGarbage } from "./garbage.ts";
 
-/** No garbage is collected while resident memory is below this share of the limit. */
+/**
+ * While data is loaded at startup, garbage collections are forced only above this fraction of the
+ * memory limit.
+ */
 const COLLECT_FROM = 0.7;
 
-/** Garbage is collected again when resident memory has grown by this share of the room left. */
+/**
+ * Sets how often garbage is collected at startup. After a collection, some memory is free below the
+ * limit. The next collection runs when this fraction of that free memory has been used.
+ */
 const GROWTH_OF_ROOM = 0.5;
 
 /**
- * The least growth between two collections, as a share of resident memory. Data above the limit has
- * the larger share, so that collections do not take most of the time of such a start.
+ * At startup, resident memory must grow by at least this fraction between two forced garbage
+ * collections. The fraction is larger above the memory limit, so that collections do not take most
+ * of the startup time.
  */
 const LEAST_GROWTH = { withinLimit: 0.03, aboveLimit: 0.25 };
 
 /**
- * Returns a function to call after each piece of stored data has been loaded. The function collects
- * garbage when the process comes near `limit`. It never refuses anything.
+ * Returns a function to call repeatedly while stored data is loaded at startup. The function runs a
+ * garbage collection when memory use nears `limit`. It never stops the loading.
  */
 export function loadingCollector(
   limit: number,

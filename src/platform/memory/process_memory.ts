@@ -13,7 +13,7 @@ export interface MemoryReading {
   readonly heapLimit: number;
 }
 
-/** The operations on the process that the memory account needs. Tests replace them. */
+/** The functions that measure and free the memory of the process. Tests replace them with fakes. */
 export interface ProcessMemory {
   read(): MemoryReading;
   /** Runs a full garbage collection on the main thread. */
@@ -29,9 +29,11 @@ const THREAD_END_MS = 40;
 const DEFAULT_MARGIN = 0.15;
 
 /**
- * Returns the default of `broker.limits.memory`. The default follows the memory of the machine, or
- * the limit of the process's cgroup if that is lower. The limit of a parent cgroup is unknown,
- * because Deno opens files below /proc and /sys only for a program that has every permission.
+ * Returns the default of `broker.limits.memory`. It is the machine's memory or the process's cgroup
+ * limit, whichever is lower, minus a margin.
+ *
+ * The limit of a parent cgroup is ignored. To read it from /proc or /sys, the broker would need all
+ * Deno permissions.
  */
 export function defaultMemoryLimit(): number {
   const { total } = Deno.systemMemoryInfo();
@@ -39,7 +41,10 @@ export function defaultMemoryLimit(): number {
   return Math.floor(available * (1 - DEFAULT_MARGIN));
 }
 
-/** Returns the operations on the real process. `spawn` starts a worker thread with a given role. */
+/**
+ * Returns the functions that measure and free the memory of this process. `spawn` starts a worker
+ * thread with the given name.
+ */
 export function processMemory(spawn: (name: string) => Worker): ProcessMemory {
   return {
     read() {

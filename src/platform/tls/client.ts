@@ -58,9 +58,9 @@ export class UntrustedCertificate extends Error {
 }
 
 /**
- * Records which TLS servers have proved that they own their certificate's private key, by
- * `host:port`. It lists only servers with an X.509 version 1 certificate, for which Deno skips that
- * proof. The map stays small, because all servers come from the configuration.
+ * Records whether each TLS server, by `host:port`, has proved that it has its certificate's private
+ * key. Only servers with an X.509 version 1 certificate are listed, because Deno does not check the
+ * key for those. The map stays small, because all servers come from the configuration.
  */
 const hasProvedKey = new Map<string, boolean>();
 

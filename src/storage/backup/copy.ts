@@ -12,26 +12,38 @@ import { schemaFault } from "../sqlite/workers/schema.ts";
 
 const MIB = 1024 * 1024;
 
-/** A copy has this suffix until it is complete, checked and flushed to the disk. */
+/**
+ * The file name suffix of an unfinished database backup. It is removed when the backup is complete,
+ * checked and flushed to disk.
+ */
 export const PARTIAL = ".partial";
 
 /**
- * The copy is flushed after each step of this size. One large flush at the end would delay the
- * commits of a broker that uses the same disk.
+ * A backup is flushed to disk after each step of this many bytes. One large flush at the end would
+ * delay the commits of a broker that uses the same disk.
  */
 const STEP_BYTES = 8 * MIB;
 
-/** A copy on the disk of its source must leave this much space, so that a broker can go on. */
+/**
+ * The free space that a backup must leave when it is on the same disk as the database, so that the
+ * broker can keep writing.
+ */
 const LEFT_FOR_BROKER_BYTES = 32 * MIB;
 
-/** Receives the progress of a copy. A callback can throw an error to cancel the copy. */
+/**
+ * Callbacks that receive the progress of a database backup. A callback can throw an error to cancel
+ * the backup.
+ */
 export interface CopyProgress {
   copied(bytes: number, total: number): void;
-  /** Reports which part of the finished copy is being checked. The source is closed by then. */
+  /**
+   * Reports which part of the finished backup is being checked. The source database is already
+   * closed at this point.
+   */
   checking(part: string): void;
 }
 
-/** The size and the contents of a finished copy. */
+/** The size of a finished backup, and the numbers of channels, messages and sessions in it. */
 export interface CopySummary extends CheckedCounts {
   readonly bytes: number;
 }
@@ -94,14 +106,15 @@ export async function copyChecked(
   }
 }
 
-/** Removes an unfinished copy and the files that SQLite keeps beside it. */
+/** Removes an unfinished database backup and the auxiliary files that SQLite created for it. */
 export function removePartial(partial: string): void {
   for (const suffix of [...BESIDE_DATABASE, ""]) removeIfThere(partial + suffix);
 }
 
 /**
- * Creates and locks the temporary file of a copy. Replaces a file that a killed copy has left. The
- * lock tells such a file from the file of a copy that still runs.
+ * Creates and locks the temporary file for a database backup. An existing file that is not locked
+ * was left by a killed backup, and is replaced. A locked file means that another backup is running,
+ * so the call fails.
  */
 function createPartial(partial: string): Deno.FsFile {
   try {
@@ -147,7 +160,10 @@ async function copyPages(
   }
 }
 
-/** Refuses a copy that does not fit into `folder`, before the copy can fill a broker's disk. */
+/**
+ * Throws if `folder` has too little free space for the backup. This keeps a backup from filling the
+ * broker's disk.
+ */
 function requireSpace(source: string, folder: string, bytes: number): void {
   const { available } = freeSpaceOf(statfsSync(folder));
   const shared = Deno.statSync(source).dev === Deno.statSync(folder).dev;
@@ -159,8 +175,9 @@ function requireSpace(source: string, folder: string, bytes: number): void {
 }
 
 /**
- * Switches a copy to the rollback journal. The copy can then be read on a read-only disk, and a
- * reader leaves no files beside it. A broker switches the file back when it opens it.
+ * Switches a backup file from SQLite's WAL mode to the rollback journal. The backup can then be
+ * read from a read-only disk, and reading it creates no extra files. A broker switches the file
+ * back to WAL when it opens it.
  */
 function leaveWalMode(path: string): void {
   const database = new DatabaseSync(path);
@@ -171,7 +188,7 @@ function leaveWalMode(path: string): void {
   }
 }
 
-/** Checks a copy as `--check-storage` does, and throws at the first finding. */
+/** Checks a database backup as `--check-storage` does, and throws at the first damage found. */
 function check(source: string, partial: string, progress: CopyProgress): CheckedCounts {
   return checkDatabase(partial, {
     finding(sentence) {

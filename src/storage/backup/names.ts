@@ -1,4 +1,4 @@
-/** Names the files of scheduled backups, and reads such names. */
+/** Builds and parses the file names of scheduled backups. */
 
 /** The name of the worker thread that makes a scheduled backup. */
 export const BACKUP_WORKER = "saguin-backup";
@@ -6,7 +6,10 @@ export const BACKUP_WORKER = "saguin-backup";
 /** A scheduled backup, as its file name describes it. */
 export interface BackupName {
   readonly name: string;
-  /** The number of the backup. It orders backups, because a clock can be set back. */
+  /**
+   * The sequence number of the backup. Backups are ordered by this number and not by time, because
+   * the clock can be set back.
+   */
   readonly sequence: number;
   /** When the backup began, in Unix milliseconds. */
   readonly time: number;
@@ -24,7 +27,10 @@ export function backupName(provider: string, sequence: number, ms: number): stri
 
 const NAME = /^(.+)-(\d{6,15})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.db$/;
 
-/** Returns the backups of `provider` among the file names `names`, oldest first. */
+/**
+ * Returns the backups of the database named `provider` that are among the file names `names`,
+ * oldest first.
+ */
 export function backupsAmong(names: readonly string[], provider: string): BackupName[] {
   return names.flatMap((name) => {
     const [, owner, sequence, year, month, day, hour, minute, second] = NAME.exec(name) ?? [];

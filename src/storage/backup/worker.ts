@@ -10,19 +10,27 @@ export interface BackupRequest {
   readonly directory: string;
   /** How many backups remain in the directory, the new one included. */
   readonly keep: number;
-  /** The current time in Unix milliseconds, which becomes part of the file name. */
+  /**
+   * The start time of the backup in Unix milliseconds. It becomes part of the backup's file name.
+   */
   readonly time: number;
   /** Shared memory. The broker sets the first element to 1 to cancel the backup. */
   readonly cancelled: Int32Array;
 }
 
-/** A message from the worker thread. After `copied`, the thread no longer reads the database. */
+/**
+ * A message from the backup thread to the broker. `copied` means that the thread has finished
+ * reading the database.
+ */
 export type BackupNews =
   | { readonly copied: true }
   | { readonly file: string; readonly bytes: number }
   | { readonly error: string };
 
-/** Makes the backup, and reports through `tell`. Old backups are removed only after a success. */
+/**
+ * Makes one database backup, and sends progress and the result to the callback `tell`. Old backups
+ * are removed only if the new one succeeds.
+ */
 export async function answerBackup(
   { provider, database, directory, keep, time, cancelled }: BackupRequest,
   tell: (news: BackupNews) => void,

@@ -71,8 +71,8 @@ export function checkWhole(
 }
 
 /**
- * Returns the offset that a dead letter had in its queue, or undefined if its headers do not
- * include it.
+ * Returns the offset that a dead-lettered message had in its original queue. Returns undefined if
+ * the message's headers do not record that offset.
  */
 export function movedMessageOf(headers: Headers): Offset | undefined {
   // The broker adds this header last, and removes any header of that name that the publisher sent.

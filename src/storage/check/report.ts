@@ -15,7 +15,10 @@ export interface CheckReport {
 /** The numbers of channels, stored messages and sessions that were checked. */
 export interface CheckedCounts {
   readonly channels: number;
-  /** The total number of messages in all channels, plus the rows of all ingest tables. */
+  /**
+   * The total number of messages in all channels, plus the rows of all SQL tables that store
+   * published messages.
+   */
   readonly entries: number;
   readonly sessions: number;
 }

@@ -25,9 +25,9 @@ const COMPARED_CHARACTERS = 512;
 type Row = readonly unknown[];
 
 /**
- * The number of source rows in one time bucket, for comparison with the stored aggregates. `groups`
- * has an entry for each GROUP BY group. The entry has a count for each aggregated column: the
- * number of rows with a numeric value in that column.
+ * The row counts of one time bucket in a source table, used to verify its table of aggregates.
+ * `groups` has one entry for each GROUP BY group. For each aggregated column, the entry counts the
+ * rows that have a number in that column.
  */
 export interface CountedBucket {
   readonly start: number;
@@ -123,8 +123,8 @@ export class RollupCheck {
   }
 
   /**
-   * The time bucket that is still being counted. The caller must check this final bucket after
-   * counting all rows.
+   * The time bucket whose rows are currently being counted. After the last row, the caller must
+   * still compare this bucket with the stored aggregates.
    */
   get last(): CountedBucket | undefined {
     return this.#current;

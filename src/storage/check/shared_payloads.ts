@@ -1,25 +1,37 @@
 /**
- * Checks the references from retained messages to their shared payloads in the broadcast log.
- * `../shared_payload.ts` describes both kinds of record.
+ * Checks stored retained messages that share one copy of their payload. Each must refer to a valid
+ * payload record in the log that stores the sessions' pending messages. `../shared_payload.ts`
+ * describes the format.
  */
 import { BROADCAST_LOG } from "../contract.ts";
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import type { Offset } from "../record.ts";
 import type { CheckFindings } from "./report.ts";
 
-/** A record of the broadcast log that stands for a message with a shared payload. */
+/**
+ * A stored message whose payload is kept in another record, so that several messages can share one
+ * copy.
+ */
 export interface PayloadReference {
   readonly offset: Offset;
-  /** The payload of the reference, which should be the offset of a shared payload in digits. */
+  /**
+   * The text that a stored message has in place of its shared payload. If valid, it is the decimal
+   * offset of the record that holds the payload.
+   */
   readonly digits: string;
-  /** Whether the named record is a shared payload. Undefined means that the record is missing. */
+  /**
+   * Whether the record that a message refers to really is a shared payload (one stored once for
+   * several messages). Undefined if that record is missing.
+   */
   readonly namesPayload: boolean | undefined;
   readonly inFlight: boolean;
 }
 
 /**
- * Reports a damaged reference. A missing payload is damage only if the reference is in flight,
- * because a full provider deletes the payloads of waiting references.
+ * Checks a stored message that refers to a shared payload, and reports any damage.
+ *
+ * A missing payload counts as damage only if the message is in flight. For a message that is still
+ * queued it is normal, because full storage deletes such payloads.
  */
 export function checkReference(reference: PayloadReference, findings: CheckFindings): void {
   const { offset, digits, namesPayload, inFlight } = reference;
@@ -33,8 +45,8 @@ export function checkReference(reference: PayloadReference, findings: CheckFindi
 }
 
 /**
- * Returns an SQL query for all references. Its columns are the four fields of `PayloadReference`,
- * with 0 and 1 for the booleans.
+ * Returns an SQL query for all records that refer to a shared payload. Its columns are the four
+ * fields of `PayloadReference`, with 0 and 1 for the booleans.
  * @param digits the SQL expression that reads the column `r.payload` as text
  * @param named the SQL expression that reads the same column as a number, and never fails
  */
@@ -48,7 +60,7 @@ export function referencesSql(digits: string, named: string): string {
     WHERE r.channel = '${BROADCAST_LOG}' AND r.group_copy = 1 AND r.only_for <> '' AND r.qos > 0`;
 }
 
-/** Converts the columns of one row of `referencesSql`. */
+/** Converts one result row of the query `referencesSql` into a `PayloadReference`. */
 export function referenceIn(
   [offset, digits, names, inFlight]: readonly unknown[],
 ): PayloadReference {

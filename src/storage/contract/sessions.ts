@@ -12,7 +12,10 @@ export interface StoredSubscription {
   readonly retainAsPublished: boolean;
   readonly retainHandling: 0 | 1 | 2;
   readonly identifier?: number;
-  /** The number of jobs that a worker of a queue channel takes at a time. The default is 1. */
+  /**
+   * The maximum number of unacknowledged jobs that this subscriber may have from a work queue. The
+   * default is 1.
+   */
   readonly prefetch?: number;
   /**
    * The part of a partitioned subscription that this subscriber receives. Topics are divided into
@@ -20,9 +23,8 @@ export interface StoredSubscription {
    */
   readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
   /**
-   * The end offset of the log of messages for offline sessions at the time the client subscribed.
-   * Messages with a lower offset were published earlier, so this subscription does not receive
-   * them.
+   * The first offset that this subscription may receive from the log of messages for offline
+   * sessions. It is the offset at which that log ended when the client subscribed.
    */
   readonly logOffset: Offset;
 }
@@ -115,8 +117,8 @@ export interface SessionImage {
    */
   readonly cursor: Offset;
   /**
-   * The offset ranges that the session skips when it resumes reading its stored messages, because
-   * they were already sent. Any message in these ranges that is still unacknowledged is resent from
+   * The ranges of offsets whose messages were already sent to the session, whether acknowledged or
+   * not. The session skips them when it resumes reading. The unacknowledged ones are resent from
    * `inFlight`.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
@@ -148,9 +150,9 @@ export interface WindowChange {
    */
   readonly cursor?: Offset;
   /**
-   * The offset ranges that the session skips when it resumes reading at `cursor`, because their
-   * messages were already sent. An update that sets `cursor` always replaces the stored ranges with
-   * these.
+   * The ranges of offsets after the read position `cursor` whose messages were already sent. The
+   * session skips them when it resumes. An update that sets `cursor` always replaces the stored
+   * ranges with these.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   /**
@@ -173,8 +175,7 @@ export interface SubscriptionChange {
   readonly put: readonly StoredSubscription[];
   readonly drop: readonly string[];
   /**
-   * The shared subscription groups to create ("found" means "establish"). The next field, `end`,
-   * names the groups to delete.
+   * The shared subscription groups to create. The next field, `end`, names the groups to delete.
    */
   readonly found: readonly GroupImage[];
   readonly end: readonly string[];
@@ -182,25 +183,29 @@ export interface SubscriptionChange {
 
 /** A part of the stored sessions, in the database's order of client ids. */
 export interface SessionPage {
-  /** The maximum number of sessions. */
+  /** The maximum number of sessions in the page. */
   readonly most: number;
   /** The client id after which the page begins. It is absent for the first page. */
   readonly after?: string;
 }
 
 /**
- * Stores MQTT sessions. The setting `broker.session.storage` chooses the storage provider for them.
+ * Stores MQTT sessions. The setting `broker.session.storage` chooses the storage backend for them.
  */
 export interface SessionStore {
   /**
-   * Loads all sessions and shared subscription groups, and repairs any state that a crash left
-   * incomplete. Call it once, after the storage has been opened.
+   * Loads the stored sessions and shared subscription groups at startup, after the storage has been
+   * opened. It also repairs any state that a crash left incomplete.
    *
-   * With `page`, a database returns only some sessions, so that a start needs little memory. Call
-   * again until the result has no `last`. Only the first page repairs state and has the groups.
+   * Without `page`, call it once. With `page`, a database returns the sessions in pages, which
+   * saves memory. In that case, call it again until the result has no `last`. Only the first page
+   * repairs state and includes the groups.
    */
   load(page?: SessionPage): Promise<{
-    /** The value of `after` for the next page. It is absent if there are no more sessions. */
+    /**
+     * The client id to pass as `after` in order to load the next page of sessions. It is absent if
+     * there are no more sessions.
+     */
     readonly last?: string;
     readonly sessions: readonly SessionImage[];
     readonly groups: readonly GroupImage[];

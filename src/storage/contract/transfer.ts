@@ -25,8 +25,9 @@ export interface ChannelImage {
   /** The messages of a work queue, in ascending order of offset. */
   readonly jobs: Listed<Job>;
   /**
-   * The offset at which each consumer continues to read this message store. The offsets of sessions
-   * in the log of messages for offline sessions are exported with the sessions instead.
+   * The offset at which each consumer continues to read this message store. For the store of
+   * messages that wait for MQTT sessions, the sessions' offsets are exported with the sessions
+   * instead.
    */
   readonly positions: readonly Position[];
   /** QoS 2 publishes that were answered with PUBREC and wait for PUBREL. */
@@ -46,8 +47,9 @@ export interface ChannelImage {
 export interface StorageImage {
   readonly channels: readonly ChannelImage[];
   /**
-   * The exported MQTT sessions. This list and `groups` (the shared subscription groups) are empty
-   * unless this part of the export also contains the log of messages for offline sessions.
+   * The exported MQTT sessions. They are exported together with the log of messages for offline
+   * sessions. In any other part of an export, this list and `groups` (the shared subscription
+   * groups) are empty.
    */
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
@@ -78,7 +80,8 @@ export interface StorageImport {
    */
   write(image: StorageImage): Promise<void>;
   /**
-   * Makes the written data durable. If no write succeeded, it removes the files that it created.
+   * Ends the import and makes the imported data durable. If nothing was imported successfully, it
+   * removes the files that the import created.
    */
   finish(): Promise<void>;
 }

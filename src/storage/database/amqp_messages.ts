@@ -15,7 +15,10 @@ export type AmqpRead =
     readonly queue: number;
     readonly seqs: readonly number[];
   }
-  /** Reads shared bodies. Each is returned as a message whose sequence number is the body's id. */
+  /**
+   * Reads message bodies that several queues share. Each body is returned in the form of a message,
+   * with the body's id as its sequence number.
+   */
   | { readonly look: "bodies"; readonly ids: readonly number[] };
 
 /**

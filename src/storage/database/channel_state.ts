@@ -33,8 +33,8 @@ export class ChannelState {
 }
 
 /**
- * Passes the offsets of the messages that the database deleted to make space to the eviction
- * callback. Only the broadcast log (the stored messages for offline sessions) has such a callback.
+ * Reports which messages the database deleted to make space, by passing their offsets to the
+ * channel's `evicted` callback. Only the log of messages for offline sessions has that callback.
  */
 export function reportEviction(states: readonly ChannelState[], { evicted }: Eviction): void {
   if (evicted !== undefined) { for (const state of states) state.evicted?.(evicted); }

@@ -2,9 +2,9 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { PublishEntry } from "../contract.ts";
 
 /**
- * The time in milliseconds within which a new publish counts as a reaction to the previous
- * acknowledgement. It is used to detect a client that sends retained messages one at a time, so
- * that its commits are not delayed. The value leaves time for a delayed TCP ACK (40 ms).
+ * Used to detect a client that sends retained messages one at a time, so that its commits are not
+ * delayed. Such a client publishes again within this many milliseconds of each acknowledgement. The
+ * value leaves time for a delayed TCP ACK (40 ms).
  */
 const PROMPT_MS = 150;
 
@@ -20,9 +20,10 @@ export class CommitInterval {
   #timer: Timer | undefined;
   #over = false;
   /**
-   * For each client id, the number of retained QoS 1 and 2 publishes that wait for the next commit.
-   * After the commit, the counts move to `#answered`. A count of 1 there suggests that the client
-   * sends one message at a time, so its next commit is not delayed.
+   * Counts each client's retained QoS 1 and 2 publishes that wait for the next commit.
+   *
+   * The counts detect a client that sends one message at a time. If a client had exactly one such
+   * publish in the last commit (see `#answered`), its next publish is committed without delay.
    */
   #announced = new Map<string, number>();
   #answered: Map<string, number> | undefined;
@@ -57,7 +58,7 @@ export class CommitInterval {
     return false;
   }
 
-  /** Ends the interval now, so that the waiting publishes are committed. */
+  /** Stops waiting for more publishes, so that those already collected are committed now. */
   end(): void {
     this.#over = true;
     this.ended();
@@ -67,7 +68,7 @@ export class CommitInterval {
    * Resets the commit delay for the next batch of publishes. Call it when a transaction starts.
    *
    * Call the returned function after the commit. It records which clients had retained messages in
-   * the transaction, in order to detect clients that send them one at a time.
+   * the transaction. A client that sends such messages one at a time then gets no commit delay.
    */
   next(): () => void {
     this.#timer?.cancel();

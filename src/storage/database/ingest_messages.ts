@@ -1,15 +1,16 @@
 import type { IngestedRow, IngestPlace, IngestQuery, IngestScan, RollupChange } from "../ingest.ts";
 
 /**
- * A request to read part of the result of a query on a table of ingested messages. A query is split
- * into several such requests. The table, column and index names come from the configuration.
+ * A request to read one part of a query result from an SQL table of published messages. Each query
+ * is split into several such requests. The table, column and index names come from the
+ * configuration.
  */
 export interface IngestRead extends Omit<IngestQuery, "table"> {
   readonly table: string;
   /**
-   * The table's SQL indexes that the query may use. Each key is a comma-separated list of columns,
-   * and its value is the name of the index on them. A query is split into several read requests,
-   * and this map is empty in all but the first.
+   * The SQL indexes that the query may use. The map goes from a comma-separated list of columns to
+   * the name of their index. A query is split into several read requests, and only the first
+   * request fills this map.
    */
   readonly indexes: ReadonlyMap<string, string>;
   /** The maximum number of rows to examine, newest first. */

@@ -12,29 +12,36 @@ export interface LockWaitsOptions {
   readonly patienceMs: number;
   /** Puts publishes back at the front of the write queue. */
   resume(entries: readonly PublishEntry[]): void;
-  /** Reports to a publish that it was not stored. */
+  /** Fails a publish with `failure`, because it could not be stored. */
   refuse(entry: PublishEntry, failure: StorageFailure): void;
-  /** Called at most once for each attempt in which publishes are refused. */
+  /**
+   * Reports that publishes were refused because a table is locked. It is called at most once
+   * between two retries of the table.
+   */
   failed(failure: Failure): void;
 }
 
 /**
- * Holds the writes to ingest tables that another database user has locked, for example with CREATE
- * INDEX. All other writes go on meanwhile. The held writes are tried again at intervals.
+ * Delays writes to an SQL table of published messages while another database user has locked it,
+ * for example with CREATE INDEX. The delayed writes are retried at intervals. All other writes
+ * continue.
  *
- * Held publishes do not count towards backpressure, which would stop every publisher. They have
- * limits of their own, beyond which further publishes to a locked table are refused.
+ * Delayed publishes do not cause backpressure, because that would stop every publisher. They have
+ * their own limits. Above those limits, new publishes to a locked table are refused.
  */
 export class LockWaits {
-  /** The total size of the held publishes. */
+  /** The total size in bytes of the publishes that wait for a locked table. */
   bytes = 0;
   #entries: PublishEntry[] = [];
   #retries: (() => void)[] = [];
-  /** The indexes of the locked tables. */
+  /** The tables that another database user has locked, each identified by its number. */
   readonly #tables = new Set<number>();
-  /** The topics of the held publishes. Later publishes on these topics must not overtake them. */
+  /**
+   * The topics of the publishes that wait for a locked table. Later publishes on these topics must
+   * wait too, to stay in order.
+   */
   readonly #topics = new Set<string>();
-  /** The time at which each write first met a lock. */
+  /** The time at which each write first found its table locked. */
   readonly #since = new WeakMap<object, number>();
   #failure: Failure | undefined;
   #reported = false;
@@ -43,14 +50,20 @@ export class LockWaits {
 
   constructor(private readonly options: LockWaitsOptions) {}
 
-  /** Marks a table as locked until the next attempt. `failure` describes the lock. */
+  /**
+   * Records that another database user has locked a table. Writes to that table wait until the next
+   * retry. `failure` is the database's error.
+   */
   locked(table: number, failure: Failure): void {
     this.#tables.add(table);
     this.#failure = failure;
     this.#schedule();
   }
 
-  /** Holds or refuses a publish that needs a locked table. Returns false for any other publish. */
+  /**
+   * Checks whether a publish must wait for a locked table. If so, queues or refuses the publish and
+   * returns true. Returns false if the publish can be written now.
+   */
   takes(entry: PublishEntry): boolean {
     if (this.#tables.size === 0) return false;
     const topics = entry.rows.flatMap((row) => "message" in row ? [row.message.topic] : []);
@@ -69,8 +82,8 @@ export class LockWaits {
   }
 
   /**
-   * Calls `retry` at the next attempt. Returns false, and does not call `retry`, if `write` has
-   * waited too long.
+   * Schedules `retry` for a write that found its table locked. Returns false, and schedules
+   * nothing, if `write` has already waited too long.
    */
   repeats(write: object, retry: () => void): boolean {
     if (!this.#mayWait(write)) return false;
@@ -79,7 +92,10 @@ export class LockWaits {
     return true;
   }
 
-  /** Gives the held writes their last attempt now. No write is held afterwards. */
+  /**
+   * Retries the writes that wait for a locked table one last time. After this call, writes no
+   * longer wait for locks.
+   */
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;

@@ -46,8 +46,8 @@ export const RowKind = {
 } as const;
 
 /**
- * A bit flag that marks the first write of each publish in a serialized batch. It is added to the
- * code for the kind of write.
+ * A bit flag that marks where a new publish begins in a serialized batch of writes. It is added to
+ * the `RowKind` code of the publish's first write.
  */
 export const FIRST_OF_ENTRY = 16;
 
@@ -56,8 +56,8 @@ export interface PackedPublishes {
   readonly ask: "publish";
   readonly pack: Pack;
   /**
-   * True if all recent publishes came from one client. No other publishes are then expected during
-   * this commit, so the event loop may wait for the database's reply.
+   * True if all recent publishes came from one client. No other publish is likely to arrive during
+   * this commit, so the event loop may block until the database replies.
    */
   readonly lone?: boolean;
 }
@@ -138,9 +138,9 @@ export type Write =
     readonly page?: SessionPage;
     readonly now: Nanoseconds;
     /**
-     * True if loading the sessions is being retried because the disk was full. Loading normally
-     * stores `now` as the disconnect time of sessions that were still connected. PostgreSQL skips
-     * that update in the retry, because it needs disk space.
+     * True if this is a retry of loading the sessions, after the disk was full. In such a retry,
+     * PostgreSQL skips one update that needs disk space. That update stores `now` as the disconnect
+     * time of sessions that were still connected.
      */
     readonly diskFull?: true;
   }
@@ -232,9 +232,9 @@ export type Read =
   | { readonly op: "dueValues" } & ValueScanStep & RemovalCutoffs
   | {
     /**
-     * Asks which topic ranges may contain the messages that a scan looks for, so that the scan can
-     * skip the rest. The request must run on the database's write connection, which keeps the index
-     * of topic ranges.
+     * Asks which ranges of topic names may contain the messages that a scan looks for. The scan can
+     * then skip all other topics. Send this request on the database's write connection, because
+     * only it has the index of these ranges.
      */
     readonly op: "valueRanges";
     readonly store: number;
@@ -289,8 +289,8 @@ export interface MatchingAnswer {
   /** The records that a batch of reads found, concatenated in the order of the reads. */
   readonly records: RecordPack;
   /**
-   * The number of records that each read in a batch of reads found. The next field, `nexts`, has
-   * the offset from which each reader should continue.
+   * The number of records found by each read of a batch. The field `nexts` has the offset at which
+   * each read continues.
    */
   readonly counts: readonly number[];
   readonly nexts: readonly Offset[];
@@ -304,8 +304,8 @@ export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };
 
 /**
  * A request for one step of a scan over a store that keeps the latest message of each topic. The
- * step reads the topic ranges in `ranges` in order. It ends early in the first range that has more
- * than `rows` messages.
+ * step reads the ranges of topic names in `ranges`, in order. If a range has more than `rows`
+ * messages, the step stops within that range.
  */
 export interface ValueScanStep {
   readonly store: number;
@@ -314,9 +314,8 @@ export interface ValueScanStep {
 }
 
 /**
- * Describes which messages a scan looks for in a store that keeps the latest message of each topic.
- * These are either the messages that match a topic filter, or those that are old enough to be
- * removed.
+ * Selects the messages that a scan looks for in a store that keeps the latest message of each
+ * topic. It selects either by topic filter, or by age in order to remove old messages.
  */
 export type Sought = { readonly filter: string; readonly from: Offset } | RemovalCutoffs;
 
@@ -327,11 +326,16 @@ export interface RangesAnswer {
 
 export interface ValuesAnswer {
   readonly records: RecordPack;
-  /** The topic ranges that have not been read yet. The scan's next request must read them. */
+  /**
+   * The ranges of topic names that a scan has not read yet. The scan's next request must read them.
+   */
   readonly left: readonly TopicRange[];
 }
 
-/** The values of several topic filters. `counts` has the number of records for each filter. */
+/**
+ * The reply to a read of the latest messages for several topic filters. `counts` has the number of
+ * records found for each filter.
+ */
 export interface ValueSetsAnswer {
   readonly records: RecordPack;
   readonly counts: readonly number[];
@@ -343,7 +347,9 @@ export interface DueAnswer extends Pick<ValuesAnswer, "left"> {
 
 export interface TopicsAnswer {
   readonly topics: readonly string[];
-  /** The last topic examined, or undefined if the scan has reached the end. */
+  /**
+   * The topic name after which the scan continues, or undefined if the scan has reached the end.
+   */
   readonly after: string | undefined;
 }
 
@@ -385,7 +391,10 @@ export interface Failure {
    */
   readonly decided?: true;
   readonly unstorable?: true;
-  /** True if another database user has locked an ingest table, so the write may succeed later. */
+  /**
+   * True if the write failed because another database user has locked an SQL table of published
+   * messages. A retry may succeed.
+   */
   readonly locked?: true;
   /**
    * True if the write failed because the disk has no space. It is absent if the write only reached
@@ -424,7 +433,9 @@ export interface Sizes {
  * wait for offline or slow sessions are deleted in this way.
  */
 export interface Eviction {
-  /** The offsets of the messages that were removed. It is absent when none were. */
+  /**
+   * The offsets of the messages that the database deleted to make space. Absent if it deleted none.
+   */
   readonly evicted?: readonly Offset[];
 }
 
@@ -437,12 +448,15 @@ export interface PublishAnswer extends Eviction {
   readonly counters: StoreCounters;
   readonly failure?: Failure;
   /**
-   * The errors of the publishes that failed although the rest of their batch may have been stored.
-   * Each key is the index of the publish's first row in the batch. The map is set only if the batch
-   * had to be split into several transactions.
+   * The errors of individual publishes, set only if the batch had to be split into several
+   * transactions. The other publishes of the batch may have been stored. Each key is the index of
+   * the failed publish's first row in the batch.
    */
   readonly failures?: ReadonlyMap<number, Failure>;
-  /** The index of a locked ingest table, because of which nothing of the batch was stored. */
+  /**
+   * Set if the whole batch failed because an SQL table of published messages was locked. The value
+   * is that table's index.
+   */
   readonly lockedTable?: number;
   readonly sizes?: Sizes;
 }
@@ -472,5 +486,8 @@ export interface LoadedSessions {
   readonly groups: GroupImage[];
 }
 
-/** What the database holds for the stores that were added while it was open. */
+/**
+ * The result of adding message stores to a database that is already open: each new store's counters
+ * and its consumers' read offsets.
+ */
 export type AddedStores = Pick<OpenedContents, "counters" | "positions">;

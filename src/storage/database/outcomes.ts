@@ -12,7 +12,10 @@ import type { Failure } from "./messages.ts";
  */
 const REACH_OF_TURN = 32 * 1024;
 
-/** The number of deliveries to sessions that may still be made in the current event-loop turn. */
+/**
+ * Limits how many messages are delivered to subscribers in one event-loop turn. `reach` is the
+ * number of deliveries that are still allowed.
+ */
 export interface SettleBudget {
   reach: number;
 }
@@ -32,8 +35,8 @@ export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageF
 }
 
 /**
- * Subtracts the number of deliveries of one publish (`reach`) from the number still allowed in this
- * event-loop turn. Returns true if more deliveries are allowed.
+ * Subtracts one publish's deliveries (`reach`) from the number of deliveries allowed in this
+ * event-loop turn. Returns true if more deliveries are still allowed.
  */
 export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
   if (reach !== undefined) turn.reach -= reach;

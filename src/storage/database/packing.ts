@@ -48,8 +48,8 @@ function flagsOf(message: Message): number {
 export class Packer {
   #messages: Message[] = [];
   /**
-   * The arguments `kind`, `tag`, `extra` and `size` of every call to `add`, as a flat list with
-   * four numbers per message.
+   * Four numbers for each message in the batch, in one flat list. They are the arguments `kind`,
+   * `tag`, `extra` and `size` of `add`, which the receiving thread gets unchanged.
    */
   #numbers: number[] = [];
   #heldAt: bigint[] = [];
@@ -154,8 +154,8 @@ export class Unpacker {
   messageId = "";
   topic = "";
   /**
-   * The current message's User Properties as JSON text, or null if there are none. `props`,
-   * `bridge`, `client` and `onlyFor` also use null for an empty value, as the database does.
+   * The current message's User Properties as JSON text, or null if there are none. The four fields
+   * below are also null when empty, as in the database.
    */
   headers: string | null = null;
   props: string | null = null;
@@ -182,7 +182,7 @@ export class Unpacker {
     this.#payloads = new Uint8Array(buffer, rows * (8 * TIMES + 4 * NUMBERS));
   }
 
-  /** Moves back to before the first row. */
+  /** Restarts the iteration over the batch, so that `next` moves to the first message again. */
   rewind(): void {
     this.#row = -1;
     this.#textAt = 0;
@@ -275,12 +275,15 @@ export function messageColumns(
 }
 
 /**
- * A page of records or values leaves out each payload of this size or more. The store reads such a
- * payload separately, and only if no other reader has it in memory.
+ * Payloads of this size or more are left out when a batch of messages is read. Each such payload is
+ * then read separately, unless it is already in memory.
  */
 export const LARGE_PAYLOAD_BYTES = 32 * 1024;
 
-/** The SQLite expression for the payload of a page's row. A large payload gives only its length. */
+/**
+ * A SQLite expression that selects a message's payload if it is small, and only the payload's
+ * length if it is large.
+ */
 export const PAGE_PAYLOAD_SQLITE =
   `iif(length(payload) < ${LARGE_PAYLOAD_BYTES}, payload, length(payload))`;
 
@@ -308,7 +311,10 @@ export type MessageRow = [
 export const TOPIC_COLUMN = 1;
 export const PAYLOAD_COLUMN = 7;
 
-/** Returns the length of a SQLite row's payload, even if the payload was left out. */
+/**
+ * Returns the payload length of a message read from SQLite. For a large payload, the row holds only
+ * this length and not the bytes.
+ */
 export function payloadLength(row: MessageRow): number {
   const payload = row[PAYLOAD_COLUMN]!;
   return typeof payload === "number" ? payload : payload.byteLength;
@@ -320,7 +326,10 @@ export function payloadLength(row: MessageRow): number {
  */
 export interface RecordPack extends Pack {
   readonly offsets: Float64Array;
-  /** The indexes of the rows whose payload was left out. It is undefined if there are none. */
+  /**
+   * The positions in this batch of the messages whose payload was too large to include. Undefined
+   * if there are none.
+   */
   readonly leftOut?: readonly number[];
 }
 

@@ -34,7 +34,10 @@ import { DatabaseSessions } from "./stores/sessions.ts";
 /** The message stores and the read and write queues that exist while a database is open. */
 export interface OpenDatabase extends StoreDependencies {
   readonly stores: Map<string, AppendStore | LatestStore | QueueStore>;
-  /** The counters of all stores. Reads and writes name a store by its index in this array. */
+  /**
+   * The offsets and size of each message store in the database. Reads and writes identify a store
+   * by its index in this array.
+   */
   readonly states: ChannelState[];
   readonly restamping: Restamping;
   readonly sessions: SessionStore;
@@ -42,7 +45,10 @@ export interface OpenDatabase extends StoreDependencies {
   ingest: IngestStore | undefined;
 }
 
-/** The statistics that SQLite and PostgreSQL each measure in their own way. */
+/**
+ * The storage statistics that are measured differently for SQLite and for PostgreSQL, such as the
+ * database size.
+ */
 export type Measured = Pick<FileStatistics, "unflushedMs" | "flushFailing" | "workers"> & {
   readonly bytes: number;
   readonly freeBytes?: number;
@@ -106,9 +112,15 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   abstract close(): Promise<void>;
   abstract abandon(): Promise<void>;
   protected abstract measure(): Measured;
-  /** Loads or creates further stores. The result numbers these stores from 0. */
+  /**
+   * Adds message stores to the open database: each is loaded if it exists, or else created. Store
+   * indexes in the result count from 0 and cover only the added stores.
+   */
   protected abstract loadStores(stores: readonly StoreSpec[]): Promise<AddedStores>;
-  /** Creates or opens further ingest tables, and returns the store that holds all tables. */
+  /**
+   * Creates or opens newly configured SQL tables for published messages (ingest tables). Returns
+   * the store for all such tables, old and new.
+   */
   protected abstract loadTables(tables: readonly IngestTable[]): Promise<IngestStore>;
 
   addStores(specs: readonly StoreSpec[]): Promise<void> {

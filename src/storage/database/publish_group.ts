@@ -41,8 +41,8 @@ export class PublishGroup implements PendingOutcome {
   #forming: { state: ChannelState; size: number }[] = [];
   #decision: GroupResult | undefined;
   /**
-   * The number of publishes in the batch whose callback has received its result. `#row` tracks the
-   * same progress in database rows, because one publish can write several rows.
+   * The number of publishes in the batch that have been told their result. `#row` is the number of
+   * database rows of those publishes. One publish can write several rows.
    */
   #told = 0;
   #row = 0;
@@ -156,8 +156,8 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Stores the result of the transaction, so that it can later be reported to each publish in the
-   * batch.
+   * Remembers the result of the transaction that wrote this batch of publishes. `tell` later
+   * reports that result to each publish.
    * @param heard called for each publish just before the result is reported to it
    */
   decided(

@@ -5,7 +5,10 @@ import type { Link, Read, ReadRequest, WorkerReply } from "./messages.ts";
 
 /** The first read worker starts when the write connection has run this many reads in one second. */
 const MOST_WRITER_READS = 200;
-/** The first read worker also starts when the write connection takes this long for one read. */
+/**
+ * If one read on the write connection takes this long, the first read worker is started to take
+ * over the reads.
+ */
 const SLOW_READ_MS = 100;
 /** If the first read worker fails to start, the next attempt waits this long. */
 const START_AGAIN_MS = 10_000;
@@ -33,8 +36,8 @@ export interface ReadPoolOptions {
   another(): Promise<Link<ReadRequest>>;
   readonly writer: Link<ReadRequest>;
   /**
-   * The number of reads that must have waited for a busy worker before a further worker is started.
-   * By default, the first read that waits starts one.
+   * Another read worker is started after this many reads have had to wait for a busy worker. The
+   * default is one read.
    */
   readonly waitsBeforeAnother?: number;
   /**
@@ -64,7 +67,10 @@ export class ReadPool {
   #closed: StorageFailure | undefined;
   #running = 0;
   #onceIdle: (() => void) | undefined;
-  /** The read that the write connection runs while the pool has no worker. */
+  /**
+   * The read request that is now running on the database's write connection. Reads run there while
+   * the pool has no read worker.
+   */
   #onWriter: QueuedRead | undefined;
   #recentWriterReads = 0;
 
@@ -183,7 +189,10 @@ export class ReadPool {
     });
   }
 
-  /** Allows another attempt to start the first worker. The write connection reads until then. */
+  /**
+   * Schedules a new attempt to start the first reader thread, after a start has failed. Until that
+   * thread runs, reads use the database's write connection.
+   */
   #startLater(timers: Timers): void {
     timers.after(START_AGAIN_MS, () => {
       this.#starting = false;

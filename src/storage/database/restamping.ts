@@ -8,8 +8,8 @@ import { STAMP_COLUMNS, type Stamped, type StampedTable } from "./stamp_columns.
 import type { ChannelState } from "./channel_state.ts";
 
 /**
- * Returns a database write with corrected timestamps, in case the system clock has jumped since
- * they were taken. Only writes of sessions and read positions are changed.
+ * Returns `write` with its timestamps corrected for any jump of the system clock since they were
+ * taken. Only writes of sessions and read positions are changed.
  */
 export function withAdjustedTimestamps(write: Write): Write {
   if ("record" in write) {
@@ -47,7 +47,10 @@ export class Restamping {
     this.addLogs(states);
   }
 
-  /** Includes the `append` stores among `states`, from their next record on. */
+  /**
+   * Registers the message logs (`append` channels) in `states` for timestamp correction after a
+   * clock jump. Only records written from now on will be corrected.
+   */
   addLogs(states: readonly ChannelState[]): void {
     for (const log of states) if (log.kind === "append") this.#firsts.push([log, log.next]);
   }

@@ -10,8 +10,8 @@ const WRITES_PER_GROUP = 8;
  */
 const TURNS_IN_A_ROW = 4;
 /**
- * The number of waiting writes of disconnected clients from which these writes get every second
- * batch. Each of the writes keeps a closed connection in memory, so they must not pile up.
+ * If at least this many session writes of disconnected clients are queued, they get every second
+ * write batch. They must not pile up, because each one keeps a closed connection in memory.
  */
 const MANY_DEPARTED = 512;
 

@@ -3,9 +3,9 @@ import type { ClockStep } from "../../platform/stepping_clock.ts";
 /**
  * The timestamp columns to correct after the system clock has jumped, by table.
  *
- * The message log and the ingest tables are not listed, because they are corrected separately
- * afterwards. That order matters: a QoS 2 publish or a queue job can move into the log during the
- * correction, and could otherwise be missed.
+ * The message log and the ingest tables are corrected separately, after the tables listed here.
+ * During the correction, a QoS 2 publish or a queue job can move from a listed table into the log.
+ * Correcting the log last makes sure that such a message is not missed.
  */
 export const STAMP_COLUMNS = {
   held_publishes: ["held_at", "timestamp"],

@@ -1,7 +1,7 @@
 /**
- * The backpressure limits for publishes that wait to be written: their number, and (in the next
- * constant) their total bytes. The broker stops reading from publishers at either limit, and
- * resumes when both values have fallen to half.
+ * The maximum number of publishes that may wait to be written. `MOST_WAITING_BYTES` limits their
+ * total size. At either limit, the broker stops reading from publishers. It resumes when both
+ * values have fallen to half.
  */
 export const MOST_WAITING_ENTRIES = 16_384;
 export const MOST_WAITING_BYTES = 32 * 1024 * 1024;

@@ -135,9 +135,9 @@ export class WriteQueue {
   commits = 0;
   entries = 0;
   /**
-   * The number of committed batches of publishes, by what triggered the commit, such as a full
-   * batch or the end of the commit interval. `publishRecords` is the total number of publishes in
-   * those batches.
+   * The number of committed batches of publishes, for each cause of a commit. Examples of a cause
+   * are a full batch and the end of the commit interval. `publishRecords` counts the publishes in
+   * all these batches.
    */
   readonly publishCommits: Record<ClosedBy, number> = {
     records: 0,

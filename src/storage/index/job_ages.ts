@@ -66,9 +66,9 @@ export class JobAges {
   }
 
   /**
-   * Returns up to `max` jobs that were received before `before` or have at least `spentAttempts`
-   * delivery attempts.
-   * @param read returns such jobs from one offset range
+   * Returns up to `max` overdue jobs. A job is overdue if it was received before the time `before`,
+   * or has had at least `spentAttempts` delivery attempts.
+   * @param read reads the overdue jobs of one offset range
    */
   overdue(
     { before, spentAttempts, from, max }: {

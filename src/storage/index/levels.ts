@@ -4,8 +4,8 @@
  */
 
 /**
- * The number of topic levels that are hashed. Deeper levels are compared with a filter only when
- * the record is read.
+ * The topic index stores hashes for at most this many levels of a topic. Deeper levels are compared
+ * with a filter only when the record is read.
  */
 export const HASHED_LEVELS = 16;
 

@@ -36,7 +36,10 @@ export class Segment {
     return 256 + 2 * SEGMENT_RECORDS * this.#columns.filter((c) => typeof c !== "number").length;
   }
 
-  /** Adds a record's topic. Records must be added in offset order. */
+  /**
+   * Adds a record's topic to this segment of the topic index. Records must be added in offset
+   * order.
+   */
   add(offset: Offset, topic: string): void {
     const columns = this.#columns;
     const levels = hashLevels(topic, hashes);
@@ -100,9 +103,9 @@ export class Segment {
   }
 
   /**
-   * Serializes the index segment. Each topic level is written as a count followed by that many
-   * hashes. All values are 16-bit little-endian, which is the byte order of every supported
-   * platform.
+   * Serializes this segment of the topic index. For each level of the indexed topics, it writes a
+   * count and then that many hashes of level names. All values are 16-bit little-endian, which is
+   * the byte order of every supported platform.
    */
   encode(): Uint8Array {
     const columns = this.#columns.map((column) => typeof column === "number" ? [column] : column);

@@ -26,8 +26,9 @@ export interface IndexedLog<Row> {
   /** The offset after the log's newest record. */
   readonly end: Offset;
   /**
-   * Returns one segment (part) of the topic index. Missing records below offset `end` are first
-   * added to the segment. The result `read` is the number of records that were read to do this.
+   * Returns the topic index segment with the given number. A segment covers a fixed range of
+   * offsets. Its records below offset `end` are indexed first if necessary, and `read` in the
+   * result counts the records read for that.
    */
   segment(number: number, end: Offset): { readonly segment: Segment; readonly read: number };
   /**

@@ -6,7 +6,10 @@ export type TopicRange = readonly [start: string, end: string | undefined];
 
 export const EVERY_TOPIC: readonly TopicRange[] = [["", undefined]];
 
-/** Returns the smallest possible topic that sorts after `topic`. Topics cannot contain NUL. */
+/**
+ * Returns the smallest possible topic that sorts after `topic`. It appends the character 0x01,
+ * because a topic cannot contain NUL.
+ */
 export function after(topic: string): string {
   return topic + "\x01";
 }

@@ -27,9 +27,9 @@ export interface RemovalCutoffs {
 }
 
 /**
- * The size in bits of the Bloom filter that records the topic levels in a block of values. At this
- * size, about 1 lookup in 200 is a false positive. That assumes three probes, and two unique levels
- * per topic.
+ * The size in bits of a Bloom filter. Each block of stored messages has one, to record which topic
+ * levels occur in the block. With three hash probes and two unique levels per topic, about 1 lookup
+ * in 200 is a false positive.
  */
 const BLOOM_BITS = 4096;
 const PROBES = 3;

@@ -41,8 +41,8 @@ const encoded = new ByteWriter();
 export class MemoryAppendStore extends MemoryStore implements AppendStore {
   readonly kind = "append";
   /**
-   * The log's records, encoded as bytes to save memory. The log continues in `#records`, which
-   * holds any newer records as objects.
+   * The log's older records, encoded as bytes to save memory. Any newer records are kept as objects
+   * in `#records`.
    */
   #packed = PackedRecords.none();
   #records = new RecordList<StoredRecord>();
@@ -52,11 +52,11 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   #positions = new Map<string, Position>();
 
   /**
-   * True if this store is the broadcast log, which holds the messages for offline sessions. Those
-   * messages are removed in any order, so they are kept as objects and not encoded as bytes.
+   * True if this store holds the messages that wait for offline sessions. Those messages are
+   * removed in any order, so they are kept as objects and not encoded as bytes.
    */
   readonly #isLog = this.channel === BROADCAST_LOG;
-  /** The first offset stored since the broker started. */
+  /** The offset of the first record that was stored since the broker started. */
   #firstNew: Offset = 0;
   #evicted: ((offsets: readonly Offset[]) => void) | undefined;
 
@@ -279,9 +279,9 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   /**
-   * Chooses the oldest records to delete in order to free `bytes` bytes, and returns their offsets.
-   * It skips the records that are in flight, and their shared payloads.
-   * Returns undefined if not enough can be freed.
+   * Chooses the oldest records to delete in order to free `bytes` bytes. Returns their offsets, or
+   * undefined if not enough can be freed. It never chooses a record that is in flight, or one that
+   * holds the payload of such a record.
    */
   oldest(bytes: number, inFlight: ReadonlySetLike<Offset>): readonly Offset[] | undefined {
     const offsets: Offset[] = [];
@@ -296,7 +296,10 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return found < bytes ? undefined : offsets;
   }
 
-  /** Returns whether one of the records at `offsets` refers to the shared payload at `payload`. */
+  /**
+   * Returns true if any record at one of `offsets` takes its payload from the record at offset
+   * `payload`.
+   */
   #isNamedBy(offsets: ReadonlySetLike<Offset>, payload: Offset): boolean {
     return Iterator.from(offsets.keys()).some((offset) => {
       const record = this.#records.get(offset);

@@ -10,6 +10,7 @@ export class ByteCount {
   #overhead = 0;
 
   /**
+   * Creates the counter of the bytes in in-memory storage.
    * @param maxBytes the size limit, or undefined for no limit
    * @param reserveBytes the part of `maxBytes` that ordinary publishes may not use
    * @param makeRoom called to free at least `bytes` when a write does not fit. It returns false if
@@ -41,10 +42,10 @@ export class ByteCount {
 
   /**
    * Counts `bytes` against the memory limit, or returns false if they do not fit. The last
-   * `reserveBytes` of the limit are only for writes that replace stored data. A write that does not
-   * increase the total always fits.
-   * @param freed the size of the data that the write replaces. The caller must subtract it from the
-   *   count afterwards.
+   * `reserveBytes` of the limit are only for writes that replace stored data. A write that is no
+   * larger than the data that it replaces always fits.
+   * @param freed the size of the replaced data. The caller must subtract it from the count
+   *   afterwards.
    */
   charge(bytes: number, freed = 0): boolean {
     if (bytes > freed && this.maxBytes !== undefined) {

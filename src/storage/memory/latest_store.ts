@@ -144,7 +144,10 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return { removed, freed };
   }
 
-  /** Removes a value, updates the byte count and returns the value's size. */
+  /**
+   * Removes a topic's latest message, subtracts its size from the used memory, and returns that
+   * size.
+   */
   #takeOut({ message }: StoredRecord): number {
     const bytes = recordSize(message);
     this.erase(message.topic);
@@ -201,7 +204,7 @@ function isDue(record: StoredRecord, due: RemovalCutoffs): boolean {
     expiryOf(timestamp, properties.messageExpiry) <= due.expiredAt;
 }
 
-/** Pages through the current values directly, without copying the store first. */
+/** Reads the latest message of each topic, a page at a time, without copying the store first. */
 class ValueScan implements Scan {
   constructor(
     private readonly values: Iterator<StoredRecord>,

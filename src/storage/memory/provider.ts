@@ -35,9 +35,9 @@ export interface MemoryProviderOptions {
   /** The size limit of the in-memory storage in bytes, or undefined for no limit. */
   readonly maxBytes: number | undefined;
   /**
-   * The number of bytes within `maxBytes` that new publishes cannot use. This reserve lets full
-   * storage finish processing the messages that it has already accepted. It has room for one
-   * message of the maximum size.
+   * The number of bytes within `maxBytes` that new publishes cannot use. They are reserved so that
+   * the broker can finish processing accepted messages even when storage is full. The reserve fits
+   * one message of the maximum size.
    */
   readonly reserveBytes: number;
   readonly clock: Clock;
@@ -418,8 +418,8 @@ export class MemoryProvider implements Provider {
 }
 
 /**
- * Returns the bytes that the writes before `rows[at]` add to the same store as `rows[at]`. One
- * publish can write to a store several times, and the size check must count all these writes.
+ * Adds up the sizes of the rows before `rows[at]` that go to the same store as that row. One
+ * publish can write several rows to a store, and the size check must count them all.
  */
 function pendingIn(rows: readonly RecordRow[], at: number): number {
   let bytes = 0;

@@ -23,9 +23,9 @@ interface StoredSession {
    */
   record: SessionRecord;
   /**
-   * The session's up-to-date subscriptions, by topic filter. SUBSCRIBE and UNSUBSCRIBE update this
-   * map, so that they need not copy the whole list in `record`. It is undefined while that list is
-   * up to date.
+   * The session's current subscriptions, by topic filter. SUBSCRIBE and UNSUBSCRIBE change only
+   * this map, to avoid copying the subscription list in `record`. The map is undefined if that list
+   * has no pending changes.
    */
   changed?: Map<string, StoredSubscription>;
   bytes: number;
@@ -67,7 +67,10 @@ export class MemorySessionStore implements SessionStore {
     private readonly logNext: () => Offset,
   ) {}
 
-  /** The offsets of the messages in the broadcast log that are in flight. */
+  /**
+   * The offsets of the stored messages that have been sent to a session and are not acknowledged
+   * yet.
+   */
   get inFlight(): ReadonlySetLike<Offset> {
     return this.#inFlightCounts;
   }

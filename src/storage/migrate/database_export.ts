@@ -41,7 +41,7 @@ import { readRanges } from "../acknowledged_ranges.ts";
 const SQLITE_NOTADB = 26;
 
 /**
- * The maximum number of rows that are decoded in one batch. The next constant limits their total
+ * The maximum number of rows that an export decodes in one batch. `BATCH_BYTES` limits the batch's
  * payload bytes.
  */
 const BATCH_ROWS = 256;
@@ -50,7 +50,7 @@ const HISTORY_COLUMN = 12;
 
 const U32_MAX = 0xffff_ffff;
 
-/** The table that holds the entries of each kind of channel. */
+/** The name of the SQL table that holds the messages, for each type of channel. */
 const TABLES: Record<StoreKind, string> = {
   append: "records",
   latest: "latest_values",
@@ -81,9 +81,9 @@ export class DatabaseExport implements StorageExport {
   readonly names: readonly string[];
   readonly #channels = new Map<string, SourceChannel>();
   /**
-   * The database from which the tables `channels` and `positions` are read, always in the current
-   * schema version. Normally this is the exported file itself. For an older file, it is an upgraded
-   * in-memory copy of the two tables.
+   * The database from which the export reads the tables `channels` and `positions`. Normally it is
+   * the exported file itself. If that file has an older schema, it is an upgraded in-memory copy of
+   * the two tables.
    */
   readonly #current: DatabaseSync;
 
@@ -102,7 +102,10 @@ export class DatabaseExport implements StorageExport {
     this.names = this.files.map(({ file }) => file);
   }
 
-  /** The note that keeps this database's page size for a migration back to SQLite. */
+  /**
+   * A line of text that records this database's page size, so that a later migration back to SQLite
+   * can restore it. Undefined for the default size.
+   */
   get pageSizeNote(): string | undefined {
     return pageSizeNote(this.database);
   }

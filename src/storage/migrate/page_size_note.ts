@@ -1,22 +1,30 @@
 /**
- * Keeps the page size of a SQLite database while its data is in snapshots or in PostgreSQL. A
- * migration back to SQLite then creates a database with the same page size. The default size needs
- * no note.
+ * Remembers a SQLite database's page size when its data is migrated to snapshots or PostgreSQL. A
+ * migration back to SQLite then uses the same page size. The default size is not recorded.
  */
 import type { DatabaseSync } from "node:sqlite";
 import { PAGE_SIZE } from "../sqlite/page_size.ts";
 import { pragma } from "../sqlite/workers/connection.ts";
 
-/** The file in a snapshot directory that holds the note. PostgreSQL has it as a table's comment. */
+/**
+ * The name of the file that records the original SQLite page size, after a migration to a snapshot
+ * directory. A migration to PostgreSQL records the size in a table comment instead.
+ */
 export const NOTE_FILE = "saguin.page_size";
 
-/** Returns the note for a database, or undefined if the database has the default page size. */
+/**
+ * Returns a line of text that records a SQLite database's page size, for a migration. Returns
+ * undefined if the database has the default page size.
+ */
 export function pageSizeNote(database: DatabaseSync): string | undefined {
   const size = Number(pragma(database, "page_size").page_size);
   return size === PAGE_SIZE ? undefined : `Migrated from SQLite with page_size ${size}`;
 }
 
-/** Returns the page size that a note names, or the default size if there is no such note. */
+/**
+ * Parses the page size from a text such as "Migrated from SQLite with page_size 4096". Returns the
+ * default page size if the text names none.
+ */
 export function notedPageSize(note: string | null | undefined): number {
   return Number(/page_size (\d+)/.exec(note ?? "")?.[1] ?? PAGE_SIZE);
 }

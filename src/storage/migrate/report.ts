@@ -22,7 +22,7 @@ export interface MovedSessions {
 
 export interface MigrationStamp {
   /**
-   * The source revision of the running program. It is recorded in the files that the migration
+   * The source code revision of the running program. It is recorded in the files that the migration
    * creates.
    */
   readonly revision: string;
@@ -48,7 +48,7 @@ export interface MigrationReport {
    * the source.
    */
   note(sentence: string): void;
-  /** Reports the current activity. It is called often. */
+  /** Reports what the migration is doing now. It is called often. */
   progress(text: string): void;
 }
 
@@ -57,8 +57,8 @@ export interface MigrationOutcome {
   /** The number of snapshot files whose channels were migrated. */
   readonly moved: number;
   /**
-   * True if the sessions and their pending messages were migrated. Their files are not included in
-   * the count of migrated snapshot files.
+   * True if the sessions and their pending messages were migrated. The snapshot files that hold
+   * them are not counted in `moved`.
    */
   readonly sessions: boolean;
   readonly failed: number;

@@ -23,8 +23,8 @@ export interface TransferOptions {
   readonly into: string;
   readonly report: MigrationReport;
   /**
-   * Returns the text that is put before the error message when a file cannot be copied. A
-   * `StorageFailure` gets no such prefix, because its message is already complete.
+   * Returns the prefix of the error message for a file that could not be copied. It is not used for
+   * a `StorageFailure`, whose message is already complete.
    */
   readonly failure: (name: string) => string;
 }

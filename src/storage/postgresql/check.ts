@@ -35,9 +35,9 @@ const noExchange = (column: string) =>
   }`;
 
 /**
- * The definition of one consistency check. Each row of `table` that meets the SQL `condition` is
- * reported as a problem. In the SQL, the table has the alias `t`. If the function `wrong` is given,
- * it must also return true for the row.
+ * The definition of one consistency check. A row of `table` is reported as a problem if it meets
+ * the SQL `condition`, in which the table has the alias `t`. The optional function `wrong` is a
+ * second test: the row is then reported only if `wrong` returns true.
  */
 type FaultQuery = readonly [
   table: string,

@@ -25,47 +25,76 @@ export const ENDLESS_LEASE_MS = 2 ** 31 - 1;
 
 export const TRY_LOCK = `pg_try_advisory_lock(${Lock.Owner}, ${THIS_SCHEMA}::int)`;
 
-/** The `lease_ms` of a schema that has no owner, because the last owner has released the lease. */
+/**
+ * The value of the column `lease_ms` after a broker has released its lease, so that no broker holds
+ * the schema.
+ */
 export const RELEASED = 0;
 
-/** The time that an owner may need to reconnect after an outage, for each configured server. */
+/**
+ * The time that the active broker is given to reconnect after a database outage, before a standby
+ * takes over. It is multiplied by the number of configured PostgreSQL servers.
+ */
 export const RECONNECT_MS = 3_000;
 
-/** A standby checks its configuration and its spare connections at this interval. */
+/**
+ * The interval at which a standby broker checks that it could take over. It checks its
+ * configuration against the database and tests its spare connections.
+ */
 const PREPARE_EVERY_MS = 10_000;
 
 export interface LockWaitOptions {
   readonly signal?: AbortSignal;
   /**
-   * True if the PostgreSQL server has just come back from an outage. The owner still has the
-   * clients, so this broker gives the owner time to reconnect.
+   * True if the PostgreSQL server has just come back from an outage. This standby broker then gives
+   * the active broker time to reconnect to PostgreSQL, because the MQTT and AMQP clients are still
+   * connected to that broker.
    */
   readonly afterOutage?: boolean;
-  /** The time in milliseconds that the owner gets to reconnect, in addition to its lease. */
+  /**
+   * The extra milliseconds that a standby broker waits after a database outage before it takes
+   * over. This gives the active broker time to reconnect. The time is added to the active broker's
+   * lease.
+   */
   readonly reconnectMs?: number;
-  /** This broker's own lease. It stands in for a stored lease that a failover may have lost. */
+  /**
+   * This broker's configured lease time on the PostgreSQL schema. It is assumed as the active
+   * broker's lease time if a database failover has lost the stored lease.
+   */
   readonly leaseMs?: number;
   /**
    * Called while this broker waits for the schema's lock, whenever the lock's holder is seen to be
    * alive. The callback can throw to stop the wait.
    */
   alive(holder: string): void;
-  /** Called once when the lock is free, but the previous owner's lease has not ended. */
+  /**
+   * Called once if the schema's lock is free, but this broker must still wait for the previous
+   * broker's lease to expire.
+   */
   leased?(holder: string, leaseMs: number): void;
-  /** Called when the wait begins, and then at intervals. The callback can throw to stop the wait. */
+  /**
+   * Called when this broker starts to wait for the schema's lock, and at intervals while it waits.
+   * The callback can throw to stop the wait.
+   */
   prepare?(): Promise<void>;
 }
 
-/** The state of the schema's lease and lock at one moment. */
+/** A snapshot of which broker holds the lease and the advisory lock on a PostgreSQL schema. */
 export interface SchemaLease {
-  /** The fencing token of the lease's holder. It is 0 if the schema has never had an owner. */
+  /**
+   * The fencing token of the broker that owns the schema: a number that is new for each owner. It
+   * is 0 if the schema has never had an owner.
+   */
   readonly owner: number;
   readonly beat: number;
   readonly leaseMs: number;
   readonly holder: string;
-  /** The server process of the other session that holds the lock, or null if there is none. */
+  /**
+   * The PostgreSQL backend process id of the other connection that holds the schema's lock, or null
+   * if there is none.
+   */
   readonly pid: number | null;
-  /** The server process of the session that read this state. */
+  /** The PostgreSQL backend process id (`pg_backend_pid()`) of this broker's own connection. */
   readonly ownPid: number;
   /** The version of the broker's tables. */
   readonly version: number;
@@ -92,13 +121,17 @@ export const AT_ONCE: LockWaitOptions = {
 
 /**
  * Takes the advisory lock that lets only one broker write to the schema, and waits for it if
- * necessary. Returns the state of the previous owner's lease.
+ * necessary. Returns the lease of the previous lock holder.
  *
- * A free lock is not enough, because an owner can lose its session without noticing. That owner
- * acknowledges publishes until its lease ends. So this function returns only if the lease was
- * released, the owner's process has ended, or no heartbeat came for a whole lease.
+ * A free lock is not enough. The previous broker may have lost its connection without noticing, and
+ * it acknowledges publishes until its lease ends. So this function also waits until one of these is
+ * true:
  *
- * This process measures the lease itself, so the clocks of the machines need not agree.
+ * - That broker has released its lease.
+ * - Its process has ended.
+ * - It has sent no heartbeat for a whole lease time.
+ *
+ * The time is measured locally, so the machines' clocks need not agree.
  */
 export async function takeLock(session: Runner, options: LockWaitOptions): Promise<SchemaLease> {
   const { signal, alive } = options;
@@ -136,7 +169,10 @@ function isGivenUp({ leaseMs, holder }: SchemaLease): boolean {
   return leaseMs === RELEASED || hasEnded(holder);
 }
 
-/** Ends the session of a silent owner, unless a heartbeat has come since `state` was read. */
+/**
+ * Terminates the PostgreSQL connection of a broker that holds the schema's lock but has stopped
+ * sending heartbeats. Does nothing if a heartbeat has arrived since the lease was read.
+ */
 async function terminate(session: Runner, { beat, pid }: SchemaLease): Promise<void> {
   await rowsOf(
     session,
@@ -148,8 +184,9 @@ async function terminate(session: Runner, { beat, pid }: SchemaLease): Promise<v
 }
 
 /**
- * Takes the lock if it is free and no heartbeat has come since `state` was read. Only the lock's
- * holder sends heartbeats, so no later heartbeat can come.
+ * Tries to take the schema's advisory lock, and returns true on success. Returns false if another
+ * connection holds the lock, or if another broker has renewed its lease since `state` was read.
+ * Once this broker has the lock, no other broker can renew a lease.
  */
 async function lockUnlessRenewed(session: Runner, state: SchemaLease): Promise<boolean> {
   const [[[locked]], rows] = await session.run([[`SELECT ${TRY_LOCK}`], [LOOK]]);
@@ -190,8 +227,8 @@ export async function takeNumber(
 /**
  * Upgrades the broker's tables to the newest version in one transaction. The caller must hold the
  * schema's lock, so that no older broker is using the tables.
- * @param provider the name and the log of the provider. The log gets a line before and after an upgrade
- * @param known the version of the tables, if the caller has read it under the lock
+ * @param provider if given, the start and end of an upgrade are written to its `log`
+ * @param known the current version of the tables, if the caller has read it while holding the lock
  */
 export async function upgradeTables(
   session: Runner,

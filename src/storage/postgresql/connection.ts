@@ -23,8 +23,9 @@ const READ_ONLY = "25006";
 const WRONG_CREDENTIALS = ["28P01", "AUTH_METHOD_REFUSED"];
 
 /**
- * The OID of the type `unknown`, for which the server infers a parameter's type from the statement.
- * For a parameter without any type, the library would first ask the server in an extra round trip.
+ * The OID of PostgreSQL's type `unknown`. It makes PostgreSQL infer a parameter's type from the
+ * statement. If no type were given, the client library would ask PostgreSQL for it in an extra
+ * round trip.
  */
 const UNKNOWN_TYPE = 705;
 
@@ -93,7 +94,10 @@ export class PostgresqlConnection implements Runner {
   readonly #abort = new AbortController();
   #session!: postgres.ReservedSql;
   #lost: ConnectionLost | undefined;
-  /** Pending until the server has answered the settings of `setAhead`. */
+  /**
+   * A promise that is pending while PostgreSQL has not yet confirmed the session settings sent by
+   * `setAhead`.
+   */
   #settingUp: Promise<void> | undefined;
   /** The number of warnings that the server has sent on this connection. */
   warnings = 0;
@@ -148,7 +152,7 @@ export class PostgresqlConnection implements Runner {
     return connection;
   }
 
-  /** Connects without changing any setting of the server's session. */
+  /** Connects and logs in to PostgreSQL, but does not apply the broker's session settings. */
   static async logIn(
     server: ServerAddress,
     target: Target,
@@ -298,7 +302,11 @@ export async function findServer(
   throw new NoPrimary(`no server can be used: ${faults.join("; ")}`, lasting);
 }
 
-/** @throws NoPrimary if the connection leads to a pooler in transaction or statement mode */
+/**
+ * Checks that the connection `first` has its own PostgreSQL session. A connection pooler may share
+ * sessions between clients, and the broker's locks do not work then.
+ * @throws NoPrimary if the pooler is in transaction or statement mode
+ */
 async function refuseSharedSessions(first: PostgresqlConnection, target: Target): Promise<void> {
   const second = await PostgresqlConnection.logIn(first.server, target, first.options);
   if (!await shareSessions(first, second).finally(() => second.end())) return;

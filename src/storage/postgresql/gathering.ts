@@ -2,8 +2,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Rows, Runner, Statement } from "./statement.ts";
 
 /**
- * The most calls that share a round trip. They form one transaction, and PostgreSQL limits the
- * number of tables that a transaction can lock.
+ * The maximum number of reads that are sent to PostgreSQL in one round trip. They run as one
+ * transaction, and a transaction can lock only a limited number of tables.
  */
 const MOST_CALLS = 256;
 

@@ -1,10 +1,11 @@
 /**
- * Proves that the previous owner of a schema has ended, if that owner ran on this machine.
+ * Lets a standby broker take over sooner when the previous broker ran on the same machine and has
+ * ended.
  *
- * The owner locks a small file in the temporary folder, and names the file in its lease. The
- * kernel releases the lock when the process ends, but not when the process is frozen or cut off. A
- * broker that finds the file unlocked need not wait for the lease. In every other case there is no
- * proof, and the broker waits.
+ * The active broker locks a small file in the temporary folder, and stores the file's name with its
+ * lease. The kernel releases the lock when the process ends, but not when it is only frozen or
+ * disconnected. A standby that finds the file unlocked need not wait for the lease to expire. In
+ * every other case it waits.
  */
 import { randomUUID } from "node:crypto";
 import { dirname } from "node:path";
@@ -12,17 +13,27 @@ import { dirname } from "node:path";
 const PREFIX = "saguin-owner-";
 const IN_HOLDER = new RegExp(`, file (${PREFIX}[0-9a-f-]{36})$`);
 
-/** Two readings of the machine's start time differ by up to this many seconds. */
+/**
+ * The tolerance in seconds when comparing two readings of the machine's boot time. Readings of the
+ * same boot can differ slightly.
+ */
 const BOOT_TOLERANCE_S = 2;
 const MOST_CONTENT_BYTES = 1_024;
 
-/** The file that this process keeps locked while it owns a schema. */
+/**
+ * A temporary file that this broker keeps locked while it is the only writer of a PostgreSQL
+ * schema. A standby on the same machine can tell from the lock that this process has ended, and
+ * take over sooner.
+ */
 export class OwnerFile {
   #file: Deno.FsFile | undefined;
 
   private constructor(private readonly name: string, private readonly path: string) {}
 
-  /** Creates and locks a new file. Returns undefined if the temporary folder cannot hold it. */
+  /**
+   * Creates and locks a file in the temporary folder, to show that this process is running. Returns
+   * undefined if that fails.
+   */
   static create(): OwnerFile | undefined {
     const name = PREFIX + randomUUID();
     let made: OwnerFile | undefined;
@@ -41,12 +52,18 @@ export class OwnerFile {
     return undefined;
   }
 
-  /** Returns `holder`, the description of this process in the lease, with the file's name added. */
+  /**
+   * Returns `holder` with the name of this process's lock file appended. `holder` is the text by
+   * which PostgreSQL records which broker owns the schema.
+   */
   namedIn(holder: string): string {
     return `${holder}, file ${this.name}`;
   }
 
-  /** Unlocks the file and leaves it as proof. The caller must acknowledge nothing afterwards. */
+  /**
+   * Unlocks the file but does not delete it, so that the next broker can see that this one has
+   * stopped. This broker must not acknowledge any write afterwards.
+   */
   unlock(): void {
     this.#file?.close();
     this.#file = undefined;
@@ -58,7 +75,10 @@ export class OwnerFile {
   }
 }
 
-/** Returns true only if the lease's holder ran on this machine and has ended. */
+/**
+ * Returns true if it is certain that the broker that holds the lease has ended. This can be known
+ * only if that broker ran on this machine.
+ */
 export function hasEnded(holder: string): boolean {
   const name = IN_HOLDER.exec(holder)?.[1];
   if (name === undefined) return false;
@@ -82,13 +102,19 @@ export function hasEnded(holder: string): boolean {
   }
 }
 
-/** Removes the file of a previous owner, if that file is on this machine. */
+/**
+ * Deletes the lock file of the broker that previously held the lease on the schema. Does nothing if
+ * that file is not on this machine.
+ */
 export function removeFileOf(holder: string): void {
   const name = IN_HOLDER.exec(holder)?.[1];
   if (name !== undefined) removeIfPossible(() => pathOf(name));
 }
 
-/** Returns the description of a lease's holder for a message, without the name of its file. */
+/**
+ * Returns the text that identifies the broker holding the lease, for use in a log or error message.
+ * The name of that broker's lock file is removed from it.
+ */
 export function holderText(holder: string): string {
   return holder.replace(IN_HOLDER, "");
 }

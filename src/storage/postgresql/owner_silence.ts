@@ -1,21 +1,22 @@
 import type { LockWaitOptions, SchemaLease } from "./claim.ts";
 
-/** The shortest lease that can be configured. */
+/** The shortest time that can be configured for a broker's lease on a PostgreSQL schema. */
 const SHORTEST_LEASE_MS = 1_000;
 
 /**
- * Measures for how long the owner of a schema has sent no heartbeat. The measurement starts again
- * after a pause or an outage of the database, because the owner could send no heartbeat then.
+ * Measures how long the active broker has sent no heartbeat, so that a standby knows when to take
+ * over. The measurement restarts after the database stalls or is down, because no heartbeat could
+ * be sent in that time.
  */
 export class OwnerSilence {
   #seen: SchemaLease | undefined;
   #seenAt = 0;
   #since = 0;
-  /** The time at which the last pause of the database ended. */
+  /** The time at which the database last responded again after a stall. */
   #resumedAt = -Infinity;
-  /** True from a pause or an outage of the database until the owner's next heartbeat. */
+  /** True from a database stall or outage until the next heartbeat of the active broker. */
   #interrupted: boolean;
-  /** True from an outage until the owner's next heartbeat. */
+  /** True from a database outage until the next heartbeat of the active broker. */
   #afterOutage: boolean;
 
   constructor(private readonly options: Omit<LockWaitOptions, "alive">) {
@@ -23,14 +24,17 @@ export class OwnerSilence {
   }
 
   /**
-   * False if the lease may be out of date. After a failover, the new primary can lack the last
-   * change of owner until that owner reconnects.
+   * True if the lease read from PostgreSQL is up to date about which broker owns the schema. After
+   * a database failover, the lease can be outdated until the owning broker reconnects.
    */
   get isCurrent(): boolean {
     return !this.#afterOutage || this.#seen?.owner === 0;
   }
 
-  /** True if the owner was silent for longer than it may be, at the last observation. */
+  /**
+   * True if, at the last check, the broker that owns the schema had sent no heartbeat for longer
+   * than its lease allows.
+   */
   get exceedsLease(): boolean {
     const extraMs = this.#interrupted ? this.options.reconnectMs ?? 0 : 0;
     return this.#seenAt - this.#since > this.#leaseMs + extraMs;
@@ -41,7 +45,10 @@ export class OwnerSilence {
     return Math.max(this.#seen?.leaseMs || assumedMs, SHORTEST_LEASE_MS);
   }
 
-  /** Records a state that was just read. Returns true if a heartbeat came since the last state. */
+  /**
+   * Records the lease as it was just read from the database. Returns true if the broker that holds
+   * the lease has sent a heartbeat since the previous call.
+   */
   observe(state: SchemaLease, now = performance.now()): boolean {
     const before = this.#seen;
     const renewed = before !== undefined && state.beat !== before.beat;

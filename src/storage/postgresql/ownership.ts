@@ -32,23 +32,26 @@ const LONGEST_PAUSE_MS = 500;
  */
 const SILENCE_AT_START_MS = 10_000;
 
-/** How long a stop waits for the server to record that the lease is released. */
+/** How long the broker waits at shutdown for PostgreSQL to record that its lease is released. */
 const RELEASE_MS = 2_000;
 
 export interface ClaimOptions extends Pick<LockWaitOptions, "signal" | "afterOutage" | "alive"> {
   /**
-   * Checks a standby's configuration against the schema while the standby waits. If this callback
-   * is given, spare connections are also kept open.
+   * A callback that checks the configuration against the database while this broker waits as a
+   * standby. If it is given, the standby also keeps spare connections open for a quick takeover.
    */
   checkAhead?(session: Runner): Promise<void>;
 }
 
-/** The results of a successful claim. */
+/**
+ * The connections and lock details of a broker that has just become the only writer of a PostgreSQL
+ * schema.
+ */
 interface ClaimedSchema {
   readonly session: PostgresqlConnection;
   readonly pid: number;
   readonly owner: number;
-  /** The time just before the lease was stored, on the clock of `performance.now()`. */
+  /** The value of `performance.now()` just before this broker wrote its lease to the database. */
   readonly askedAt: number;
   readonly file: OwnerFile | undefined;
   readonly spares: SpareConnections;
@@ -96,7 +99,7 @@ export class Ownership {
   private session: PostgresqlConnection;
   private pid: number;
   #renewedAt: number;
-  /** True if the schema's lease no longer names this broker as a running owner. */
+  /** True if the database no longer lists this broker as the holder of the lease on the schema. */
   #leaseIsGone = false;
   readonly #file: OwnerFile | undefined;
   readonly #spares: SpareConnections;
@@ -185,8 +188,9 @@ export class Ownership {
   /**
    * Opens another connection to the primary PostgreSQL server. It retries until the timeout
    * `waitMs` has passed.
-   * @param since the time from which the timeout counts, unless a server outage began earlier. Pass
-   *   `Infinity` to retry for as long as this broker owns the schema.
+   * @param since the start time of the timeout. If a PostgreSQL outage began earlier, the timeout
+   *   counts from the start of the outage. Pass `Infinity` to retry for as long as this broker owns
+   *   the schema.
    */
   async connect(options: ConnectionOptions, since: number): Promise<PostgresqlConnection> {
     for (;; await sleep(LOOK_EVERY_MS)) {

@@ -10,7 +10,10 @@ const IGNORED = /\u034f|[\u180b-\u180d]|[\ufe00-\ufe0f]|\u200d|[\u00ad\u1806\u20
 /** A password, and the authentication methods with which the password may be used. */
 export interface ServerLogin {
   readonly password: string;
-  /** The methods in the syntax of libpq's `require_auth`. Undefined allows every method. */
+  /**
+   * The allowed authentication methods, in the syntax of libpq's `require_auth`. Undefined allows
+   * every method.
+   */
   readonly methods: string | undefined;
 }
 

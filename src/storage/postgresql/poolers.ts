@@ -1,13 +1,16 @@
 /** Detects a connection pooler that does not give each client its own server session. */
 import { rowsOf, type Runner } from "./statement.ts";
 
-/** The number of tests. Other clients of a busy pooler can hide the sharing from a single test. */
+/**
+ * How many times to run the test for a connection pooler. If the pooler is busy with other clients,
+ * a single run can miss it.
+ */
 const ROUNDS = 3;
 
 /**
- * Returns true if two open connections share server sessions, as they do behind a pooler in
- * transaction mode. Such a pooler gives a free session to the next client that asks. So either the
- * second connection gets the session of the first, or the session of the first connection changes.
+ * Detects a connection pooler in transaction mode. Such a pooler lets several connections share one
+ * PostgreSQL backend process. Returns true if `second` gets the backend of `first`, or if the
+ * backend of `first` changes.
  */
 export async function shareSessions(first: Runner, second: Runner): Promise<boolean> {
   const sessionOf = async (runner: Runner) =>

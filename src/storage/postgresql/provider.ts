@@ -99,14 +99,16 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
    */
   #stalled = false;
   /**
-   * A postponed callback that acknowledges the last committed batch of writes. Under load, the
-   * broker first sends the next batch to the server, and then runs this callback. Batches are still
-   * acknowledged in order.
+   * The callback that will acknowledge the last committed batch of writes. Under load, it waits
+   * here until the next batch has been sent to PostgreSQL. Batches are still acknowledged in order.
    */
   #telling: (() => void) | undefined;
   /** The batch of writes that was last sent to the server. */
   #batch: Promise<unknown> | undefined;
-  /** Pending while stores or tables are added. The next batch of writes waits for it. */
+  /**
+   * A promise that is pending while channels or SQL tables are being added to the open database.
+   * The next batch of writes waits for this promise.
+   */
   #adding: Promise<unknown> | undefined;
   #stopping = false;
   #givenUp: Error | undefined;
@@ -299,8 +301,8 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /**
-   * Runs `tell`, the callback that acknowledges a committed batch of writes. Under load, the next
-   * batch is sent to the server first. The server can then work while the broker sends the
+   * Acknowledges a committed batch of writes by calling `tell`. Under load, the call is delayed
+   * until the next batch has been sent. PostgreSQL can then work while the broker sends the
    * acknowledgements.
    */
   #afterSending(tell: () => void): void {
@@ -316,9 +318,8 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /**
-   * Returns the object through which the queue of pending writes sends each batch to `writer`. If
-   * PostgreSQL does not answer a batch within the timeout `waitMs`, the writes still in the queue
-   * fail.
+   * Connects the write queue to `writer`, which runs each batch of writes on PostgreSQL. If a batch
+   * gets no answer within the timeout `waitMs`, the writes still in the queue fail.
    */
   #writeLink(writer: PostgresqlWriter, transactions: PostgresqlTransactions): Link<WriteRequest> {
     const { timers, waitMs } = this.options;

@@ -9,7 +9,10 @@ import { Raised, rowsOf, type Runner } from "./statement.ts";
 import { isLockTimeout, LIMIT_LOCK_WAITS } from "./tables/locks.ts";
 import { changesOf, columnsToDrop } from "./tables/schema.ts";
 
-/** A takeover needs one connection for writing and one for reading. */
+/**
+ * The number of database connections that a standby broker opens before it takes over: one for
+ * writing and one for reading.
+ */
 const SPARES = 2;
 
 const RIGHTS = `SELECT saguin_raise('${Raised.Refused}', format(
@@ -18,8 +21,9 @@ const RIGHTS = `SELECT saguin_raise('${Raised.Refused}', format(
   WHERE relnamespace = ${THIS_SCHEMA} AND relname = ANY($1) AND NOT has_table_privilege(oid, needed)`;
 
 /**
- * Fails if an object, such as a view, prevents the removal of the columns `$2` from the table `$1`.
- * PostgreSQL drops some objects together with their column, and the query ignores these objects.
+ * SQL that fails if the columns `$2` cannot be dropped from the table `$1` because a view or
+ * another object depends on them. It ignores objects that PostgreSQL drops automatically with a
+ * column.
  */
 const DEPENDENTS = `SELECT saguin_raise('${Raised.Refused}', format(
     'a takeover could not drop or change column %s of table %s: %s depends on the column; drop that object, and create it again after the takeover',
@@ -30,12 +34,12 @@ const DEPENDENTS = `SELECT saguin_raise('${Raised.Refused}', format(
   GROUP BY attrelid, attname, classid, objid, objsubid HAVING every(deptype = 'n')`;
 
 /**
- * Checks that the configured channels and ingest tables fit the stored ones. The check writes
- * nothing, so it can run while another broker owns the schema.
+ * Lets a standby broker check that its configured channels and tables are compatible with those in
+ * the database. The check writes nothing, so it can run while another broker owns the schema.
  *
- * The check ends early if a table is locked, because the standby must keep watching the lease. The
- * standby repeats the check later.
- * @throws Error with the sentence that the takeover would fail with
+ * The check does not wait for a locked table, because the standby must keep watching the active
+ * broker's lease. It is repeated later.
+ * @throws Error with the same message that a takeover would fail with
  */
 export async function checkAhead(
   session: Runner,
@@ -62,7 +66,10 @@ export async function checkAhead(
   await rowsOf(session, "ROLLBACK");
 }
 
-/** The connections that a standby opens ahead of its takeover. */
+/**
+ * The database connections that a standby broker opens in advance, so that it can take over
+ * quickly.
+ */
 export class SpareConnections {
   #ready: PostgresqlConnection[] = [];
   #refreshing: Promise<void> | undefined;
@@ -71,8 +78,9 @@ export class SpareConnections {
   constructor(private readonly target: Target, private readonly silenceMs: number) {}
 
   /**
-   * Tests the spare connections in the background, and opens the missing ones to the server of
-   * `session`. The test also keeps a firewall from dropping an idle connection.
+   * Keeps a standby broker's spare database connections ready, in the background. It tests each
+   * one, which also stops a firewall from dropping it as idle. Missing connections are opened to
+   * the same server as `session`.
    */
   refresh(session: PostgresqlConnection): void {
     this.#refreshing ??= this.#refresh(session).finally(() => this.#refreshing = undefined);

@@ -1,6 +1,6 @@
 /**
- * Defines the tables of a PostgreSQL provider. Table and column names follow those of the SQLite
- * provider.
+ * Defines the broker's tables in PostgreSQL. Table and column names follow those of the SQLite
+ * storage.
  */
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { POSTGRESQL_STEPS } from "./schema_steps.ts";

@@ -9,20 +9,26 @@ import { FLOWING, KEY, REWRITTEN, type TableDefinition } from "./table_settings.
 export interface PostgresqlStep {
   readonly to: number;
   /**
-   * The new tables that hold the broker's data. Migrations copy these tables, and `max_bytes`
-   * counts them. Each name must begin with `saguin_`.
+   * The data tables that this schema upgrade step creates. They are copied by migrations and count
+   * against the size limit `max_bytes`. Each name must begin with `saguin_`.
    */
   readonly tables: Readonly<Record<string, TableDefinition>>;
-  /** The statements that run after the new tables have been created. */
+  /**
+   * The SQL statements of this schema upgrade step. They run after the step's new tables have been
+   * created.
+   */
   readonly statements: readonly string[];
 }
 
-/** The setting in which a broker states the newest schema version that it reads. */
+/**
+ * The name of a PostgreSQL session setting. The broker sets it to the newest schema version that it
+ * can read.
+ */
 export const READS_VERSION = "saguin.reads_version";
 
 /**
- * Stops an older broker from taking over. A standby checks the version only before it begins to
- * wait, so it does not notice an upgrade during its wait.
+ * SQL for a trigger that stops an older broker from taking over an upgraded schema. A standby
+ * broker checks the schema version only when it starts waiting, so it would miss a later upgrade.
  */
 const OLDER_BROKERS = [
   `CREATE FUNCTION saguin_check_version() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -37,7 +43,10 @@ const OLDER_BROKERS = [
     FOR EACH ROW EXECUTE FUNCTION saguin_check_version()`,
 ];
 
-/** Lets AMQP messages share a body. The body is deleted with the last message that refers to it. */
+/**
+ * The schema upgrade that lets several AMQP messages share one stored body. A trigger deletes the
+ * body when the last of those messages is deleted.
+ */
 const SHARED_BODIES = [
   "ALTER TABLE amqp_msg ADD COLUMN body_id bigint",
   "CREATE INDEX saguin_amqp_body_users ON amqp_msg (body_id) WHERE body_id IS NOT NULL",
@@ -52,7 +61,10 @@ const SHARED_BODIES = [
     FOR EACH ROW WHEN (OLD.body_id IS NOT NULL) EXECUTE FUNCTION saguin_release_body()`,
 ];
 
-/** Adds the column `generation` to the rows that every commit updates (see `generations.ts`). */
+/**
+ * The schema upgrade that adds the key column `generation` to the tables that every commit updates.
+ * The column keeps lookups in those tables fast (see `generations.ts`).
+ */
 const GENERATIONS = [
   ...[["channels", "name"], ["saguin_owner", "owner"]].map(([table, key]) =>
     `ALTER TABLE ${table} ADD COLUMN ${GENERATION}, DROP CONSTRAINT ${table}_pkey,
@@ -65,8 +77,9 @@ const GENERATIONS = [
 ];
 
 /**
- * Indexes a hash of each AMQP binding's arguments, because the arguments can exceed an index entry.
- * A primary key cannot contain a hash, so logical replication identifies a binding by its whole row.
+ * The schema upgrade that allows AMQP bindings with arguments too long for a PostgreSQL index
+ * entry. It replaces the primary key by a unique index that uses a hash of the arguments. Without a
+ * primary key, logical replication must identify a binding by its whole row.
  */
 const LONG_BINDINGS = [
   ["amqp_bind", "saguin_queue_bindings", "queue_id, exchange"],

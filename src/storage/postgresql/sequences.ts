@@ -1,14 +1,14 @@
 /**
- * Corrects sequences that lag behind their tables. Logical replication copies rows but not
- * sequences, so a copy of the schema would give out the numbers of its rows again.
+ * Advances PostgreSQL sequences that are behind the ids in their tables. Logical replication copies
+ * rows but not sequences, so a replicated schema would otherwise reuse existing ids.
  */
 import { quoted } from "../../config/ingest_names.ts";
 import type { Statement } from "./statement.ts";
 
 /**
- * Returns a statement that raises a column's sequence to the column's highest value. The statement
- * never lowers a sequence.
- * @param least SQL for a number that counts as used, although no row may have it
+ * Returns a statement that advances a column's PostgreSQL sequence to the column's highest value.
+ * It never moves the sequence back.
+ * @param least an SQL expression. The sequence is advanced at least to this value.
  * @param owner the table that has the sequence, if `table` is a view
  */
 function catchUp(table: string, column: string, least = "0", owner = table): Statement {
@@ -21,12 +21,16 @@ function catchUp(table: string, column: string, least = "0", owner = table): Sta
   ];
 }
 
-/** Corrects the sequence that keeps the subscriptions of a session in order. */
+/**
+ * SQL that advances the sequence that numbers subscriptions, if it is behind the highest stored
+ * number. These numbers keep a session's subscriptions in order.
+ */
 export const CATCH_UP_SUBSCRIPTIONS = catchUp("saguin_subscriptions", "place");
 
 /**
- * Returns a statement that corrects the row ids of an ingest table or a rollup. Retention may have
- * deleted rows that a rollup has counted. The rollup would skip new rows with the same ids.
+ * Returns a statement that advances a table's id sequence past every row id already used, even by
+ * deleted rows. Ids must not be reused, because aggregation skips all ids up to the highest one
+ * that it has processed.
  * @param owner the table that has the sequence, if `table` is a view
  */
 export function catchUpIds(table: string, owner = table): Statement {

@@ -1,6 +1,6 @@
 /**
- * Represents SQL statements as plain data, so that they can be batched into one round trip and
- * retried.
+ * A single value that can be a parameter of an SQL statement. Statements and their parameters are
+ * plain data, so that they can be batched and retried.
  */
 
 export type Scalar = string | number | bigint | boolean | null | undefined | Uint8Array;

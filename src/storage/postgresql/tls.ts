@@ -12,8 +12,8 @@ import { connectTcp, connectTls, systemAuthorities } from "../../platform/tls/cl
 const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
 
 /**
- * After a server has declined TLS, `sslmode=prefer` does not ask that server again for this many
- * milliseconds. The connections of one start then save a round trip each.
+ * With `sslmode=prefer`, how long to remember that a server declined TLS, in milliseconds.
+ * Connections opened in this time skip the TLS request, which saves a round trip each.
  */
 const DECLINED_FOR_MS = 1000;
 const declinedAt = new WeakMap<ServerAddress, number>();

@@ -24,9 +24,13 @@ export const HAS_STANDBY = `CASE WHEN current_setting('synchronous_standby_names
   || 'set synchronous_standby_names, or write acknowledge: synced') END`;
 
 /**
- * Returns the first statement of each write transaction. The statement changes the sequence number
- * of the owner `$1` from `$2` to `$3`. It raises an error if the stored owner or number differs.
- * @param check an SQL expression that is evaluated if the owner and the number are right
+ * Returns the first SQL statement of each write transaction. It fails if another broker has taken
+ * over the schema. Its parameters are:
+ *
+ * - `$1`: this broker's fencing token, which must equal the stored token.
+ * - `$2`: the previous transaction's number, which must equal the stored number.
+ * - `$3`: the new transaction number to store.
+ * @param check an SQL expression that is evaluated if `$1` and `$2` both match
  */
 function fence(check: string): string {
   return `WITH marked AS (${updateCurrent("saguin_owner", "owner = $1", "mark = $3")}
@@ -82,8 +86,8 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs a transaction in one round trip and returns all its results. If the transaction commits
-   * but its response is lost, the transaction runs again, so a second run must do no harm.
+   * Runs a transaction in one round trip and returns all its results. The transaction must be safe
+   * to run twice, because it runs again if it commits but its response is lost.
    */
   async sendRepeatable(statements: readonly Statement[]): Promise<Rows[]> {
     for (;;) {
@@ -222,8 +226,8 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Opens a new writing connection, and terminates the previous one on the server, where a COMMIT
-   * may still be running.
+   * Opens a new connection for writes. It also makes PostgreSQL terminate the previous connection,
+   * which may still be running a COMMIT.
    * @return the sequence number of the last committed transaction
    */
   async #connect(since: number): Promise<number> {

@@ -1,10 +1,10 @@
 /**
- * Measures how much storage counts against the configured size limit, `max_bytes`. PostgreSQL's
- * files do not shrink when rows are deleted, so triggers add up the row sizes instead. The triggers
- * exist only while a limit is configured.
+ * Counts the stored bytes, to enforce the size limit `max_bytes`. File sizes cannot be used,
+ * because PostgreSQL's files do not shrink when rows are deleted. Triggers add up the row sizes
+ * instead. The triggers exist only while a limit is configured.
  *
- * The table `saguin_usage` holds the counts from the broker's start and the changes by other users.
- * The table `saguin_growth` holds the changes that the broker has made since its start.
+ * The table `saguin_usage` holds each table's size at broker startup, plus later changes by other
+ * database users. The table `saguin_growth` holds the broker's own changes since startup.
  */
 import { current, updateCurrent } from "./generations.ts";
 import { TABLES, THIS_SCHEMA } from "./schema.ts";
@@ -15,10 +15,16 @@ import { demand, Raised, rowsOf, type Runner, type Statement } from "./statement
  */
 const ROW_BYTES = 96;
 
-/** The setting that is `on` in the one session in which the broker writes. */
+/**
+ * The name of a PostgreSQL session setting that is `on` only for the broker's write connection.
+ * Triggers use it to tell the broker's writes from those of other users.
+ */
 export const IS_WRITER = "saguin.is_writer";
 
-/** Returns SQL for the bytes that the broker has added to a table, or to all if `table` is empty. */
+/**
+ * Returns SQL for the number of bytes by which the broker has grown a table since startup. If
+ * `table` is an empty string, the SQL gives the total for all tables.
+ */
 function grown(table: string): string {
   return `coalesce(${current("saguin_growth", `name = '${table}'`, "bytes")}, 0)`;
 }
@@ -26,8 +32,8 @@ function grown(table: string): string {
 export const USED = `SELECT coalesce(sum(bytes), 0)::bigint + ${grown("")} FROM saguin_usage`;
 
 /**
- * SQL for the size of the schema's tables on disk. Measuring a table would wait for an exclusive
- * lock on that table, so the server's estimate is used for a locked table.
+ * SQL for the size of the schema's tables on disk. For a table that is locked exclusively, it uses
+ * PostgreSQL's size estimate, because an exact measurement would wait for the lock.
  */
 export const ON_DISK = `SELECT sum(CASE WHEN oid IN (SELECT coalesce(indrelid, relation)
       FROM pg_locks LEFT JOIN pg_index ON indexrelid = relation WHERE mode = 'AccessExclusiveLock')
@@ -47,8 +53,12 @@ const EVENTS = {
 };
 
 /**
- * SQL that lists the schema's tables. A row has the table's name, its text and binary columns, and
- * its counting function, if any. The last column tells whether that function is of the current form.
+ * SQL that lists the schema's tables. Each result row has:
+ *
+ * - the table's name
+ * - its text and binary columns
+ * - the trigger function that counts its bytes, if any
+ * - whether that function is SECURITY DEFINER. If not, an older release created it.
  */
 const COUNTERS = `SELECT relname, ARRAY(SELECT quote_ident(attname) FROM pg_attribute
       WHERE attrelid = c.oid AND attnum > 0 AND atttypid IN ('text'::regtype, 'bytea'::regtype) ORDER BY attnum),
@@ -57,7 +67,11 @@ const COUNTERS = `SELECT relname, ARRAY(SELECT quote_ident(attname) FROM pg_attr
     LEFT JOIN pg_proc p ON p.oid = tgfoid
   WHERE relnamespace = ${THIS_SCHEMA} AND relkind IN ('r', 'p')`;
 
-/** SQL that merges all counts of each table in `$1` into one row, and deletes the other counts. */
+/**
+ * The bytes that a table uses are recorded in several counter rows. This SQL replaces them by one
+ * row with their sum, for each table named in `$1`. It deletes the counter rows of all other
+ * tables.
+ */
 const MERGE = `WITH was AS (DELETE FROM saguin_usage RETURNING name, bytes),
     grown AS (DELETE FROM saguin_growth RETURNING name, bytes)
   INSERT INTO saguin_usage SELECT name, 0, sum(bytes) FROM (TABLE was UNION ALL TABLE grown) AS counts
@@ -105,13 +119,20 @@ export async function countUsage(
   ];
 }
 
-/** Returns a subquery for the number of bytes that `rows` count against the size limit. */
+/**
+ * Returns a subquery for the total size of the rows in the table `rows`, as counted against the
+ * storage size limit.
+ * @param texts the table's text and binary columns
+ */
 function bytesOf(rows: string, texts: readonly string[]): string {
   const row = [ROW_BYTES, ...texts.map((text) => `coalesce(octet_length(${text}), 0)`)].join(" + ");
   return `(SELECT coalesce(sum(${row}), 0) FROM ${rows})`;
 }
 
-/** Returns the SQL that creates a table's counting triggers and counts the existing rows. */
+/**
+ * Returns SQL that starts to track the size of a table in bytes. The SQL creates triggers and
+ * measures the existing rows.
+ */
 function installCounter(table: string, texts: readonly string[]): string[] {
   // The name is random, because a restore changes OIDs and a user may rename the table.
   const name = `saguin_count_${crypto.randomUUID().replaceAll("-", "")}`;
@@ -125,11 +146,11 @@ function installCounter(table: string, texts: readonly string[]): string[] {
 }
 
 /**
- * Returns the SQL that defines the trigger function `name`, which counts the bytes of one table.
+ * Returns the SQL that defines the trigger function `name`, which tracks one table's size in bytes.
  *
- * The function has the rights of the broker's user, so other users need no rights on the counts.
- * Other users may not attach the function to their own tables. The function takes the schema's name
- * from the table, so the schema can be renamed.
+ * The function runs with the broker's privileges, so other database users need no access to the
+ * tables that store the sizes. Those users may not attach the function to their own tables. The
+ * function looks up its schema at run time, so the schema can be renamed.
  */
 function defineCounter(table: string, name: string, texts: readonly string[]): string[] {
   const grow = (row: string) =>

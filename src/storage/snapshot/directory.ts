@@ -154,8 +154,8 @@ class SystemFile implements NewFile {
   }
 
   /**
-   * Flushes through a second file descriptor, because Deno runs only one operation at a time per
-   * descriptor.
+   * Flushes the file to disk while writing continues. It opens a second file descriptor, because
+   * Deno runs only one operation at a time per descriptor.
    */
   async #flush(): Promise<void> {
     using other = await Deno.open(this.path, { write: true });

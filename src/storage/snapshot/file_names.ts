@@ -29,9 +29,9 @@ export function channelFile(channel: string): string {
 }
 
 /**
- * Returns the temporary name under which a file is written before it is renamed. For a channel's
- * file, a shorter suffix replaces the normal one, so the name stays within the file name length
- * limit.
+ * Returns the temporary name under which a snapshot file is written before it is renamed. For a
+ * channel's file, the temporary suffix replaces the normal suffix. Appending it could make the name
+ * too long for the file system.
  */
 export function temporaryFile(file: string): string {
   if (!file.endsWith(CHANNEL_SUFFIX)) return file + TEMPORARY_SUFFIX;

@@ -15,7 +15,10 @@ export const FORMATS: readonly number[] = [
 ];
 export const FORMAT_VERSION = FORMATS[FORMATS.length - 1];
 
-/** The bit in the QoS byte of a stored subscription that says that a prefetch follows the byte. */
+/**
+ * A flag bit in the QoS byte of a stored subscription. If it is set, the next field is the prefetch
+ * count: how many jobs a queue worker takes at a time.
+ */
 export const HAS_PREFETCH = 4;
 
 export const VERSION_AT = 8;
@@ -60,8 +63,8 @@ export interface ManifestEntry {
 }
 
 /**
- * An error in the contents of a snapshot file. The error message has no subject, because the caller
- * puts the file name before it, as in "<file> is damaged: ...".
+ * An error in the contents of a snapshot file. The message is the rest of a sentence, such as "is
+ * damaged: ...". The caller puts the file name before it.
  */
 export class SnapshotFault extends Error {
   constructor(message: string, options?: { cause?: unknown }) {
@@ -71,8 +74,8 @@ export class SnapshotFault extends Error {
 }
 
 /**
- * The kinds of channel, and (in the next list) the states of an unacknowledged delivery. A snapshot
- * file stores each value as its index in the list, so the order must not change.
+ * The channel types. A snapshot file stores a type as its index in this list, so the order must not
+ * change. The same rule applies to `IN_FLIGHT_STATES`.
  */
 export const STORE_KINDS = ["append", "latest", "queue"] as const;
 export const IN_FLIGHT_STATES = ["sent", "received"] as const;

@@ -116,8 +116,8 @@ export class PackedRecords {
 
   /**
    * Appends a copy of an encoded record.
-   * @param held the approximate total size of the stored records, which sets the size of a new
-   *   chunk
+   * @param held the approximate total size of the stored records. If a new buffer is needed, its
+   *   size is chosen from this.
    */
   push(record: Uint8Array, held: number): void {
     const open = this.#open;
@@ -347,8 +347,8 @@ const HIGHEST_UPPER = 0x1f_ffff;
 
 /**
  * Quickly validates an encoded record and finds its end, without decoding it. It handles only
- * common records, with ASCII strings and valid lengths and numbers. For any other record it returns
- * -1, and the caller must use the full decoder.
+ * common records, with ASCII strings and valid lengths and numbers. For any other record the result
+ * is -1, and the caller must use the full decoder.
  *
  * Each private method returns -1 if it is given -1, so one check at the end is enough.
  */

@@ -57,9 +57,9 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the manifest, which lists the snapshot files of this shutdown. The sessions file is
-   * always saved together with the file of the sessions' pending messages. If `files` has the
-   * latter, the manifest lists both.
+   * Writes the manifest, which lists the snapshot files of this shutdown. If `files` includes the
+   * file of messages that wait for sessions, the sessions file is listed too. Those two files are
+   * always saved together.
    */
   manifest(files: readonly ChannelsFile[]): Promise<void> {
     const entries = files.map(manifestEntry);

@@ -64,8 +64,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Loads the snapshots of stores that are added after `open`.
-   * @throws StorageFailure if a snapshot is damaged or has another type
+   * Loads the snapshot files of channels that were added while the broker is running.
+   * @throws StorageFailure if a snapshot is damaged or is for a different channel type
    */
   async loadMore(stores: readonly StoreSpec[]): Promise<ChannelSnapshot[]> {
     const loaded: ChannelSnapshot[] = [];

@@ -66,19 +66,25 @@ export interface Close {
   readonly ask: "close";
 }
 
-/** Asks the writer thread to load or create further stores. */
+/**
+ * Asks the writer thread to add message stores to the open database. Each store is loaded if it
+ * exists, or else created.
+ */
 export interface AddStores {
   readonly ask: "addStores";
   readonly stores: readonly StoreSpec[];
 }
 
-/** Gives the writer thread all ingest tables: the known tables, followed by the new ones. */
+/**
+ * Tells the writer thread which SQL tables store published messages. The list has the existing
+ * tables first, and then the newly configured ones.
+ */
 export interface SetTables {
   readonly ask: "setTables";
   readonly tables: readonly IngestTable[];
 }
 
-/** Tells a reader thread the names of further stores. */
+/** Tells a reader thread the names of the message stores that were just added to the database. */
 export interface AddNames {
   readonly ask: "addNames";
   readonly channels: readonly string[];

@@ -20,7 +20,10 @@ const MAILBOX_BYTES = 64 * 1024;
  */
 const AWAITED_ROWS = 32;
 
-/** The number of sizes at the beginning of a reply. */
+/**
+ * The writer thread's reply to a batch of publishes begins with this many numbers. They report
+ * sizes, such as the database's page count.
+ */
 const SIZE_NUMBERS = 3;
 
 /**

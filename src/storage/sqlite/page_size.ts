@@ -1,13 +1,14 @@
 /**
- * The default page size in bytes of a new database. A commit of one small message writes three
- * whole pages, so small pages spare an SD card. Pages of 512 bytes would cost a quarter of the
- * highest rate.
+ * The default page size in bytes of a new database. Small pages reduce the wear on an SD card,
+ * because even a small commit writes three whole pages. Pages of 512 bytes would lower the maximum
+ * throughput by a quarter.
  */
 export const PAGE_SIZE = 1024;
 
 /**
- * The default page size of a new database that has `max_bytes`. Large pages waste less space, and
- * existing values of `max_bytes` were chosen for this page size.
+ * The default page size of a new database that has a size limit (`max_bytes`). It is larger than
+ * the normal default, because large pages waste less of the limit. Existing `max_bytes` settings
+ * were also chosen for this page size.
  */
 export const BOUNDED_PAGE_SIZE = 4096;
 

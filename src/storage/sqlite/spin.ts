@@ -4,8 +4,8 @@
  */
 const LONGEST_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
 /**
- * After a busy-wait times out, the next few waits do without busy-waiting, to save CPU time. This
- * is the maximum number of such waits in a row.
+ * After a busy-wait times out, busy-waiting is skipped for the next few waits, to save CPU time.
+ * This is the maximum number of consecutive skips.
  */
 const MOST_SKIPPED = 64;
 /**

@@ -7,27 +7,39 @@ import { REPAIRED_PAYLOAD } from "./document.ts";
 import { Spellings } from "./spellings.ts";
 import { timeOfNumber, timeOfText } from "./times.ts";
 
-/** Matches a numeric text. SQLite ends such a text at a NUL character, as a C program does. */
+/**
+ * Matches a text that contains only a number. Anything after a NUL character is ignored, as SQLite
+ * ignores it.
+ */
 const NUMBER = /^[ \t-\r]*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?[ \t-\r]*(\0|$)/i;
 
-/** Reads the values of one row from its topic and its JSON document. */
+/** Extracts the column values of one table row from a message's topic and JSON payload. */
 export class RowValues {
   #spellings: Spellings | undefined;
 
-  /** @param parsed the value of the JSON text `doc` */
+  /**
+   * Prepares to extract column values from a message's `topic` and its JSON payload, `doc`.
+   * @param parsed the result of `JSON.parse(doc)`, if the caller already has it
+   */
   constructor(
     private readonly topic: string,
     private readonly doc: string,
     private readonly parsed: unknown = JSON.parse(doc),
   ) {}
 
-  /** Returns the topic level or JSON value that `source` names, or null if the row has none. */
+  /**
+   * Returns the raw value for a column: the topic level or JSON field that `source` names. Returns
+   * null if the message has no such level or field.
+   */
   found(source: ColumnSource): unknown {
     if ("level" in source) return this.topic.split("/", source.level)[source.level - 1] ?? null;
     return valueAt(this.parsed, this.#pathOf(source.path));
   }
 
-  /** Returns the value as text. A value that is no string keeps the spelling of its JSON text. */
+  /**
+   * Returns a column's value as text. A JSON value other than a string is returned as the publisher
+   * wrote it, for example `2024.10`.
+   */
   text(source: ColumnSource): string | null {
     const found = this.found(source);
     if (found === null || typeof found === "string" || "level" in source) return found as string;
@@ -35,8 +47,8 @@ export class RowValues {
   }
 
   /**
-   * Returns the value in the column's type, or null if the value cannot be converted. An INTEGER
-   * column keeps any fractional part.
+   * Extracts a column's value from the message and converts it to the column's type. Returns null
+   * if that is not possible. A fraction is not rounded, even for an INTEGER column.
    */
   cell({ type, source }: Column): string | number | null {
     if (type === "TEXT" || "level" in source) return this.text(source);
@@ -59,8 +71,8 @@ export class RowValues {
 }
 
 /**
- * Returns the path at which a repaired payload has the value of `path`. Returns undefined if a
- * repair does not move that value.
+ * When the broker repairs invalid JSON, it renames the top-level key `payload` to `_payload`.
+ * Returns `path` with that renaming applied, or undefined if the path is not affected.
  */
 export function repairedPath(path: DocumentPath): DocumentPath | undefined {
   return path[0] === "payload" && path.length > 1 ? path.with(0, REPAIRED_PAYLOAD) : undefined;

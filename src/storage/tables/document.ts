@@ -8,12 +8,15 @@ import { Spellings } from "./spellings.ts";
  */
 const DEEPEST = 256;
 
-/** A larger payload is not repaired, because the repair would block other work for too long. */
+/**
+ * The size of the largest payload whose invalid JSON the broker tries to repair. Repairing a larger
+ * one would block other work for too long.
+ */
 const LONGEST_REPAIRED = 1024 * 1024;
 
 /**
- * The key that takes the place of `payload` in a repaired document. The key `payload` itself holds
- * the original text there.
+ * The JSON key for a device's own `payload` field, after the broker has repaired the device's
+ * invalid JSON. The field is renamed because the broker stores the original text under `payload`.
  */
 export const REPAIRED_PAYLOAD = "_payload";
 
@@ -31,16 +34,26 @@ export interface Document {
    * SQLite rejects the JSON, the payload is stored as plain text.
    */
   readonly text?: string;
-  /** True if the payload is no JSON object, and could not be repaired to one. */
+  /**
+   * True if the payload is not a JSON object, even after repair. It is then stored inside a wrapper
+   * object.
+   */
   readonly wrapped?: boolean;
-  /** True if the document has values for which bytes were read as Latin-1. */
+  /**
+   * True if the payload was not valid UTF-8, and was parsed as JSON by reading the invalid bytes as
+   * Latin-1.
+   */
   readonly latin1?: boolean;
 }
 
 /**
- * Converts any payload to the JSON object that is stored in an SQL table. A payload that is already
- * a JSON object keeps its original text. Other text becomes `{"payload": ...}`, and binary data
- * becomes `{"payload_b64": ...}`. If such a payload is almost JSON, its values are added to the object.
+ * Converts any payload to the JSON object that is stored in an SQL table.
+ *
+ * - A JSON object keeps its original text.
+ * - Other text becomes `{"payload": ...}`.
+ * - Binary data becomes `{"payload_b64": ...}`.
+ *
+ * If invalid JSON can be repaired, the repaired fields are added beside `payload` or `payload_b64`.
  */
 export function documentOf(payload: Uint8Array): Document {
   let text: string;
@@ -66,8 +79,10 @@ export function documentOf(payload: Uint8Array): Document {
 }
 
 /**
- * Repairs a payload that is almost JSON. Returns a document with the repaired values, followed by
- * the one member of the JSON object `original`. Returns undefined if the repair fails.
+ * Repairs a payload that is almost JSON, and returns it as a JSON object. Returns undefined if the
+ * repair fails.
+ * @param original the text of a JSON object whose only field holds the unrepaired payload. That
+ *   field is added to the result, so that the original is kept.
  */
 function repaired(text: string, original: string): Document | undefined {
   let json = repairedJson(text).trim();

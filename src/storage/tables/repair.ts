@@ -1,11 +1,15 @@
 /**
- * Repairs payloads that are almost JSON, so that one bad value does not cost the other values.
- * Firmware often prints `nan`, sends the NUL that ends a C string, or writes `°` in Latin-1.
+ * Repairs payloads that are almost JSON, so that one bad value does not make the other values
+ * unreadable. Firmware often prints `nan`, sends the NUL that ends a C string, or writes `°` in
+ * Latin-1.
  */
 import { Buffer } from "node:buffer";
 import { endOfString } from "./spellings.ts";
 
-/** Matches the start of a string, or a word that C, Python or JavaScript prints for a float. */
+/**
+ * Matches an opening quote, or a word such as `NaN` or `inf`. C, Python and JavaScript print such
+ * words for special floats, but JSON does not allow them.
+ */
 const STRING_OR_WORD = /"|[+-]?\b(?:nan(?:\(ind\))?|inf(?:inity)?|ovf)(?!\w)/gi;
 
 /** Matches one valid UTF-8 sequence of several bytes, in a text that has one character per byte. */

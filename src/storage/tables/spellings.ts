@@ -4,7 +4,10 @@ import type { DocumentPath } from "../../config/ingest_table.ts";
 interface Span {
   readonly start: number;
   readonly end: number;
-  /** The members of an object or the items of an array. They are listed at the first use. */
+  /**
+   * The positions of this JSON value's children: an object's members or an array's items. The map
+   * is built on first use.
+   */
   inner?: Map<string | number, Span>;
 }
 
@@ -54,7 +57,10 @@ export class Spellings {
     return inner;
   }
 
-  /** Returns the position of the comma or closing bracket that follows the value at `at`. */
+  /**
+   * Returns the position of the comma or closing bracket that ends a JSON value. The value starts
+   * at position `at`.
+   */
   #endOfValue(at: number): number {
     const { doc } = this;
     for (let depth = 0;; at++) {
@@ -87,7 +93,10 @@ export class Spellings {
   }
 }
 
-/** Returns the position after the JSON string that begins at `at`. The string may lack its end. */
+/**
+ * Returns the position just after the JSON string that begins at `at`. A missing closing quote is
+ * tolerated.
+ */
 export function endOfString(text: string, at: number): number {
   for (at++; at < text.length && text[at] !== '"'; at++) if (text[at] === "\\") at++;
   return at + 1;

@@ -7,14 +7,17 @@ import { type TimeField, type TimeFormat, timeFormatOf } from "../../config/time
 import { LATEST } from "../../platform/buckets.ts";
 import { offsetOfLocal } from "./zone_table.ts";
 
-/** A number of a unit is `number * times / divisor - origin` milliseconds since 1970. */
+/** The conversion from one time unit to Unix milliseconds: `number * times / divisor - origin`. */
 export interface Scale {
   readonly times: number;
   readonly divisor: number;
   readonly origin: number;
 }
 
-/** `ticks` are the ticks of .NET, which count 100 ns since the year 1. */
+/**
+ * For each time unit, the factors that convert a number to Unix milliseconds. `ticks` means .NET
+ * ticks: units of 100 ns since the year 1.
+ */
 export const SCALES: Readonly<Record<TimeUnit, Scale>> = {
   s: { times: 1000, divisor: 1, origin: 0 },
   ms: { times: 1, divisor: 1, origin: 0 },
@@ -23,7 +26,10 @@ export const SCALES: Readonly<Record<TimeUnit, Scale>> = {
   ticks: { times: 1, divisor: 1e4, origin: 62_135_596_800_000 },
 };
 
-/** The numbers from `least` to `most` are times in the unit of `scale`. */
+/**
+ * A range of numbers that are accepted as timestamps, from `least` to `most`. `scale` gives their
+ * unit, such as seconds.
+ */
 export interface NumberRange {
   readonly least: number;
   readonly most: number;
@@ -41,14 +47,18 @@ const GUESSED = (["s", "ms", "us", "ns"] as const).map((unit) =>
 );
 
 /**
- * Returns the ranges in which a number is a time. Without a unit, a number must give a year from
- * 1975 to 2100. This rule keeps an uptime or a date of 14 digits from becoming a wrong time.
+ * Returns the ranges of numbers that are accepted as timestamps in `unit`. If no unit is given, a
+ * number must convert to a year from 1975 to 2100. This keeps values such as an uptime or
+ * `20240131120000` from being misread as Unix times.
  */
 export function numberRanges(unit: TimeUnit | undefined): readonly NumberRange[] {
   return unit === undefined ? GUESSED : [rangeOf(unit, 0, LATEST)];
 }
 
-/** Converts a number to Unix milliseconds. Returns null if the number is no time. */
+/**
+ * Converts a numeric timestamp to Unix milliseconds. Returns null if the number is outside the
+ * accepted range of times.
+ */
 export function timeOfNumber(number: number, unit: TimeUnit | undefined): number | null {
   const scale = numberRanges(unit).find(({ least, most }) => number >= least && number <= most)
     ?.scale;
@@ -57,7 +67,10 @@ export function timeOfNumber(number: number, unit: TimeUnit | undefined): number
 
 export const MONTHS = "JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC";
 
-/** The format of a column that has no `format`. A `T` or a space follows the date. */
+/**
+ * The default time format, used if a column has no `format` setting. It is ISO 8601, with a `T` or
+ * a space between the date and the time.
+ */
 export const ISO_FORMAT: TimeFormat = (() => {
   const format = timeFormatOf("%Y-%m-%dT%H:%M:%S")!;
   return { ...format, pattern: format.pattern.replace("[T]", "[T ]") };
@@ -74,7 +87,10 @@ function formatOf(text: string | undefined): readonly [TimeFormat, RegExp] {
   return found;
 }
 
-/** Converts a text to Unix milliseconds. Returns null if the text is no time, or lacks a zone. */
+/**
+ * Parses a date and time text to Unix milliseconds. Returns null if the text is invalid, or if
+ * neither the text nor the options give a time zone.
+ */
 export function timeOfText(written: string, { format, timeZone }: TimeOptions): number | null {
   // SQLite ends a text at a NUL character, and changes the case of ASCII letters only.
   const text = written.split("\0", 1)[0].replace(/[a-z]+/g, (letters) => letters.toUpperCase());

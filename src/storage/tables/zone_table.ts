@@ -1,6 +1,7 @@
 /**
- * Lists the UTC offsets of a time zone for each year. SQLite knows no time zones, so the broker
- * writes this list into the SQL of a column. The broker's own conversion reads the same list.
+ * The first year for which the broker lists each time zone's UTC offsets. SQLite knows no time
+ * zones, so the broker embeds these lists in its SQL. Time conversion in JavaScript uses the same
+ * lists.
  */
 
 export const FIRST_YEAR = 1970;
@@ -9,15 +10,18 @@ export const LAST_YEAR = 2100;
 export interface ZoneYear {
   /** The UTC offset on 1 January, in seconds. */
   readonly offset: number;
-  /** The year's changes of the offset. `from` is the local time, in seconds since 1970. */
+  /**
+   * The changes of the UTC offset in this year, such as daylight saving. `from` is the local time
+   * of the change, in seconds since 1970. `offset` is the new offset in seconds.
+   */
   readonly changes: readonly { readonly from: number; readonly offset: number }[];
 }
 
 const known = new Map<string, readonly ZoneYear[]>();
 
 /**
- * Returns the offsets of each year from `FIRST_YEAR` to `LAST_YEAR`. A local time that daylight
- * saving repeats or skips has the offset from before the change.
+ * Returns a time zone's UTC offsets for each year from `FIRST_YEAR` to `LAST_YEAR`. If a daylight
+ * saving change repeats or skips a local time, that time uses the offset from before the change.
  */
 export function zoneYears(zone: string): readonly ZoneYear[] {
   const cached = known.get(zone);

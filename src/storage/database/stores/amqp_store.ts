@@ -49,8 +49,9 @@ export class DatabaseAmqp implements AmqpStore {
   }
 
   /**
-   * Gives the messages their shared bodies. One read fetches all bodies that are not in memory. A
-   * message is left out if it was deleted with its body in the meantime.
+   * Loads the bodies of messages that store only a reference to a shared body. One database read
+   * fetches all bodies that are not in memory. A message whose body was deleted in the meantime is
+   * left out of the result.
    */
   async #withBodies(messages: readonly StoredAmqpMessage[]): Promise<StoredAmqpMessage[]> {
     const ids = messages.flatMap(({ bodyId }) => bodyId ?? []);

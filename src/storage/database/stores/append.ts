@@ -60,8 +60,9 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   }
 
   /**
-   * Unpacks a page that left out large payloads. Returns undefined if one of their records was
-   * deleted or erased meanwhile. The page must then be read again.
+   * Deserializes a batch of records, and loads the large payloads that the batch left out. Returns
+   * undefined if a record with such a payload was deleted in the meantime. The caller must then
+   * repeat the read.
    */
   async #whole(pack: RecordPack): Promise<StoredRecord[] | undefined> {
     const records = await this.withLargePayloads(

@@ -20,7 +20,10 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     this.deps.reads.read({ op: "jobSummary", store: this.state.index, from, end })
   );
 
-  /** The finished jobs whose deletion has not been queued yet, and the promise of that deletion. */
+  /**
+   * The offsets of the finished queue jobs that will be deleted together in one write. The promise
+   * `deleted` resolves when that write is done.
+   */
   #finished: { readonly offsets: Offset[]; readonly deleted: Promise<void> } | undefined;
 
   depth(): number {
@@ -62,7 +65,10 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     return removed;
   }
 
-  /** Deletes a job in one write with the other jobs that are finished in the same turn. */
+  /**
+   * Deletes a finished job from its queue. Jobs that finish in the same event-loop turn are deleted
+   * together in one database write.
+   */
   finish(offset: Offset): Promise<void> {
     if (this.#finished === undefined || this.#finished.offsets.length === FINISHED_PER_WRITE) {
       const offsets: Offset[] = [];

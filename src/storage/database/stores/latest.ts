@@ -71,8 +71,9 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   /**
-   * Unpacks a page of values, and adds the large payloads that the page left out. If such a value
-   * was replaced meanwhile, its topic gets the new value.
+   * Deserializes a batch of topics' latest messages. Large payloads are not in the batch, so they
+   * are read separately. If a topic has received a newer message before its large payload is read,
+   * the newer message is returned.
    */
   async #whole(pack: RecordPack, deletions: boolean): Promise<StoredRecord[]> {
     const page = this.unpack(pack);

@@ -63,8 +63,9 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
   }
 
   /**
-   * Gives the records of a page the large payloads that the page left out. All readers of a payload
-   * get the same bytes in memory. A record that was deleted or replaced meanwhile becomes undefined.
+   * Loads the large payloads that an earlier read left out, and returns the complete records. All
+   * readers of one payload share the same bytes in memory. A record that was deleted or replaced in
+   * the meantime is returned as undefined.
    * @param readWhole reads records with their payloads
    * @throws StorageFailure
    */

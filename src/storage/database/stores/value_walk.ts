@@ -3,9 +3,9 @@ import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 
 /**
- * The number of rows that the first database read examines in a scan over the latest message of
- * each topic. Most scans end within this read. A longer scan then looks up which topics it can
- * skip, and continues with `LATER_ROWS` rows per read.
+ * The number of rows in the first database read of a scan over each topic's latest message. Most
+ * scans need only this read. A longer scan looks up which topics it can skip, and then reads
+ * `LATER_ROWS` rows at a time.
  */
 const FIRST_ROWS = 256;
 const LATER_ROWS = 1024;
@@ -19,16 +19,16 @@ export class ValueWalk {
   /** The topic ranges to read next. */
   #ranges: readonly TopicRange[];
   /**
-   * The topic range that the scan reaches after `#ranges`. Before reading it, the scan asks the
-   * database which parts of it can be skipped.
+   * The topic range that remains to be scanned after the ranges in `#ranges`. The scan will first
+   * ask the database which parts of this range it can skip.
    */
   #rest: TopicRange | undefined;
   #rows = FIRST_ROWS;
 
   /**
-   * Starts a scan over the given topic ranges.
-   * @param sought describes the wanted values, so that ranges without them can be skipped. It is
-   *   undefined if nearly all values are wanted.
+   * Starts a scan of the latest messages in the given topic ranges.
+   * @param sought describes the wanted messages, so that ranges without any can be skipped. Pass
+   *   undefined if nearly all messages are wanted.
    */
   constructor(
     private readonly reads: ReadPool,

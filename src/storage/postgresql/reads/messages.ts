@@ -15,7 +15,10 @@ export const RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
 
 const PAGE_PAYLOAD = `CASE WHEN length(payload) < ${LARGE_PAYLOAD_BYTES} THEN payload END`;
 
-/** The columns of a value, and below of a record, in a page that leaves out large payloads. */
+/**
+ * The columns that a SELECT reads for a topic's latest message. `PAGE_RECORD` has the columns for a
+ * message in a log. Both leave out large payloads, which are read separately.
+ */
 export const PAGE_VALUE = messageColumns(FLAGS_SQL, "client", "NULL", PAGE_PAYLOAD);
 export const PAGE_RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for", PAGE_PAYLOAD);
 

@@ -46,15 +46,21 @@ export class PostgresqlSegments {
   readonly #growing = new Map<number, Growing[]>();
 
   /**
-   * @param unsealed for each channel, the number of the first index segment that is not yet stored
-   *   in the database. A segment indexes the messages in a fixed range of offsets.
+   * Creates the index of stored messages by topic and time. The index has one segment for each
+   * fixed range of offsets.
+   * @param unsealed for each channel, the number of the first segment that is not yet stored in the
+   *   database
    */
   constructor(
     private readonly states: readonly ChannelState[],
     private readonly unsealed: number[],
   ) {}
 
-  /** Adds the number of the first segment that is not stored yet, for each further store. */
+  /**
+   * Starts to maintain the topic index for newly added channels.
+   * @param unsealed for each new channel, the number of the first index segment that is not yet
+   *   stored in the database
+   */
   addStores(unsealed: readonly number[]): void {
     for (const segment of unsealed) this.unsealed.push(segment);
   }

@@ -23,8 +23,8 @@ export class ValueAges {
   readonly #summaries = new Map<number, { readonly summary: ValueSummary; whole: boolean }>();
 
   /**
-   * Records the timestamps and expiry times of newly committed messages. The cache keeps the
-   * earliest times for each channel, to tell when the next message can expire.
+   * Updates a channel's cached oldest timestamp and earliest expiry time with newly committed
+   * messages. These cached times tell when the channel's next message can expire.
    */
   add(store: number, rows: readonly Pick<Unpacker, "timestamp" | "payload" | "props">[]): void {
     const known = this.#summaries.get(store);

@@ -1,4 +1,7 @@
-/** Reads the values of many topic filters in one statement, for a SUBSCRIBE with many filters. */
+/**
+ * Reads the latest messages for many topic filters in one SQL statement. This serves a SUBSCRIBE
+ * with many filters.
+ */
 import { matches } from "../../../topics/filter.ts";
 import type { Read, ValueSetsAnswer } from "../../database/messages.ts";
 import { LARGE_PAYLOAD_BYTES, TOPIC_COLUMN } from "../../database/packing.ts";
@@ -9,15 +12,19 @@ import { inRange, patternOf } from "./values.ts";
 
 /** The most rows that one read returns. */
 const MOST_RETURNED = 4096;
-/** The most rows that one read examines. A filter with a wildcard may match few of its range. */
+/**
+ * The maximum number of rows that one read examines. Without this limit, a wildcard filter could
+ * scan very many rows to find a few matches.
+ */
 const MOST_EXAMINED = 65_536;
 
 const RANGES = `${unnest(3, ["text", "text", "int", "text", "bigint", "int"])}
   AS given (start, past, filter, pattern, lowest, shortest)`;
 
 /**
- * SQL that reads the values in a list of topic ranges, in the order of the list. The last two
- * columns are the number of the row's filter, and whether the row is within the limits of the read.
+ * SQL that reads the latest message of each topic in a list of topic ranges, in list order. Each
+ * result row ends with two extra columns. `filter` is the index of the range's topic filter. `fits`
+ * is true if the row is within the read's size limits.
  */
 const VALUE_SETS = `SELECT "offset", ${PAGE_VALUE}, filter, fits FROM (
     SELECT *, sum(size) OVER so_far - size AS earlier,
@@ -33,8 +40,8 @@ const VALUE_SETS = `SELECT "offset", ${PAGE_VALUE}, filter, fits FROM (
   ) AS page WHERE earlier <= $2::float8`;
 
 /**
- * Returns all values of each filter, in the order of the filters. The result ends before the first
- * filter whose values exceed the limits of one read.
+ * Returns the latest messages of all matching topics, for each topic filter in order. If the limits
+ * of one read are reached, the result covers only the filters that were read completely.
  */
 export async function valueSets(
   runner: Runner,

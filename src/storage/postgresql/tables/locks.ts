@@ -1,10 +1,16 @@
-/** Keeps a lock on an ingest table from blocking the one connection on which the broker writes. */
+/**
+ * Limits how long a write waits for a locked table of published messages. The broker has only one
+ * write connection, so a long wait would block all writes.
+ */
 import type { Failure } from "../../database/messages.ts";
 import { sqlState } from "../connection.ts";
 import type { Runner, Statement } from "../statement.ts";
 import type { Plan } from "../writes/plan.ts";
 
-/** The longest time for which all writes wait for a lock on one ingest table. */
+/**
+ * How long a write may wait for a lock on a table of published messages. All other writes are
+ * blocked during this wait.
+ */
 const LOCK_TIMEOUT_MS = 25;
 const LOCK_NOT_AVAILABLE = "55P03";
 
@@ -14,17 +20,22 @@ export const LIMIT_LOCK_WAITS: Statement = [
 ];
 const NO_LIMIT: Statement = ["SELECT set_config('lock_timeout', NULL, true)"];
 
-/** Surrounds `statements` with two more, so that they fail if they have to wait for a lock. */
+/** Wraps `statements` in a short lock timeout, so that they fail instead of waiting for a lock. */
 export function withoutWaiting(statements: readonly Statement[]): Statement[] {
   return statements.length === 0 ? [] : [LIMIT_LOCK_WAITS, ...statements, NO_LIMIT];
 }
 
-/** Returns a runner whose statements fail if they have to wait for a lock. */
+/**
+ * Wraps `runner`, which executes SQL, so that its statements fail instead of waiting for a lock.
+ */
 export function impatient(runner: Runner): Runner {
   return { run: async (statements) => (await runner.run(withoutWaiting(statements))).slice(1, -1) };
 }
 
-/** Returns the same write with statements that fail if they have to wait for a lock. */
+/**
+ * Returns a copy of `plan`, the SQL statements of one write, that fails instead of waiting for a
+ * lock.
+ */
 export function impatientPlan(plan: Plan): Plan {
   const { statements, value } = plan;
   return {
@@ -41,13 +52,19 @@ export function isLockTimeout(error: unknown): boolean {
 
 /** Thrown if a batch of publishes was not stored because an ingest table is locked. */
 export class TableLocked extends Error {
-  /** @param table the table's index in the list of ingest tables */
+  /**
+   * Creates the error for a locked ingest table (an SQL table of published messages).
+   * @param table the table's index in the list of ingest tables
+   */
   constructor(readonly table: number) {
     super("an ingest table is locked");
   }
 }
 
-/** Returns the failure of a write to a locked ingest table. */
+/**
+ * Creates the error for a write that failed because another PostgreSQL session has locked the
+ * table.
+ */
 export function lockFailure(place: string, table?: string): Failure {
   const subject = table === undefined ? "an ingest table" : `table ${table}`;
   return {

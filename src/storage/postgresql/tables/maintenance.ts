@@ -33,7 +33,10 @@ export class TableMaintenance {
    * The names of newly added columns whose values have not yet been computed for all existing rows.
    */
   unfilled: readonly string[] = [];
-  /** The unfilled columns that have values from an earlier release. Queries may read them. */
+  /**
+   * The columns whose values are still being recomputed after a broker upgrade. Queries may read
+   * the old values in the meantime.
+   */
   upgraded: readonly string[] = [];
   /** The table's indexes that are completely built, so that queries can use them. */
   indexes: TableIndex[] = [];
@@ -46,7 +49,11 @@ export class TableMaintenance {
     readonly highestId: number,
   ) {}
 
-  /** Reads the state of a table that already has its configured columns, and corrects its ids. */
+  /**
+   * Loads the state of a table of published messages: its range of row ids, its indexes, and the
+   * new columns that are not yet filled in existing rows. Advances the table's id sequence if it is
+   * behind the ids already used. The table must already have its configured columns.
+   */
   static async load(runner: Runner, table: IngestTable): Promise<TableMaintenance> {
     const [[[[lowest, highest]], unfilled], indexes] = await Promise.all([
       runner.run([
@@ -69,7 +76,10 @@ export class TableMaintenance {
     return maintenance;
   }
 
-  /** Fills the new columns and builds the missing indexes now, unless the table is large. */
+  /**
+   * If the table is small, fills its new columns and builds its missing indexes immediately. Does
+   * nothing for a large table.
+   */
   async finishIfSmall(transactions: PostgresqlTransactions): Promise<void> {
     if (this.highestId - this.lowestId > ROWS_AT_START) return;
     while (this.unfilled.length > 0) {

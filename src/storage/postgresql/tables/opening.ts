@@ -8,15 +8,19 @@ import { changesOf } from "./schema.ts";
 
 export interface OpenedTables {
   readonly maintenances: TableMaintenance[];
-  /** The bytes that count against the size limit. It is 0 if there is no limit. */
+  /**
+   * The number of stored bytes that count against the storage size limit, or 0 if there is no
+   * limit.
+   */
   readonly used: number;
   readonly bytesOnDisk: number;
 }
 
 /**
- * Makes the ingest tables in `added` match their configuration, corrects lagging sequences, and
- * sets up the counting of bytes. Tables that need no change share their round trips.
- * @param open the ingest tables that are already in use
+ * Prepares the SQL tables in `added` for storing published messages. It creates or alters each
+ * table to match the configuration and advances its id sequence if necessary. It also sets up size
+ * tracking. Checks of unchanged tables are batched to save round trips.
+ * @param open the tables that are already in use
  * @param bounded true if the storage has a size limit
  */
 export async function openTables(

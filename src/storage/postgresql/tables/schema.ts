@@ -44,9 +44,12 @@ const STORED_COLUMNS = "SELECT name, definition FROM saguin_columns WHERE of_tab
 const HUGE_NUMBER = "-?[0-9.]+[eE][+-]?[0-9]{4,}|-?[0-9.]{255}[0-9.eE+-]*";
 
 /**
- * SQL that gives the stored JSON payload (`doc`) with quotes around each huge number. The SQL puts
- * two control characters after each string and around each huge number. It then removes the empty
- * pairs and turns the other pairs into quotes. Valid JSON contains no such character.
+ * SQL that puts quotes around each number in the JSON payload (`doc`) that may be too large for
+ * PostgreSQL.
+ *
+ * It uses two control characters as markers, because valid JSON never contains them. A regular
+ * expression puts the markers around each such number, and an empty pair after each JSON string.
+ * The empty pairs are removed, and the other markers become quotes.
  */
 const WITHOUT_HUGE_NUMBERS = String.raw`CASE WHEN doc::text ~ '[0-9][eE][+-]?[0-9]{4}|[0-9.]{255}'
   THEN translate(replace(regexp_replace(doc::text, '("(?:[^"\\]|\\.)*")|(${HUGE_NUMBER})',
@@ -71,7 +74,10 @@ function createView(table: string, how = "CREATE"): Statement {
   ];
 }
 
-/** Returns the statement that upgrades a table's view, if an earlier release created the view. */
+/**
+ * Returns the statement that updates a table's SQL view, if the view has the definition of an
+ * earlier broker release. Returns an empty list if no update is needed.
+ */
 async function changesOfView(runner: Runner, table: string): Promise<Statement[]> {
   const outdated = await rowsOf(
     runner,
@@ -234,7 +240,10 @@ async function isUnusedTable(runner: Runner, name: string): Promise<boolean> {
   return unused;
 }
 
-/** Returns the names of the stored columns that a start with this configuration would drop. */
+/**
+ * Returns the names of the table's columns that the broker would drop if it started with this
+ * configuration.
+ */
 export async function columnsToDrop(runner: Runner, table: IngestTable): Promise<string[]> {
   const stored = await rowsOf(runner, STORED_COLUMNS, table.name);
   const configured = new Map(columnsOf(table).map((column) => [column.name, column]));
@@ -302,7 +311,10 @@ function defines(definition: string, column: Column): boolean {
     [false, true].some((indexed) => definition.includes(sqliteDefinition(column, indexed)));
 }
 
-/** Returns true if an earlier release computed the column's values, by its older rules. */
+/**
+ * Returns true if a column's stored `definition` was written by an earlier release of the broker.
+ * The column's values then follow older conversion rules.
+ */
 function wasReleased(definition: string, column: Column): boolean {
   const inSqlite = releasedDefinition(column);
   return definition === JSON.stringify(column) ||
@@ -310,10 +322,10 @@ function wasReleased(definition: string, column: Column): boolean {
 }
 
 /**
- * Returns a column's definition as it is stored. The definition includes the version of the rules
- * by which values are converted. The rules for topic levels have never changed.
- * @param upgraded true if the column has values from older rules, which queries may read until the
- *   values are computed again
+ * Returns a column's definition as JSON text, for storing in the database. If the column's value
+ * comes from the payload, the JSON includes the version of the rules that convert the value.
+ * @param upgraded true if the column still has values converted by older rules. Queries may read
+ *   them until they are recomputed.
  */
 function storedForm(column: Column, upgraded?: true): string {
   return JSON.stringify("level" in column.source ? column : { ...column, rules: 2, upgraded });

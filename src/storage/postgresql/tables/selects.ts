@@ -15,7 +15,8 @@ import { PostgresqlWhere } from "./where.ts";
 const MOST_BYTES = 4 * 1024 * 1024;
 
 /**
- * Returns a SELECT for the newest matching rows. The last column is true if another row follows.
+ * Returns a SELECT for one page of the newest rows that match a query. In each result row, the last
+ * column is true if another matching row follows.
  */
 export function querySelect(
   table: string,

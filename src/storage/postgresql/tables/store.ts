@@ -62,7 +62,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
     });
   }
 
-  /** Adds tables behind the existing ones. */
+  /** Appends newly configured tables to the list of tables that this store reads and maintains. */
   add(maintenances: readonly TableMaintenance[]): void {
     this.maintenances = [...this.maintenances, ...maintenances];
     this.tables = this.maintenances.map(({ table }) => table);

@@ -7,7 +7,10 @@ import { storable } from "./cells.ts";
 export class PostgresqlWhere {
   readonly #tests: string[] = [];
 
-  /** @param values the parameter list, which all clauses of one statement share */
+  /**
+   * Creates an empty SQL WHERE clause.
+   * @param values the parameter list, which all clauses of one statement share
+   */
   constructor(readonly values: Scalar[] = []) {}
 
   /**
@@ -27,7 +30,10 @@ export class PostgresqlWhere {
     return this;
   }
 
-  /** Adds a comparison with a column. Does nothing if `value` is undefined. */
+  /**
+   * Adds the condition `column <is> value` to the WHERE clause, where `is` is a comparison
+   * operator. Does nothing if `value` is undefined.
+   */
   compare(column: string, is: IngestCondition["is"], value: Scalar): this {
     return value === undefined ? this : this.add(`${quoted(column)} ${is} ${this.bind(value)}`);
   }

@@ -1,7 +1,7 @@
 /**
- * Stores a rollup that has too many values for one PostgreSQL row of about 8,160 bytes. The
- * aggregates are kept in arrays, which PostgreSQL can move out of the row. A view with the rollup's
- * name shows the usual columns, and accepts INSERT, UPDATE and DELETE.
+ * Stores a table of aggregates (a rollup) whose columns do not fit in PostgreSQL's row size of
+ * about 8,160 bytes. The aggregates are kept in arrays, which PostgreSQL can store outside the row.
+ * A view shows them as ordinary columns, and accepts INSERT, UPDATE and DELETE.
  */
 import { createHash } from "node:crypto";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -13,26 +13,36 @@ export const ROW_BYTES = 8_160;
 const FIGURES_AN_ARRAY = 128;
 
 /**
- * Returns true if a row of the rollup may not fit in a PostgreSQL page. Each value takes nine
- * numbers of 8 bytes, and nine bits. A grouping column takes at most 32 bytes in the row itself.
+ * Returns true if a row of a table of aggregates (a rollup) may be too large for a PostgreSQL page.
+ * The estimate counts nine 8-byte numbers and nine bits for each aggregated column, and 32 bytes
+ * for each GROUP BY column.
  */
 export function isWide({ values, by }: Rollup): boolean {
   return 56 + values.length * 73.125 + by.length * 32 > ROW_BYTES;
 }
 
-/** Returns the name of the table that holds the rows of a rollup. */
+/**
+ * Returns the name of the PostgreSQL table that stores a rollup (aggregates per time interval).
+ * This is the rollup's own name, unless the rollup has too many columns for a normal table.
+ */
 export function tableOfRollup(rollup: Rollup): string {
   if (!isWide(rollup)) return rollup.name;
   const hash = createHash("sha256").update(rollup.name).digest("hex").slice(0, 8);
   return `saguin_${rollup.name.slice(0, 40)}_${hash}`;
 }
 
-/** Returns SQL for an average. PostgreSQL raises an error if a quotient is too small to store. */
+/**
+ * Returns SQL for `sum / count`. A sum very close to zero gives 0, because PostgreSQL raises an
+ * error on floating-point underflow.
+ */
 export function averageSql(sum: string, count: string): string {
   return `CASE WHEN abs(${sum}) < 1e-300 THEN 0 ELSE ${sum} / nullif(${count}, 0) END`;
 }
 
-/** Returns the array columns of a wide rollup, each with the aggregates that it holds. */
+/**
+ * A table of aggregates (a rollup) with very many columns stores them in SQL arrays. Returns the
+ * name of each array column, with the names of the aggregates in it.
+ */
 export function arraysOf({ values }: Rollup): { array: string; figures: string[] }[] {
   const figures = figureColumns(values).map(({ name }) => name);
   return Array.from({ length: Math.ceil(figures.length / FIGURES_AN_ARRAY) }, (_, i) => ({
@@ -41,7 +51,10 @@ export function arraysOf({ values }: Rollup): { array: string; figures: string[]
   }));
 }
 
-/** Returns the statements that create the view of a wide rollup, and the trigger that writes it. */
+/**
+ * Returns SQL that creates a view for a table whose aggregates are packed into arrays. The view
+ * shows each aggregate as its own column, and a trigger passes writes on to the table.
+ */
 export function createRollupView(rollup: Rollup): Statement[] {
   const [view, table] = [rollup.name, tableOfRollup(rollup)].map(quoted);
   const arrays = arraysOf(rollup);

@@ -22,9 +22,9 @@ const TRIM_ROWS = 1000;
  */
 export class TableWrites {
   /**
-   * Tells which rows were written before a jump of the system clock, so that their timestamps can
-   * be corrected. Maps the sequence number of each jump to the highest row id that each table had
-   * then.
+   * For each jump of the system clock, the highest row id that each table had at the time of the
+   * jump. The rows up to that id need their timestamps corrected. The key is the jump's sequence
+   * number.
    */
   readonly #beforeEpoch = new Map<bigint, number[]>();
   #inserts: readonly ((rows: PackedRow[]) => Statement)[];
@@ -36,7 +36,7 @@ export class TableWrites {
     this.#inserts = maintenances.map(inserter);
   }
 
-  /** Adds tables behind the existing ones. */
+  /** Appends tables to the list of tables into which this object inserts published messages. */
   add(maintenances: readonly TableMaintenance[]): void {
     this.maintenances = [...this.maintenances, ...maintenances];
     this.#inserts = this.maintenances.map(inserter);

@@ -31,7 +31,10 @@ const INSERT =
   } AS given (queue)
   WHERE queue = ANY(ARRAY(SELECT id FROM amqp_queue WHERE id = ANY($1)))`;
 
-/** Stores shared bodies. A body is skipped if the queues of all its messages have been deleted. */
+/**
+ * SQL that inserts the bodies that several AMQP messages share. A body is skipped if no stored
+ * message refers to it, which happens when the queues were deleted.
+ */
 const INSERT_BODIES = `INSERT INTO saguin_amqp_body
   SELECT * FROM ${unnest(1, ["bigint", "bytea"])} AS given (id)
   WHERE (SELECT true FROM amqp_msg WHERE body_id = given.id LIMIT 1) ON CONFLICT DO NOTHING`;

@@ -86,8 +86,9 @@ const GIVEN = `${
     bridge, client, only_for, number, place)`;
 
 /**
- * Returns the parameters for a list of messages. The payloads are joined into one value, which the
- * server parses faster than an array. A column that has only NULLs is sent as a single NULL.
+ * Converts messages to the parameters of one INSERT statement, column by column. All payloads are
+ * joined into one byte string, which PostgreSQL parses faster than an array. A column that has only
+ * NULLs is sent as a single NULL.
  */
 function messageValues(rows: readonly PackedRow[]): Value[] {
   const payloads = new Uint8Array(rows.reduce((sum, row) => sum + row.payload.length, 0));
@@ -228,10 +229,10 @@ export async function planPublishes(
 }
 
 /**
- * Adds to `statements` the SQL that stores the latest message of each topic in `rows`. A message
- * with an empty payload deletes the topic's stored message.
- * @return the messages that need a new offset. A deletion is left out if its topic has no stored
- *   message, or if it clears a retained message.
+ * Adds to `statements` the SQL that stores the latest message of each topic in `rows`. An empty
+ * payload deletes the topic's stored message.
+ * @return the rows that need a new offset. Two kinds of deletion need none: clearing a retained
+ *   message, and deleting a topic that has nothing stored.
  */
 async function planValues(
   channel: string,

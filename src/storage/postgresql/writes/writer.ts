@@ -77,8 +77,8 @@ export class PostgresqlWriter {
   #evicted: Offset[] | undefined;
 
   /**
-   * @param used the number of bytes in use after the last transaction. It is compared with the
-   *   storage size limit.
+   * Creates the writer that runs batches of writes on PostgreSQL.
+   * @param used the bytes that count against the storage size limit after the last transaction
    */
   constructor(readonly deps: WriterDependencies, public used: number) {}
 

@@ -24,9 +24,9 @@ const HOLD_AFTER_BYTES = 48 * MIB;
  */
 const RETRY_AFTER_BYTES = 16 * MIB;
 /**
- * How much of the write-ahead log may be left for the writer thread to checkpoint before it
- * restarts the log. The amount is small because that checkpoint blocks all writes. If more is left,
- * another background checkpoint runs first, up to `MOST_PASSES` in total.
+ * Before the write-ahead log is restarted, the writer thread checkpoints the part that background
+ * checkpoints have not copied. That blocks all writes, so the part should be at most this size. If
+ * it is larger, another background checkpoint runs first, up to `MOST_PASSES` in total.
  */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;

@@ -57,7 +57,10 @@ export class FileWatch {
     this.#arm();
   }
 
-  /** True if the latest check found a file missing or replaced, so new writes would be lost. */
+  /**
+   * True if the latest check found the database or its write-ahead log missing or replaced. New
+   * writes would then be lost.
+   */
   get missing(): boolean {
     return this.#failure !== undefined;
   }

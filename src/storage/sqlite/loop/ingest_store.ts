@@ -36,7 +36,9 @@ const FIRST_SCAN = 500;
 const LEAST_SCAN = 16;
 const MOST_SCAN = 20_000;
 
-/** The maximum number of queries for stored payloads that run at the same time. */
+/**
+ * The maximum number of queries that run at the same time on the SQL tables of published messages.
+ */
 const LANES = 4;
 
 const NO_INDEXES: ReadonlyMap<string, string> = new Map();

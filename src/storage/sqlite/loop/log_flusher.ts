@@ -3,7 +3,7 @@ import type { Clock } from "../../../platform/clock.ts";
 import type { Timer, Timers } from "../../../platform/timers.ts";
 import { StorageFailure } from "../../contract.ts";
 
-/** The methods of an open file that the flusher uses. */
+/** The file methods that are needed to flush the write-ahead log to disk. */
 export interface SyncedFile {
   syncData(): Promise<void>;
   close(): void;
@@ -47,8 +47,8 @@ export class LogFlusher {
    */
   #unflushedSince: number | undefined;
   /**
-   * The monotonic time in ms of the first commit since the current flush began. The current flush
-   * does not include that commit, so another flush is needed.
+   * The monotonic time in ms of the first commit that came after the running flush to disk began.
+   * That commit needs another flush.
    */
   #newerSince: number | undefined;
   #closed = false;

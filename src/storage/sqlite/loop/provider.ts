@@ -42,8 +42,8 @@ const ENTRIES_WITH_INDEXES = 2048;
 const QUERY_WORKERS = 2;
 
 /**
- * A further read worker is started only after this number of reads have had to wait. One short
- * burst of reads would be over before the worker is ready, and the worker would keep its memory.
+ * Another read worker is started only after this many reads have had to wait. Starting one for a
+ * short burst would waste memory, because the burst would be over before the worker is ready.
  */
 const WAITS_BEFORE_ANOTHER = 1_000;
 
@@ -126,7 +126,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   #pageSize = 0;
   #closing: Promise<StorageFailure | undefined> | undefined;
   readonly #threads: Threads;
-  /** The names of the stores, by index. A reader thread gets them when it starts. */
+  /**
+   * The name of each message store in the database, indexed by the store's number. Each reader
+   * thread gets this list when it starts.
+   */
   #channels: readonly string[] = [];
 
   readonly hurry?: () => void;

@@ -28,6 +28,7 @@ export class SpaceWatch {
   #closed = false;
 
   /**
+   * Starts polling the free disk space.
    * @param changed tells the writer thread that the free disk space has changed. Its promise
    *   resolves when that thread has measured the disk again.
    */

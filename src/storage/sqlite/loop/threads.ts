@@ -43,8 +43,8 @@ export class Threads {
   }
 
   /**
-   * Tells every reader thread the names of further stores. A thread handles its requests in order,
-   * so it knows the names before it gets a read of such a store.
+   * Tells every reader thread the names of newly added message stores. A thread handles requests in
+   * order, so it has the names before any read from those stores arrives.
    */
   addNames(channels: readonly string[]): void {
     for (const reader of this.#readers) reader.ask({ ask: "addNames", channels }, [], () => {});
@@ -68,7 +68,10 @@ export class Threads {
     return link;
   }
 
-  /** Ends a thread that could not open the database. Otherwise each attempt would leave a thread. */
+  /**
+   * Ends a worker thread that could not open the database, so that failed attempts do not leave
+   * threads running.
+   */
   #discard(link: WorkerLink<ReaderRequest | CheckpointerRequest>): void {
     // A running `close` waits for an answer of the thread, and `terminate` ends the thread later.
     if (this.#closing) return;

@@ -28,8 +28,9 @@ export class WorkerLink<Request> {
   #awaited = 0;
 
   /**
-   * @param died called once if the worker thread exits unexpectedly, after all pending requests
-   *   have been failed
+   * Creates the link through which requests are sent to a worker thread.
+   * @param died called once if the thread exits unexpectedly. All pending requests are failed
+   *   first.
    */
   constructor(private readonly worker: Worker, died: (cause: Error) => void, say?: Say) {
     worker.onmessage = ({ data }) => {

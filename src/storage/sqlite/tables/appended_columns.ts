@@ -39,7 +39,10 @@ export function appendColumns(database: DatabaseSync, additions: readonly NewCol
   );
 }
 
-/** Replaces the stored CREATE statements of tables. Only virtual columns may differ. */
+/**
+ * Overwrites the CREATE TABLE statements in `sqlite_schema`. A new statement may differ from the
+ * old one only in its virtual columns.
+ */
 export function rewriteTables(
   database: DatabaseSync,
   statements: readonly Pick<NewColumns, "table" | "sql">[],

@@ -1,9 +1,10 @@
 /**
- * Builds the SQL for the generated columns of an ingest table, which extract values from a
- * message's JSON payload or topic. Other programs evaluate these expressions with their own,
- * possibly older, SQLite. The expressions therefore use only old functions that cannot fail on any
- * payload. No result depends on the digits that SQLite prints for a fraction, because versions of
- * SQLite print different digits.
+ * Builds the SQL for generated columns, which extract values from a stored message's JSON payload
+ * or topic.
+ *
+ * Other programs may evaluate this SQL with an older SQLite. So it uses only long-established
+ * functions that cannot fail on any payload. It also never depends on how SQLite prints a fraction,
+ * because that differs between versions.
  */
 import { quoted } from "../../../config/ingest_names.ts";
 import {
@@ -25,7 +26,10 @@ const LEVELS = `json_extract('['||replace(json_quote(_topic),'/','","')||']',`;
 const OWN_EXPRESSION =
   /^(CASE WHEN (CAST|upper)\(|nullif\(nullif\(CASE (typeof|WHEN length)\()?(substr\()?(coalesce\()?((CASE json_type|(nullif\()?json_extract)\(doc,'\$\.|json_extract\('\['\|\|replace\(json_quote\(_topic\))/;
 
-/** An array of `inArray` that has at most this length holds a number of at most 19 digits. */
+/**
+ * The length of the JSON text `[<number>,null]` for a number of 19 digits. The SQL extracts numbers
+ * in this form, so a text up to this length has at most 19 digits.
+ */
 const SHORT_ARRAY = "[,null]".length + 19;
 
 export function storedType(type: ColumnType): string {
@@ -34,8 +38,9 @@ export function storedType(type: ColumnType): string {
 
 /**
  * Returns the SQL definition of a generated column.
- * @param indexed true if older versions of SQLite must compute the same value for rare input too.
- *   Such a definition needs three times the memory in each connection.
+ * @param indexed true if the column is indexed. It then gets a longer expression that gives the
+ *   same value in older SQLite versions, even for unusual input. That expression needs three times
+ *   the memory in each connection.
  */
 export function definitionOf(column: Column, indexed = false): string {
   return generated(column, expressionOf(column, indexed));
@@ -108,7 +113,7 @@ function numberInText(text: string): string {
   return `CASE ${whenNumber(text, `${signOf(text)}*${size}`)} END`;
 }
 
-/** Returns SQL that gives a text up to its first NUL character. A number becomes a numeric text. */
+/** Returns SQL that cuts a text at its first NUL character. A number is converted to text. */
 function beforeNul(value: string): string {
   return `substr(${value},1)`;
 }
@@ -118,15 +123,19 @@ function signOf(number: string): string {
   return `(1-2*(ltrim(${number}) GLOB '-*'))`;
 }
 
-/** Returns SQL that gives the text of `listed` from its first significant digit, without points. */
+/**
+ * Returns SQL that extracts a number's digits as text, without the sign, leading zeros or decimal
+ * point.
+ * @param listed SQL for the text of a JSON array that begins with the number, such as `[1.5,null]`
+ */
 function digitsOf(listed: string): string {
   return `ltrim(replace(${listed},'.',''),'[" +-0')`;
 }
 
 /**
- * Returns SQL that is true if a number has more digits than 64 bits can hold. SQLite casts such
- * digits to the largest integer.
- * @param listed the SQL of `inArray` for the number
+ * Returns SQL that is true if a number's digits do not fit in a 64-bit integer. The test relies on
+ * SQLite casting such digits to the largest integer.
+ * @param listed SQL for the number's original JSON text inside an array (see `inArray`)
  */
 function isLongNumber(listed: string, number: string): string {
   return `CAST(${digitsOf(listed)} AS INTEGER)=${2n ** 63n - 1n} AND ` +
@@ -134,9 +143,9 @@ function isLongNumber(listed: string, number: string): string {
 }
 
 /**
- * Returns SQL that converts a long number by its first 19 digits. SQLite 3.40 reads all digits and
- * later versions do not, so they would round some long numbers differently.
- * @param listed the SQL of `inArray` for the number
+ * Returns SQL that parses a number with many digits, using only the first 19. This gives the same
+ * rounding in all SQLite versions: 3.40 reads all digits, but later versions do not.
+ * @param listed SQL for the number's original JSON text inside an array (see `inArray`)
  */
 function shortened(listed: string, number: string): string {
   const afterPoint = `replace(ltrim(ltrim(${listed},'[" +-'),'0123456789'),'.','')`;
@@ -147,14 +156,18 @@ function shortened(listed: string, number: string): string {
 }
 
 /**
- * Returns SQL that copies the JSON text of a value into an array, such as `[2024.10,null]`.
- * `json_extract` makes this copy if it gets two paths. The second path never exists.
+ * Returns SQL that extracts a JSON value with its original text unchanged, inside an array such as
+ * `[2024.10,null]`. `json_extract` keeps the text only if it gets two paths, so a second path that
+ * never matches is added.
  */
 function inArray(path: string): string {
   return `json_extract(doc,${path},'$[0]')`;
 }
 
-/** Returns SQL that gives a JSON value as the publisher spelled it. */
+/**
+ * Returns SQL that extracts a JSON value as text. A number keeps the digits that the publisher
+ * sent, so `2024.10` does not become `2024.1`.
+ */
 function spelling(path: string, indexed = false): string {
   const digits = `trim(${inArray(path)},'[],nul')`;
   const textIfAnyNul = String.raw`CASE WHEN instr(doc,'\u0000') THEN 'text' END`;
@@ -165,8 +178,9 @@ function spelling(path: string, indexed = false): string {
 }
 
 /**
- * Returns SQL that gives a whole JSON string, although SQLite 3.40 ends a string at `\u0000`. The
- * byte 0xff replaces each NUL while SQLite reads the string. Valid UTF-8 never contains that byte.
+ * Returns SQL that extracts a JSON string that may contain NUL characters. SQLite 3.40 would cut
+ * the string at the first `\u0000`. The SQL therefore replaces each NUL with the byte 0xff, which
+ * valid UTF-8 never contains, and restores it afterwards.
  */
 function stringWithNul(path: string): string {
   const marked = String.raw`replace(replace(${inArray(path)},'\\','\u005c'),'\u0000',x'ff')`;
@@ -174,8 +188,10 @@ function stringWithNul(path: string): string {
 }
 
 /**
- * Returns SQL that tries each spelling of `path` with the expression `read`. JSON libraries may
- * write a key with `\u` escapes or with `\/`, and SQLite before 3.45 compares keys literally.
+ * Returns SQL that looks up a JSON path under each way of escaping its keys, and gives the first
+ * value found. A publisher may write a key with `\u` escapes or with `\/`, and SQLite before 3.45
+ * compares keys literally.
+ * @param read returns the SQL for one lookup
  */
 function firstFound(path: DocumentPath, read: (literal: string) => string): string {
   const texts = [path, repairedPath(path) ?? path].map(pathText).flatMap(spellingsOf);
@@ -189,7 +205,10 @@ export function spellingsOf(text: string): string[] {
     .flatMap((each) => [each, each.replaceAll("/", "\\/")]);
 }
 
-/** Returns a path as SQLite writes it after the `$`. */
+/**
+ * Formats a path in SQLite's JSON path syntax, without the leading `$`. An example result is
+ * `.sensors[0].temp`.
+ */
 export function pathText(path: DocumentPath): string {
   return path.map((step) => {
     if (typeof step === "number") return `[${step}]`;

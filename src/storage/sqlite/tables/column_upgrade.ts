@@ -19,9 +19,12 @@ import { indexOn } from "./index_list.ts";
 import { releasedDefinition } from "./released_columns.ts";
 
 /**
- * Upgrades the columns that an earlier release created, the columns that get their first index, and
- * the TIMESTAMP columns whose settings or time zone rules have changed. The caller manages the
- * transaction.
+ * Rewrites the SQL definitions of outdated columns. The caller manages the transaction. A column is
+ * outdated in these cases:
+ *
+ * - An earlier release of the broker created it.
+ * - It is getting its first index.
+ * - It is a TIMESTAMP column whose settings or time zone rules have changed.
  */
 export function upgradeColumns(database: DatabaseSync, tables: readonly IngestTable[]): void {
   const stored = database.prepare(
@@ -51,9 +54,11 @@ function isUpgrade(column: Column, old: string): boolean {
 }
 
 /**
- * Drops the broker's indexes on the `changed` columns, which the broker later builds like new
- * indexes. Returns the names of the indexes that must be rebuilt at once. These are the indexes of
- * users, and the index without which `unique` would let duplicates in.
+ * Drops the broker's indexes on the `changed` columns; they are built again later. Returns the
+ * names of the indexes that cannot wait and must be rebuilt immediately:
+ *
+ * - indexes that users created
+ * - the index that the `unique` setting needs to detect duplicate rows
  */
 function dropIndexes(
   database: DatabaseSync,

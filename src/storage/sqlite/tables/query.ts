@@ -7,8 +7,8 @@ import { Where } from "./where.ts";
 import { arraysOf } from "../workers/connection.ts";
 
 /**
- * The maximum number of matching rows for which a query uses the index of a filtered column. Rows
- * found through that index must all be sorted by time, which is too slow for more rows.
+ * The most matching rows for which a query uses the index of a filtered column. Rows found through
+ * that index must then be sorted by time, which is too slow for more rows.
  */
 const MOST_INDEXED = 2_000;
 
@@ -95,8 +95,8 @@ function within({ topic, from, to, before }: IngestRead): Where {
 /**
  * Reads the rows that match `where`, newest first, up to the query's row and size limits. The
  * result includes the position at which the query continues.
- * @param end the position to continue at if neither limit is reached. Undefined if the query is
- *   then finished.
+ * @param end the position to return if all matching rows fit within the limits. Pass undefined if
+ *   the query has nothing more to read after these rows.
  */
 function take(
   database: DatabaseSync,

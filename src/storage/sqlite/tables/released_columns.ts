@@ -5,12 +5,16 @@
 import type { Column, DocumentPath } from "../../../config/ingest_table.ts";
 import { generated, pathText, whenNumber, withEscapes } from "./column_sql.ts";
 
-/** Each entry has the upper limit of a unit of time, and its multiplier and divisor. */
+/**
+ * Rules for guessing the unit of a Unix time from its size: seconds, milliseconds, microseconds or
+ * nanoseconds. Each entry is [upper limit, multiplier, divisor]. The last two convert the time to
+ * milliseconds.
+ */
 const EPOCH_UNITS = [[1e11, 1000, 1], [1e14, 1, 1], [1e17, 1, 1e3], [9e18, 1, 1e6]] as const;
 
 /**
- * Returns the definition that an earlier release gave a column. Returns undefined for a column
- * from a topic level, because its definition has not changed.
+ * Returns the SQL definition that an earlier release of the broker wrote for a column. Returns
+ * undefined if the column's value comes from a topic level, because that definition never changed.
  * @param checked false for the oldest definition, which did not check the type of a value
  */
 export function releasedDefinition(column: Column, checked = true): string | undefined {

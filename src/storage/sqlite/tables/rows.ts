@@ -49,7 +49,10 @@ export class IngestRows {
   readonly #queued: readonly Values[][];
   readonly #rewriters: readonly ((doc: string) => string)[];
   #epoch: bigint | undefined;
-  /** The id of the first row of the message that is being inserted. */
+  /**
+   * One message can produce several table rows. This is the id of the first row of the message now
+   * being inserted.
+   */
   #firstOfMessage: number | bigint = 0;
   readonly #trims: readonly StatementSync[];
   /**
@@ -61,7 +64,10 @@ export class IngestRows {
   constructor(
     private readonly database: DatabaseSync,
     private readonly tables: readonly IngestTable[],
-    /** The object that this one replaces because tables were added. */
+    /**
+     * When tables are added, a new object replaces the old one. This is the old object, whose data
+     * for correcting timestamps is copied.
+     */
     earlier?: IngestRows,
   ) {
     this.stamps = new IngestStamps(database, tables, earlier?.stamps);
@@ -187,12 +193,11 @@ export class IngestRows {
   }
 
   /**
-   * Deletes one batch of expired rows from a table, and returns the number deleted. Rows received
-   * before the time `before` are deleted first.
-   *
-   * When none of those is left, the call deletes rows from earlier runs of the broker that are
-   * dated later than `after`. A wrong clock dated those rows in the future, so they would not
-   * expire on time.
+   * Deletes one batch of expired rows from a table, and returns the number deleted.
+   * @param before rows received before this time are expired
+   * @param after rows with a later timestamp were dated in the future by a wrong clock, and would
+   *   not expire on time. They are deleted once no expired rows remain. Rows written since startup
+   *   are kept.
    */
   trim(table: number, before: number, after?: number): number {
     const old = Number(this.#trims[table].run(before).changes);

@@ -27,8 +27,7 @@ export interface ScanCursor {
   readonly row: string;
   /**
    * The values of the first index columns at the scan's current position. For an index on (device,
-   * time), this is the name of the device whose rows are being read. The list is shorter while the
-   * scan looks for the next device.
+   * time), the list holds the current device. It is empty while the scan looks for the next device.
    */
   strand: SqlValue[];
   /**
@@ -37,8 +36,9 @@ export interface ScanCursor {
    */
   finished?: SqlValue;
   /**
-   * The scan's position among the rows of the current index key. For an index on (device, time),
-   * this is the time reached in one device's rows. Undefined until the scan starts on those rows.
+   * The scan's position among the rows that have the same value in the first index column. For an
+   * index on (device, time), it is the time reached for the current device. Undefined until the
+   * scan starts on those rows.
    */
   place?: ScanPosition;
   ended: boolean;
@@ -51,9 +51,9 @@ interface ScanPosition {
    */
   at: SqlValue;
   /**
-   * Lets a scan resume in the middle of index entries that all have the same sort value (`at`),
-   * usually the same time. The list holds the remaining index columns of the last entry read. It is
-   * empty if none of these entries has been read, and undefined if all have.
+   * Tells the scan where to continue when many index entries have the same sort value, usually the
+   * same time. It holds the values of the remaining index columns in the last entry read. It is
+   * empty before the first such entry, and undefined after the last.
    */
   equals: SqlValue[] | undefined;
   stride: number;
@@ -70,8 +70,8 @@ export interface ScanPiece {
 }
 
 /**
- * The prepared statements of each connection's running scans, by SQL text. They outlive one step,
- * because preparing a statement with generated columns can take as long as the whole step.
+ * A cache of the prepared statements of table scans, by connection and SQL text. A scan runs in
+ * short steps, and preparing a statement with generated columns can take as long as a whole step.
  */
 const prepared = new WeakMap<DatabaseSync, Map<string, StatementSync>>();
 const MOST_PREPARED = 32;
@@ -293,8 +293,8 @@ class Walk {
 
 /**
  * Returns the SQL conditions that a row must meet to be in the scan's result.
- * @param leading the columns whose values the scan already selects through the index. Their value
- *   lists and topic filter are left out of the conditions.
+ * @param leading the columns whose values the index lookup already selects. Their `IN` conditions
+ *   and topic filter are left out as unnecessary.
  */
 function chosen(scan: Omit<IngestScan, "table" | "columns">, leading: readonly string[]): Where {
   const { time, from = -Infinity, to = Infinity, filter, present, except } = scan;

@@ -173,7 +173,11 @@ class TableMaker {
     }
   }
 
-  /** Lets a column keep its definition when the configuration no longer has an index on it. */
+  /**
+   * Keeps a column's existing SQL definition when the column's index is removed from the
+   * configuration. Columns with and without an index have different definitions, so the column
+   * would otherwise be recreated.
+   */
   #keepIndexedDefinitions(): void {
     const sql = this.#tableSql();
     for (const column of columnsOf(this.table)) {
@@ -183,9 +187,9 @@ class TableMaker {
   }
 
   /**
-   * Exempts a column from being upgraded if a user's view or index depends on it. The upgrade adds
-   * a type check to the numeric columns of older databases. It must drop and recreate the column,
-   * and SQLite cannot drop a column that is in use.
+   * Keeps a column's old definition if a user's view or index depends on the column, because SQLite
+   * cannot drop such a column. Other columns from an older release are dropped and recreated with a
+   * type check.
    */
   #keepWhatOthersUse(): void {
     const sql = this.#tableSql();
@@ -233,8 +237,8 @@ class TableMaker {
   }
 
   /**
-   * Returns the broker's own columns that are no longer configured, or whose definition has
-   * changed.
+   * Returns the columns that the broker created but that are no longer configured, or whose
+   * definition has changed.
    */
   #staleColumns(): Set<string> {
     const sql = this.#tableSql();

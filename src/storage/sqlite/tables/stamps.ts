@@ -20,7 +20,10 @@ export class IngestStamps {
   constructor(
     private readonly database: DatabaseSync,
     private readonly tables: readonly IngestTable[],
-    /** The object that this one replaces because tables were added. */
+    /**
+     * When tables are added, a new object replaces the old one. This is the old object, whose
+     * recorded row ids are copied.
+     */
     earlier?: IngestStamps,
   ) {
     const highest = this.#highestIds();

@@ -7,7 +7,10 @@ import { type TimeField, type TimeFormat, timeFormatOf } from "../../../config/t
 import { ISO_FORMAT, MONTHS, numberRanges } from "../../tables/times.ts";
 import { FIRST_YEAR, LAST_YEAR, type ZoneYear, zoneYears } from "../../tables/zone_table.ts";
 
-/** This number is added to each UTC offset, so that every offset has six digits and no sign. */
+/**
+ * Added to each UTC offset (in seconds) before it is embedded in SQL. Every offset then has six
+ * digits and no sign, so SQL can look it up by position in a string.
+ */
 const OFFSET_BIAS = 200_000;
 const NEVER = 9_999_999_999;
 
@@ -41,7 +44,10 @@ export function whenTextIsTime(value: string, options: TimeOptions): string {
     `THEN CASE WHEN ${exists} THEN (${local}-${offset})*1000+${ms} END`;
 }
 
-/** Returns SQL that gives the date and the time of day in the form `2026-01-02 03:04:05`. */
+/**
+ * Returns SQL that rewrites a date and time from the given `format` into the form `2026-01-02
+ * 03:04:05`.
+ */
 function clockOf(text: string, format: TimeFormat): string {
   if (format === ISO_FORMAT) return `substr(${text},1,19)`;
   const field = (name: TimeField) => {
@@ -70,8 +76,8 @@ function offsetOf(zone: string): string {
 }
 
 /**
- * Returns SQL that gives the UTC offset of a local time in seconds. The SQL looks the year up in
- * texts that have one number of fixed width for each year.
+ * Returns SQL that computes the UTC offset of `zone` at a local time, in seconds. The offsets are
+ * embedded in the SQL as strings, with one fixed-width number for each year.
  */
 function offsetIn(zone: string, clock: string, local: string): string {
   const years = zoneYears(zone);

@@ -39,8 +39,8 @@ export class AmqpInserts {
   }
 
   /**
-   * Returns a statement that inserts the body of a message. A statement keeps a copy of its last
-   * values, so a large message gets its own statement, which the garbage collector frees.
+   * Returns the prepared statement with which to insert an AMQP message's body. A large body gets a
+   * new, temporary statement, because a reused statement would keep a copy of the body in memory.
    */
   #forBody(name: keyof typeof SQL, { content }: AmqpCopy): StatementSync {
     return content.length > LARGE_BYTES ? this.database.prepare(SQL[name]) : this.#sql[name];

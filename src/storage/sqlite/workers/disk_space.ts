@@ -137,8 +137,8 @@ export class DiskSpace {
   }
 
   /**
-   * Applies the size limits for a nearly full disk at startup. If the disk has plenty of space,
-   * instead deletes any placeholder file with which an earlier run reserved disk space.
+   * Called at startup. On a nearly full disk, it limits the database's size. Otherwise it deletes
+   * the placeholder file, if an earlier run left one to reserve disk space.
    * @param low true if the disk is nearly full
    */
   start(low: boolean): void {
@@ -278,9 +278,9 @@ export class DiskSpace {
   }
 
   /**
-   * Corrects the estimate of the free disk space after a write failed on a full disk. File systems
-   * keep some blocks for the root user, and the estimate includes those if the broker runs as root.
-   * The failure shows that the remaining ones cannot be used, as happens in a container.
+   * Corrects the estimate of free disk space after a write failed on a full disk. The estimate
+   * includes the blocks reserved for root if the broker runs as root. In a container, even root may
+   * be unable to use those blocks, so this method removes them from the estimate.
    */
   #learnDenied(): void {
     const { available, forRoot } = measureSpace(this.filePath);

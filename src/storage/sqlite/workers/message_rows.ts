@@ -24,9 +24,9 @@ export class MessageRows<Row extends MessageRow = MessageRow> {
   }
 
   /**
-   * Returns up to `max` rows with `from <= offset < end`. `maxBytes` does not limit the result. If
-   * the payloads total more than `maxBytes`, the rows are fetched one at a time as the caller
-   * iterates, to save memory.
+   * Returns up to `max` messages with `from <= offset < end`.
+   * @param maxBytes if the payloads total more than this, the rows are fetched one at a time as the
+   *   caller iterates, to save memory. The same rows are returned in both cases.
    */
   read(channel: string, from: Offset, end: Offset, max: number, maxBytes: number): Iterable<Row> {
     let together = true;

@@ -79,9 +79,10 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
 }
 
 /**
- * Loads or creates further channels in an open database, in one transaction. The result numbers
- * the new channels from 0.
- * @throws Error if a stored channel has another type. No channel is added then.
+ * Adds channels to an open database in one transaction. Each is loaded if it exists, or else
+ * created. Channel indexes in the result count from 0 and cover only the added channels.
+ * @throws Error if a stored channel has a different type than the configured one. No channel is
+ *   added then.
  */
 export function addStores(
   database: DatabaseSync,

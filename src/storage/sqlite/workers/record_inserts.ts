@@ -61,9 +61,8 @@ export class RecordInserts {
  * Returns how many leading columns have the same value in all rows of a multi-row INSERT. Those
  * values are bound only once.
  *
- * Each combination of row count and result needs its own prepared statement. To limit the number of
- * statements, the result for fewer than `ROWS_AT_ONCE` rows is rounded down to 0 or
- * `USUALLY_COMMON`.
+ * For an INSERT with fewer than `ROWS_AT_ONCE` rows, the result is rounded down to 0 or
+ * `USUALLY_COMMON`. This keeps the number of different prepared statements small.
  */
 function commonColumns(values: readonly SQLInputValue[], rows: number): number {
   let common = rows === ROWS_AT_ONCE ? AT_MOST_COMMON : USUALLY_COMMON;

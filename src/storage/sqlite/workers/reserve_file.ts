@@ -1,10 +1,15 @@
 import { removeIfThere } from "../../../platform/files.ts";
 import { sizeOf } from "./connection.ts";
 
-/** The most bytes that `getRandomValues` fills in one call. */
+/**
+ * The placeholder file that reserves disk space is filled with random data in pieces of this size.
+ * It is the most that `getRandomValues` accepts in one call.
+ */
 const PIECE_BYTES = 64 * 1024;
 
-/** File systems free whole blocks, usually of this size. */
+/**
+ * The usual block size of a file system. Shrinking a file frees disk space only in whole blocks.
+ */
 const BLOCK_BYTES = 4096;
 
 /**
@@ -37,9 +42,10 @@ export class ReserveFile {
   }
 
   /**
-   * Frees `wanted` bytes of disk space by shrinking the placeholder file that reserves the space.
-   * Returns false if the file was already empty. The default is only a sixteenth of the file,
-   * because another program could take any freed space that is not used at once.
+   * Frees disk space by shrinking the placeholder file that reserves it. Returns false if the file
+   * was already empty.
+   * @param wanted the bytes to free. The default is only a sixteenth of the file, because another
+   *   program could take freed space that is not used at once.
    */
   release(wanted?: number): boolean {
     const { bytes } = this;

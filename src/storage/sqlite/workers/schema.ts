@@ -164,12 +164,11 @@ export function upgradeSchema(
 }
 
 /**
- * Stores the current end of each `append` channel (a log of messages) as the earliest start for new
- * shared subscriptions. Without this, they would receive the messages from before the schema
- * upgrade again.
+ * Makes new shared subscriptions start no earlier than the current end of each message log
+ * (`append` channel). Otherwise they would receive the messages from before the schema upgrade
+ * again.
  *
- * Call this only when upgrading from the oldest schema version, and never for a database that has
- * been upgraded before.
+ * Call this only for a database's first upgrade, from the oldest schema version.
  */
 function markGroupStarts(database: DatabaseSync): void {
   const channels = database.prepare("SELECT name, kind, next, floor FROM channels")
@@ -226,8 +225,8 @@ function rfc3339(ms: number): string {
 }
 
 /**
- * Returns the SQL that selects the column `beyond` of the table `positions`. The column holds the
- * offsets that a reader has acknowledged out of order. Before schema version 21 the column does not
+ * Returns the SQL that selects the offsets which a consumer has acknowledged out of order. They are
+ * in the column `beyond` of the table `positions`. Before schema version 21 the column does not
  * exist, so the SQL selects NULL.
  */
 export function rangesColumn(database: DatabaseSync): string {

@@ -111,9 +111,9 @@ export class SqliteSegments {
   }
 
   /**
-   * Returns the segment `number` of a channel's topic index. A segment indexes a fixed range of
-   * offsets. Messages below the offset `end` that are not indexed yet are first read and added, and
-   * `read` is their count. The caller must have a read transaction open.
+   * Returns one segment of a channel's topic index. Each segment covers a fixed range of offsets.
+   * If the segment stops before offset `end`, the missing messages are read and indexed first. The
+   * result's `read` is the number of those messages. The caller must have a read transaction open.
    */
   get(channel: string, number: number, end: Offset): { segment: Segment; read: number } {
     const key = `${number} ${channel}`;

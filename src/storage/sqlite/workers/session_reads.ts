@@ -16,8 +16,8 @@ import { exact } from "./reads.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
 /**
- * Reads all stored sessions and shared subscription groups, without writing anything. Every valid
- * session has a stored read position, so a session without one is left out.
+ * Reads the stored sessions and shared subscription groups, without writing anything. A session
+ * that has no stored read position is invalid, and is left out.
  */
 export function storedSessions(
   database: DatabaseSync,

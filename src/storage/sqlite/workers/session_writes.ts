@@ -20,8 +20,8 @@ import { WriteRefused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
 /**
- * Saves and deletes a persistent session's read position: how far the session has got in the stored
- * messages. These methods are implemented by the class that writes the `positions` table.
+ * Saves and deletes read positions. A read position records how far a persistent session has read
+ * in a channel's stored messages.
  */
 interface Positions {
   savePosition(channel: string, position: Position): void;
@@ -171,8 +171,8 @@ export class SessionWrites {
   }
 
   /**
-   * Creates (founds) a shared subscription group in the database. If the group already exists,
-   * nothing changes.
+   * Creates a shared subscription group in the database. If the group already exists, nothing
+   * changes.
    */
   #found({ name, cursor, returned }: GroupImage): void {
     if (this.#sql.groupIsThere.get(name) !== undefined) return;

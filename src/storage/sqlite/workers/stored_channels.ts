@@ -163,8 +163,8 @@ export class StoredChannels {
   }
 
   /**
-   * Marks the changed channel counters as committed, and adds those channels to the set `touched`.
-   * Call this after a commit.
+   * Records each changed channel's offsets, size and message count as committed, and adds the
+   * channel to `touched`. Call this after a commit.
    */
   keep(touched: Set<StoredChannel>): void {
     for (const channel of this.#changed) {

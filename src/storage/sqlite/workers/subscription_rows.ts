@@ -4,8 +4,8 @@ import type { StoredSubscription } from "../../contract.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 
 /**
- * The condition for shared subscriptions. It must match the partial index `saguin_group_members`
- * exactly, or SQLite does not use that index.
+ * The SQL condition that selects shared subscriptions. It must be identical to the condition of the
+ * partial index `saguin_group_members`, or SQLite does not use that index.
  */
 const SHARED = "substr(filter, 1, 7) = '$share/'";
 

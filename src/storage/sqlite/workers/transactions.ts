@@ -18,8 +18,9 @@ export interface Ceiling {
 const NO_CEILING: Ceiling = { publish: MOST_PAGES, total: MOST_PAGES };
 
 /**
- * The maximum size of the database on a nearly full disk, in pages. There are three maximums: for
- * writes that are allowed none, half or all of the disk space that is reserved for emergencies.
+ * The maximum size of the database on a nearly full disk, in pages. Some disk space is reserved for
+ * emergencies, and a write may use none, half or all of it. Each of these three cases has its own
+ * maximum.
  */
 type DiskLimits = Readonly<Record<ReserveShare, number>>;
 
@@ -55,6 +56,7 @@ export class SqliteTransactions {
   committing = false;
 
   /**
+   * Prepares the transaction statements of the write connection.
    * @param bound the configured size limit of the database (`max_bytes`) as page counts, or
    *   undefined if there is no limit
    */
@@ -115,10 +117,10 @@ export class SqliteTransactions {
   }
 
   /**
-   * Sets how much reserved space the next write is allowed to use, by changing `max_page_count`.
-   * Space is reserved so that other writes still succeed when publishes have filled the database.
-   * @param ofBound true to allow the space reserved below the configured size limit, `max_bytes`
-   * @param ofDisk how much to allow of the space reserved on a nearly full disk
+   * Sets how much reserved space the next write may use, by changing `max_page_count`. Space is
+   * reserved so that other writes still succeed when publishes have filled the database.
+   * @param ofBound true if the write may use the reserved part of the size limit `max_bytes`
+   * @param ofDisk how much the write may use of the space that is reserved on a nearly full disk
    */
   useReserve(ofBound: boolean, ofDisk: ReserveShare = ofBound ? "all" : "none"): void {
     const bound = ofBound ? this.#bound.total : this.#bound.publish;

@@ -102,11 +102,11 @@ function checkRoom(
 export interface SchemaPart {
   readonly name: string;
   /**
-   * The name of one of the tables in this optional set. If that table exists, the database has the
-   * set. The recorded version cannot show this, because older databases record none.
+   * The name of a table whose existence shows that this optional group of tables has been created.
+   * A stored version number cannot show this, because older databases have none.
    */
   readonly knownBy: string;
-  /** The statements that create version 1 of the tables. */
+  /** The SQL statements that create this group of tables at schema version 1. */
   readonly tables: readonly string[];
   readonly steps: readonly Step[];
 }

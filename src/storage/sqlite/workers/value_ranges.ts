@@ -50,14 +50,15 @@ export class ValueRanges {
   readonly #crowded = new Set<SummarizedRange>();
 
   /**
-   * @param summary the prepared query that returns the topic names, highest offset and oldest
-   *   timestamps of the messages in a range of topics
+   * Creates an empty in-memory index of a channel's topics.
+   * @param summary a prepared query that summarizes the messages in a range of topics: their topic
+   *   names, highest offset and oldest timestamps
    */
   constructor(private readonly channel: string, private readonly summary: StatementSync) {
     this.forget();
   }
 
-  /** Clears the index. It is rebuilt from the database on demand. */
+  /** Clears the in-memory index of topic ranges. It is rebuilt from the database on demand. */
   forget(): void {
     this.#ranges = [{ start: "", summary: undefined, topics: 0 }];
     this.#crowded.clear();

@@ -21,8 +21,8 @@ import {
 import { arraysOf } from "./connection.ts";
 
 /**
- * SQLite refuses very long GLOB patterns, so a filter longer than this is matched only in
- * JavaScript.
+ * The length of the longest topic filter that is converted to a GLOB pattern. SQLite refuses very
+ * long patterns, so a longer filter is matched only in JavaScript.
  */
 const LONGEST_PATTERN = 1024;
 

@@ -44,15 +44,16 @@ import { countersOf, type StoredChannel, StoredChannels } from "./stored_channel
 const LONGEST_SESSION_TURN_MS = 5;
 
 /**
- * How long a transaction that updates sessions keeps running although a publish is waiting. After
- * this time it commits, to let the publish run. If it stopped at once, steady publishing would
- * force one commit per session update, which would delay publishes even more.
+ * A transaction of session updates commits early when a publish is waiting, but only after it has
+ * run for this long. Without this minimum, steady publishing would force one commit per session
+ * update, which would delay publishes even more.
  */
 const SHORTEST_SESSION_TURN_MS = 1;
 
 /**
- * The bytes of old undelivered messages to delete when a write other than a publish reaches the
- * database's size limit. Such writes are small, so a fixed amount is enough.
+ * How many bytes to free when the database is too full for a write other than a publish. The space
+ * is freed by deleting old undelivered messages. Such writes are small, so a fixed amount is
+ * enough.
  */
 const ROOM_FOR_WRITES = 64 * 1024;
 
@@ -72,16 +73,16 @@ const TRANSACTIONS_PER_MEASURE = 16;
 const FREEING_WRITES = new Set(["trimRecords", "removeRecords", "eraseRecords", "trimIngested"]);
 
 /**
- * A batch of publishes below this size fits in SQLite's page cache, so nothing is written to disk
- * before the COMMIT. If such a batch gets a "full" error before the COMMIT, the write of its pages
- * to disk is not the cause.
+ * A batch of publishes below this size fits in SQLite's page cache, so it is written to disk only
+ * at COMMIT. If such a batch gets a "full" error before its COMMIT, the cause cannot be that its
+ * pages filled the disk.
  */
 const CACHED_BYTES = 256 * 1024;
 
 /**
- * A safety margin for deciding whether a "full" error came from the database's size limit. The
- * limit counts as a possible cause if the space left below it is at most this margin plus four
- * times the size of the messages being written.
+ * A margin that helps to tell a full disk from a database at its size limit, because SQLite reports
+ * both as "full". The size limit is a possible cause only if few bytes remain below it: at most
+ * this margin plus four times the size of the messages being written.
  */
 const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
 
@@ -134,10 +135,13 @@ export class SqliteWriter {
    */
   #evicted: number[] = [];
   #untilMeasure = 0;
-  /** True if the provider has `max_bytes`. */
+  /** True if the database has a configured size limit (`max_bytes`). */
   #bounded = false;
 
-  /** @param now returns a monotonic time in milliseconds */
+  /**
+   * Creates the handler for the requests of the SQLite writer thread.
+   * @param now returns a monotonic time in milliseconds
+   */
   constructor(
     private readonly now: () => number = () => performance.now(),
     private readonly say: Say = () => {},

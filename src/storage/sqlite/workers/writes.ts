@@ -172,7 +172,9 @@ export class Writes {
     return this.#removeJobs(channel, offset, offset) > 0;
   }
 
-  /** Deletes finished jobs. Jobs with consecutive offsets share their statements. */
+  /**
+   * Deletes finished jobs from a queue. Each run of consecutive offsets is deleted with one DELETE.
+   */
   #finishJobs(channel: StoredChannel, offsets: readonly Offset[]): void {
     for (let first = 0, last = 0; first < offsets.length; first = ++last) {
       while (offsets[last + 1] === offsets[last] + 1) last++;
