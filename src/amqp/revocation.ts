@@ -15,12 +15,12 @@ export function applyRights(host: VirtualHost): void {
     if (refusal !== undefined) connection.raise(refusal, undefined);
   }
   for (const source of host.sources()) {
-    for (const taker of source.takers) {
-      const { user } = taker;
+    for (const consumer of source.consumerList) {
+      const { user } = consumer;
       if (permissions.toConsume(user, source.name) === undefined) continue;
       log.warn("cancelled an AMQP consumer that lost its right", { user, queue: source.name });
-      taker.sourceGone();
-      source.leave(taker);
+      consumer.sourceGone();
+      source.leave(consumer);
     }
   }
   for (const binding of host.bindings()) {

@@ -52,7 +52,7 @@ type BurstKey = Message | Offset;
 /**
  * The reader of a delivery queue: one session, or all members of a shared subscription together.
  */
-export interface Taker {
+export interface BurstReader {
   readonly connected: boolean;
   /** A counter that changes whenever a delivery is sent or acknowledged. */
   readonly progress: number;
@@ -155,7 +155,7 @@ export class Loan {
   constructor(
     private readonly bursts: Bursts,
     private readonly list: Borrower,
-    private readonly taker: Taker,
+    private readonly reader: BurstReader,
     private readonly overhead: number,
   ) {}
 
@@ -170,13 +170,13 @@ export class Loan {
    * continue until a periodic check notices that nobody is reading.
    */
   get granted(): boolean {
-    const { taker, bursts: { limits } } = this;
+    const { reader, bursts: { limits } } = this;
     if (this.#lent > 0) {
-      return taker.progress !== this.#seenAt ||
+      return reader.progress !== this.#seenAt ||
         this.#onTrust < trustedBytes(limits);
     }
-    return limits.burstBytes > 0 && taker.connected &&
-      taker.progress !== this.#stoppedAt;
+    return limits.burstBytes > 0 && reader.connected &&
+      reader.progress !== this.#stoppedAt;
   }
 
   /**
@@ -184,7 +184,7 @@ export class Loan {
    * from the shared memory pool for the new delivery, or drops the oldest deliveries.
    */
   added(key: BurstKey, bytes: number): void {
-    const { bursts, granted, lent, taker: { progress } } = this;
+    const { bursts, granted, lent, reader: { progress } } = this;
     if (!granted && lent === 0) return this.#enforceLimit();
     if (progress !== this.#seenAt) this.#onTrust = 0;
     this.#seenAt = progress;
@@ -249,13 +249,13 @@ export class Loan {
    *   instead of clock time, so that a pause of the broker does not count against the client.
    */
   #watch(stalledMs: number): void {
-    const { taker, bursts: { limits, timers } } = this;
+    const { reader, bursts: { limits, timers } } = this;
     const checkMs = Math.min(CHECK_MS, limits.writeTimeoutMs ?? CHECK_MS);
-    const { progress } = taker;
+    const { progress } = reader;
     this.#checkTimer = timers.after(checkMs, () => {
-      if (taker.progress !== progress) return this.#watch(0);
-      const unseen = taker.mayBeReading ? UNSEEN_BYTES : this.#largest;
-      if (taker.connected && stalledMs < readingMs(unseen, limits.slowestReader)) {
+      if (reader.progress !== progress) return this.#watch(0);
+      const unseen = reader.mayBeReading ? UNSEEN_BYTES : this.#largest;
+      if (reader.connected && stalledMs < readingMs(unseen, limits.slowestReader)) {
         return this.#watch(stalledMs + checkMs);
       }
       this.#stoppedAt = progress;

@@ -98,18 +98,20 @@ function plan(
   for (let number = waiters.length - 1; number >= 0; number--) {
     if (waiters[number] === 0) continue;
     const message = saved.message(number)!;
-    const takers: SavedSession[] = [];
+    const receivers: SavedSession[] = [];
     const others: SavedSession[] = [];
     for (const [session, { qos, retain }] of subscribers.of(message)) {
       const left = copies.get(session)!;
       if (qos === 0 || left === 0 || stopped.has(session)) continue;
-      (session.waiting[left - 1] === queued(number, qos, retain) ? takers : others).push(session);
+      (session.waiting[left - 1] === queued(number, qos, retain) ? receivers : others).push(
+        session,
+      );
     }
-    const sharing = takers.length > 0 && mayShare(takers.length, others.length);
-    bytes += message.bytes * (waiters[number] - (sharing ? takers.length - 1 : 0));
+    const sharing = receivers.length > 0 && mayShare(receivers.length, others.length);
+    bytes += message.bytes * (waiters[number] - (sharing ? receivers.length - 1 : 0));
     if (!sharing) continue;
     shared.push(number);
-    for (const session of takers) copies.set(session, copies.get(session)! - 1);
+    for (const session of receivers) copies.set(session, copies.get(session)! - 1);
     for (const session of others) stopped.add(session);
   }
   return { shared: shared.reverse(), copies, bytes };

@@ -32,7 +32,7 @@ import {
   PacketType,
 } from "./packet.ts";
 import { Pacing } from "./pacing.ts";
-import { PacketInput, type PacketTaker } from "./reading.ts";
+import { type PacketHandler, PacketInput } from "./reading.ts";
 import { type Requester, Requests } from "./requests.ts";
 import { returnCode } from "./return_codes.ts";
 import { traceReceived } from "./tracing.ts";
@@ -79,7 +79,7 @@ type MqttConnectionState = "opening" | "connected" | "closing" | "closed";
  * Reading continues while publishes are being stored. SUBSCRIBE, UNSUBSCRIBE, DISCONNECT and
  * publishes that are commands to the broker wait until all earlier publishes are acknowledged.
  */
-export class MqttConnection implements Requester, PacketTaker, OutputOwner {
+export class MqttConnection implements Requester, PacketHandler, OutputOwner {
   readonly listener: string;
   readonly address: string;
   level: 4 | 5 = 5;

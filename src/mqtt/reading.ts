@@ -31,7 +31,7 @@ const TURN_MS = 10;
 const MOST_ANSWER_BYTES = 512 * 1024;
 
 /** The side of an MQTT connection that receives decoded packets from the read loop. */
-export interface PacketTaker {
+export interface PacketHandler {
   /** False once the connection is closing. */
   readonly reading: boolean;
   /** The client id, or the client's address before the CONNECT is accepted. */
@@ -77,7 +77,7 @@ export class PacketInput {
 
   constructor(
     private readonly link: ByteLink,
-    private readonly taker: PacketTaker,
+    private readonly handler: PacketHandler,
     private readonly context: Context,
   ) {
     this.#decoder = new Decoder({
@@ -87,15 +87,17 @@ export class PacketInput {
   }
 
   read(): void {
-    if (!this.taker.reading) return this.#ended();
+    if (!this.handler.reading) return this.#ended();
     this.link.read(this.#input.space()).then(this.#onRead, this.#onError);
   }
 
   #take(packet: InboundPacket): boolean {
     this.context.counters.packetsReceived++;
-    const { batches } = this.taker;
-    if (batches === undefined || packet.type !== PacketType.Publish) return this.taker.take(packet);
-    if (packet.topic !== BATCH_TOPIC || packet.qos > 0) return this.taker.take(packet);
+    const { batches } = this.handler;
+    if (batches === undefined || packet.type !== PacketType.Publish) {
+      return this.handler.take(packet);
+    }
+    if (packet.topic !== BATCH_TOPIC || packet.qos > 0) return this.handler.take(packet);
     batches.open(packet.payload);
     return false;
   }
@@ -106,7 +108,7 @@ export class PacketInput {
    */
   #takeRecords(batches: BatchReader): MalformedPacket | undefined {
     try {
-      while (batches.pending && this.taker.take(batches.next()));
+      while (batches.pending && this.handler.take(batches.next()));
     } catch (error) {
       if (error instanceof MalformedPacket) return error;
       throw error;
@@ -119,7 +121,7 @@ export class PacketInput {
    * @param grown the number of bytes that the last read added to the packet or to its buffer
    */
   #countUnfinished(grown: number): void {
-    const { taker } = this;
+    const { handler } = this;
     if (this.#decoder.carryBytes < SMALL_OWNER_BYTES) {
       this.#uncount?.();
       this.#uncount = undefined;
@@ -128,7 +130,7 @@ export class PacketInput {
     if (this.#uncount === undefined) {
       this.#uncount = memory.add({
         name: UNFINISHED_PACKETS,
-        measure: (report) => report(this.#decoder.carryBytes, "client", taker.name),
+        measure: (report) => report(this.#decoder.carryBytes, "client", handler.name),
         giveUp: () => this.#admitUnfinished(0),
       });
     }
@@ -136,42 +138,44 @@ export class PacketInput {
   }
 
   #admitUnfinished(bytes: number): void {
-    const { taker } = this;
-    if (!taker.reading || memory.admits(UNFINISHED_PACKETS, bytes, "client", taker.name)) return;
-    taker.end(OUT_OF_MEMORY);
+    const { handler } = this;
+    if (!handler.reading || memory.admits(UNFINISHED_PACKETS, bytes, "client", handler.name)) {
+      return;
+    }
+    handler.end(OUT_OF_MEMORY);
   }
 
   #ended(fault?: MalformedPacket): void {
     this.#uncount?.();
-    this.taker.readingEnded(fault);
+    this.handler.readingEnded(fault);
   }
 
   #failed(error: unknown): void {
     this.#uncount?.();
-    this.taker.readingFailed(error);
+    this.handler.readingFailed(error);
   }
 
   async #handle(count: number | null): Promise<void> {
-    const { taker, context: { clock, counters, limits } } = this;
-    if (count === null || !taker.reading) return this.#ended();
-    const { pacing, keepAlive, output } = taker;
+    const { handler, context: { clock, counters, limits } } = this;
+    if (count === null || !handler.reading) return this.#ended();
+    const { pacing, keepAlive, output } = handler;
     const decoder = this.#decoder;
     try {
       counters.bytesReceived += count;
-      taker.bytesReceived += count;
+      handler.bytesReceived += count;
       // The rest comes before decoding, which is the step that allocates memory.
       const restMs = memory.restAfter(count);
       if (restMs > 0) {
         pacing.busy = pacing.rest(restMs);
         await pacing.untilReady();
         // Connections that are closed for lack of memory must not enlarge their buffers any more.
-        if (!taker.reading) return this.#ended();
+        if (!handler.reading) return this.#ended();
       }
       const carried = decoder.carryBytes;
       let turn = clock.monotonic();
       keepAlive.heard(turn);
       let fault = decoder.decode(this.#input.filled(count), this.#onPacket);
-      while (fault === undefined && taker.reading) {
+      while (fault === undefined && handler.reading) {
         if (pacing.mustWait) await pacing.untilReady();
         // Yield, or packets that need no waiting would block the event loop until the buffer is
         // empty.
@@ -180,8 +184,8 @@ export class PacketInput {
           turn = clock.monotonic();
         }
         if (!decoder.paused) break;
-        fault = taker.batches?.pending
-          ? this.#takeRecords(taker.batches)
+        fault = handler.batches?.pending
+          ? this.#takeRecords(handler.batches)
           : decoder.resume(this.#onPacket);
       }
       if (fault !== undefined) return this.#ended(fault);
@@ -191,7 +195,7 @@ export class PacketInput {
       }
       const mostUnread = limits.maxMessageSize + MOST_ANSWER_BYTES;
       if (output.unsentReplies > mostUnread) {
-        pacing.busy = untilTaken(taker, mostUnread);
+        pacing.busy = untilTaken(handler, mostUnread);
         await pacing.untilReady();
       }
       this.read();
@@ -205,6 +209,6 @@ export class PacketInput {
  * Waits for the client to read, until at most `mostUnread` bytes of replies remain unsent. Also
  * resolves when the connection ends.
  */
-async function untilTaken(taker: PacketTaker, mostUnread: number): Promise<void> {
-  while (taker.reading && taker.output.unsentReplies > mostUnread) await taker.output.taken();
+async function untilTaken(handler: PacketHandler, mostUnread: number): Promise<void> {
+  while (handler.reading && handler.output.unsentReplies > mostUnread) await handler.output.taken();
 }

@@ -9,7 +9,7 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
 import { ConsumerTimeout, type TimedChannel, type TimedDelivery } from "./consumer_timeout.ts";
 import type { JobOrder } from "../../broker/channels/held_jobs.ts";
-import type { QueueTurns, TurnTaker } from "./turns.ts";
+import type { QueueTurns, RotatingConsumer } from "./turns.ts";
 
 /**
  * The maximum number of consumers on all channels of one connection. It is far above the size of
@@ -68,7 +68,7 @@ interface Unacked extends TimedDelivery {
 }
 
 /** One consumer of an AMQP channel. */
-export class Consumer implements QueueConsumer, TurnTaker {
+export class Consumer implements QueueConsumer, RotatingConsumer {
   servedAt = 0;
   unacked = 0;
   active = true;

@@ -6,7 +6,7 @@ import type { ConsumerSource } from "../queues/source.ts";
 const LONGEST_TURN_MS = 250;
 
 /** A consumer, as seen by the scheduler that lets the queues of one connection deliver in turns. */
-export interface TurnTaker {
+export interface RotatingConsumer {
   readonly source: ConsumerSource;
   readonly hasCapacity: boolean;
   /**
@@ -30,7 +30,7 @@ export class QueueTurns {
    * The queues that have messages and wait for their turn to deliver to this connection. Each queue
    * maps to its consumers on the connection.
    */
-  readonly #waiting = new Map<ConsumerSource, Set<TurnTaker>>();
+  readonly #waiting = new Map<ConsumerSource, Set<RotatingConsumer>>();
   /** The queue whose turn it is to deliver messages to this connection. */
   #current: ConsumerSource | undefined;
   /**
@@ -53,24 +53,24 @@ export class QueueTurns {
   }
 
   /**
-   * Records a delivery to the consumer `taker`. Queues deliver to a connection in turns, and a job
+   * Records a delivery to the consumer `consumer`. Queues deliver to a connection in turns, and a job
    * queue's turn ends with its first delivery.
    */
-  served(taker: TurnTaker): void {
-    taker.servedAt = ++this.#deliveries;
-    if (this.#timer !== undefined && taker.source === this.#current) this.#endJobTurn();
+  served(consumer: RotatingConsumer): void {
+    consumer.servedAt = ++this.#deliveries;
+    if (this.#timer !== undefined && consumer.source === this.#current) this.#endJobTurn();
   }
 
   /**
    * Resumes delivery to consumers that were stopped by a limit that they share, such as a global
    * prefetch limit.
    */
-  wake(takers: Iterable<TurnTaker>): void {
+  wake(consumers: Iterable<RotatingConsumer>): void {
     const waiting = this.#waiting;
-    for (const taker of takers) {
-      const { source } = taker;
+    for (const consumer of consumers) {
+      const { source } = consumer;
       if (source.messageCount === 0) source.wake();
-      else waiting.set(source, (waiting.get(source) ?? new Set()).add(taker));
+      else waiting.set(source, (waiting.get(source) ?? new Set()).add(consumer));
     }
     if (waiting.size > 1) this.host.schedule(this);
     else if (this.#timer === undefined) this.#dismissAll();
@@ -80,7 +80,7 @@ export class QueueTurns {
   pump(): void {
     if (this.#timer !== undefined) return;
     let round = [...this.#waiting]
-      .map(([source, takers]) => ({ source, servedAt: lastServed(takers) }))
+      .map(([source, consumers]) => ({ source, servedAt: lastServed(consumers) }))
       .sort((a, b) => a.servedAt - b.servedAt)
       .map(({ source }) => source);
     while (round.length > 1) {
@@ -101,7 +101,9 @@ export class QueueTurns {
    * to search for a job. The other queues must then wait for the result.
    */
   #beginJobTurn(source: ConsumerSource): boolean {
-    const hasCapacity = this.#waiting.get(source)!.values().some((taker) => taker.hasCapacity);
+    const hasCapacity = this.#waiting.get(source)!.values().some((consumer) =>
+      consumer.hasCapacity
+    );
     const search = hasCapacity ? source.offerJobs?.() : undefined;
     if (search === undefined) return false;
     const giveUp = () => {
@@ -134,6 +136,6 @@ export class QueueTurns {
   }
 }
 
-function lastServed(takers: Set<TurnTaker>): number {
-  return takers.values().reduce((last, { servedAt }) => Math.max(last, servedAt), 0);
+function lastServed(consumers: Set<RotatingConsumer>): number {
+  return consumers.values().reduce((last, { servedAt }) => Math.max(last, servedAt), 0);
 }

@@ -30,19 +30,19 @@ class AmqpWorker implements Worker {
   constructor(
     private readonly queue: JobQueue,
     readonly jobs: HeldJobs,
-    private readonly taker: QueueConsumer | undefined,
+    private readonly consumer: QueueConsumer | undefined,
   ) {}
 
   get holder(): string {
-    return this.taker?.user ? `amqp:${this.taker.user}` : "amqp";
+    return this.consumer?.user ? `amqp:${this.consumer.user}` : "amqp";
   }
 
   get live(): boolean {
-    return this.subscribed && this.taker !== undefined;
+    return this.subscribed && this.consumer !== undefined;
   }
 
   get hasRoom(): boolean {
-    return this.taker?.hasCapacity === true;
+    return this.consumer?.hasCapacity === true;
   }
 
   /**
@@ -54,7 +54,7 @@ class AmqpWorker implements Worker {
   }
 
   send(job: LeasedJob): boolean {
-    this.taker!.deliver(this.queue.item(job));
+    this.consumer!.deliver(this.queue.item(job));
     return true;
   }
 
@@ -134,22 +134,26 @@ export class JobQueue implements ConsumerSource {
     return this.channel.inFlight;
   }
 
-  get takers(): readonly QueueConsumer[] {
+  get consumerList(): readonly QueueConsumer[] {
     return [...this.#workers.keys()];
   }
 
   // ---------------------------------------------------------------------------------------- consumers
 
-  join(taker: QueueConsumer): void {
-    const worker = new AmqpWorker(this, new HeldJobs(this.channel.terms, taker.jobOrder), taker);
-    this.#workers.set(taker, worker);
+  join(consumer: QueueConsumer): void {
+    const worker = new AmqpWorker(
+      this,
+      new HeldJobs(this.channel.terms, consumer.jobOrder),
+      consumer,
+    );
+    this.#workers.set(consumer, worker);
     this.channel.enter(worker);
   }
 
-  leave(taker: QueueConsumer): void {
-    const worker = this.#workers.get(taker);
+  leave(consumer: QueueConsumer): void {
+    const worker = this.#workers.get(consumer);
     if (worker === undefined) return;
-    this.#workers.delete(taker);
+    this.#workers.delete(consumer);
     this.channel.exit(worker);
   }
 

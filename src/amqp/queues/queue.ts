@@ -174,7 +174,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.#ring.size;
   }
 
-  get takers(): readonly QueueConsumer[] {
+  get consumerList(): readonly QueueConsumer[] {
     return this.#ring.all();
   }
 
@@ -376,14 +376,14 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   // ------------------------------------------------------------------------------------- delivery
 
-  join(taker: QueueConsumer): void {
-    this.#ring.add(taker);
+  join(consumer: QueueConsumer): void {
+    this.#ring.add(consumer);
     this.used();
     this.wake();
   }
 
-  leave(taker: QueueConsumer): void {
-    if (!this.#ring.remove(taker)) return;
+  leave(consumer: QueueConsumer): void {
+    if (!this.#ring.remove(consumer)) return;
     if (this.#ring.size === 0 && this.autoDelete && !this.deleted) return this.host.unused(this);
     this.used();
     this.wake();
@@ -400,13 +400,13 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   deliverOne(): boolean {
     const entry = this.#ring.size > 0 ? this.#head() : undefined;
-    const taker = entry && this.#ring.next();
-    if (entry === undefined || taker === undefined) return false;
+    const consumer = entry && this.#ring.next();
+    if (entry === undefined || consumer === undefined) return false;
     if (entry.message === undefined) {
       void this.#load();
       return false;
     }
-    taker.deliver(this.#goOut());
+    consumer.deliver(this.#goOut());
     if (this.contents.isSpare(entry)) this.contents.release(entry);
     return true;
   }
@@ -617,7 +617,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   delete(): number {
     this.deleted = true;
     this.stop();
-    for (const taker of this.#ring.clear()) taker.sourceGone();
+    for (const consumer of this.#ring.clear()) consumer.sourceGone();
     return this.purge();
   }
 

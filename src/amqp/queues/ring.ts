@@ -2,7 +2,7 @@ import type { QueueConsumer } from "./source.ts";
 
 /** The consumers that have the same priority. They are served round-robin. */
 interface Rank {
-  readonly takers: QueueConsumer[];
+  readonly consumers: QueueConsumer[];
   cursor: number;
 }
 
@@ -27,40 +27,42 @@ export class Ring {
    */
   #served(): QueueConsumer | undefined {
     const active = this.#active!;
-    const best = this.#ranks[0].takers[0];
+    const best = this.#ranks[0].consumers[0];
     if (!this.quorum || best.priority <= active.priority) return active;
     return active.unacked > 0 ? undefined : this.#active = best;
   }
 
   get heldExclusively(): boolean {
-    return this.size === 1 && this.#ranks[0].takers[0].exclusive;
+    return this.size === 1 && this.#ranks[0].consumers[0].exclusive;
   }
 
-  add(taker: QueueConsumer): void {
-    const rank = this.#rankOf(taker);
-    if (rank !== undefined) rank.takers.push(taker);
+  add(consumer: QueueConsumer): void {
+    const rank = this.#rankOf(consumer);
+    if (rank !== undefined) rank.consumers.push(consumer);
     else {
-      const above = this.#ranks.findLastIndex(({ takers }) => takers[0].priority > taker.priority);
-      this.#ranks.splice(above + 1, 0, { takers: [taker], cursor: 0 });
+      const above = this.#ranks.findLastIndex(({ consumers }) =>
+        consumers[0].priority > consumer.priority
+      );
+      this.#ranks.splice(above + 1, 0, { consumers: [consumer], cursor: 0 });
     }
     this.size++;
-    if (this.single) this.#active ??= taker;
+    if (this.single) this.#active ??= consumer;
   }
 
   #rankOf({ priority }: QueueConsumer): Rank | undefined {
-    return this.#ranks.find(({ takers }) => takers[0].priority === priority);
+    return this.#ranks.find(({ consumers }) => consumers[0].priority === priority);
   }
 
   /** Removes a consumer. Returns false if it was not a consumer of this queue. */
-  remove(taker: QueueConsumer): boolean {
-    const rank = this.#rankOf(taker);
-    const at = rank?.takers.indexOf(taker) ?? -1;
+  remove(consumer: QueueConsumer): boolean {
+    const rank = this.#rankOf(consumer);
+    const at = rank?.consumers.indexOf(consumer) ?? -1;
     if (rank === undefined || at < 0) return false;
-    rank.takers.splice(at, 1);
+    rank.consumers.splice(at, 1);
     if (at < rank.cursor) rank.cursor--;
-    if (rank.takers.length === 0) this.#ranks.splice(this.#ranks.indexOf(rank), 1);
+    if (rank.consumers.length === 0) this.#ranks.splice(this.#ranks.indexOf(rank), 1);
     this.size--;
-    if (this.#active === taker) this.#active = this.#ranks[0]?.takers[0];
+    if (this.#active === consumer) this.#active = this.#ranks[0]?.consumers[0];
     return true;
   }
 
@@ -71,12 +73,12 @@ export class Ring {
   next(): QueueConsumer | undefined {
     if (this.#active !== undefined) return this.#served()?.hasCapacity ? this.#active : undefined;
     for (const rank of this.#ranks) {
-      const { takers } = rank;
-      for (let i = 0; i < takers.length; i++) {
-        const at = (rank.cursor + i) % takers.length;
-        if (!takers[at].hasCapacity) continue;
+      const { consumers } = rank;
+      for (let i = 0; i < consumers.length; i++) {
+        const at = (rank.cursor + i) % consumers.length;
+        if (!consumers[at].hasCapacity) continue;
         rank.cursor = at + 1;
-        return takers[at];
+        return consumers[at];
       }
     }
     return undefined;
@@ -84,7 +86,7 @@ export class Ring {
 
   someCapacity(): boolean {
     if (this.#active !== undefined) return this.#served()?.hasCapacity ?? false;
-    return this.#ranks.some(({ takers }) => takers.some((taker) => taker.hasCapacity));
+    return this.#ranks.some(({ consumers }) => consumers.some((consumer) => consumer.hasCapacity));
   }
 
   /** Returns how many more deliveries the active consumers can take now. */
@@ -94,14 +96,14 @@ export class Ring {
   }
 
   all(): QueueConsumer[] {
-    return this.#ranks.flatMap(({ takers }) => takers);
+    return this.#ranks.flatMap(({ consumers }) => consumers);
   }
 
   clear(): QueueConsumer[] {
-    const takers = this.all();
+    const consumers = this.all();
     this.#ranks = [];
     this.#active = undefined;
     this.size = 0;
-    return takers;
+    return consumers;
   }
 }

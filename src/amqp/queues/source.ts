@@ -26,7 +26,7 @@ export interface ConsumerSource {
   /** The number of deliveries that are not acknowledged yet. */
   readonly unackedCount: number;
   /** A copy of the list of the queue's AMQP consumers. */
-  readonly takers: readonly QueueConsumer[];
+  readonly consumerList: readonly QueueConsumer[];
   /**
    * The error to return if a client asks to be this queue's exclusive consumer. It is set for
    * queues that must stay shared between consumers, and is undefined for all others.
@@ -40,8 +40,8 @@ export interface ConsumerSource {
   readonly settling?: Promise<void> | undefined;
   /** True once the queue is deleted. A deleted queue accepts and delivers no messages. */
   readonly deleted: boolean;
-  join(taker: QueueConsumer): void;
-  leave(taker: QueueConsumer): void;
+  join(consumer: QueueConsumer): void;
+  leave(consumer: QueueConsumer): void;
   /** Resumes delivery, because a consumer may have regained capacity. */
   wake(): void;
   /**

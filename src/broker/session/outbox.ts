@@ -3,7 +3,7 @@ import { Reason } from "../refusals/reason.ts";
 import type { ClientLink, CloseReason, Delivery } from "./link.ts";
 import { pumpTurns } from "./pump_turns.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
-import type { Taker } from "../bursts.ts";
+import type { BurstReader } from "../bursts.ts";
 
 /**
  * An object that supplies a session with messages to send, such as the session's reader of one
@@ -42,7 +42,7 @@ const CONGESTED_BYTES = 256 * 1024;
  * session's message sources (such as channel readers) send in turn. It does not know the client's
  * identity, subscriptions or session expiry.
  */
-export class Outbox implements Taker {
+export class Outbox implements BurstReader {
   readonly window: Window;
   #link: ClientLink | undefined;
   #level: 4 | 5 = 5;

@@ -10,7 +10,7 @@ import { LogPages } from "../broadcast/log_pages.ts";
 import type { LogWindow } from "../broadcast/log_window.ts";
 import { type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
 import { Serial } from "../../platform/serial.ts";
-import { type Borrower, Loan, type Taker } from "../bursts.ts";
+import { type Borrower, type BurstReader, Loan } from "../bursts.ts";
 
 /**
  * A placeholder client id for storage writes that change only shared groups. The storage interface
@@ -22,7 +22,7 @@ export const NO_SESSION = "";
  * The interface through which a backlog (a queue of stored messages) calls the shared subscription
  * group that owns it.
  */
-export interface BacklogOwner extends Taker {
+export interface BacklogOwner extends BurstReader {
   readonly name: string;
   readonly kept: boolean;
   /**

@@ -1,6 +1,6 @@
 import { Fifo } from "../../platform/fifo.ts";
 import type { Message } from "../../storage/record.ts";
-import { type Borrower, Loan, type Taker } from "../bursts.ts";
+import { type Borrower, type BurstReader, Loan } from "../bursts.ts";
 import type { Context } from "../context.ts";
 import { ENTRY_BYTES } from "../session/window.ts";
 
@@ -25,7 +25,7 @@ export class LiveBacklog implements Borrower {
   readonly #loan: Loan;
 
   constructor(
-    private readonly group: Taker & { overflowed(): void },
+    private readonly group: BurstReader & { overflowed(): void },
     private readonly context: Context,
   ) {
     this.#loan = new Loan(context.bursts, this, group, ENTRY_BYTES);

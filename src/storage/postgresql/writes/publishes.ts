@@ -183,7 +183,7 @@ export function appendDeadLetter(
 export interface PublishPlan {
   readonly statements: Statement[];
   /** The messages that this batch adds to each channel, in the order of their new offsets. */
-  readonly takers: Map<number, readonly PackedRow[]>;
+  readonly numberedRows: Map<number, readonly PackedRow[]>;
 }
 
 /**
@@ -196,7 +196,7 @@ export async function planPublishes(
   runner: Runner,
 ): Promise<PublishPlan> {
   const statements: Statement[] = [];
-  const takers: PublishPlan["takers"] = new Map();
+  const numberedRows: PublishPlan["numberedRows"] = new Map();
   const of = (...kinds: number[]) => rows.filter((row) => kinds.includes(row.kind));
   const byStore = (...kinds: number[]) => Map.groupBy(of(...kinds), (row) => row.tag);
   for (const [store, all] of byStore(RowKind.Release)) {
@@ -219,13 +219,16 @@ export async function planPublishes(
     const { channel, kind } = states[store];
     if (kind === "append") statements.push(appendRecords(channel, own));
     else if (kind === "queue") statements.push([ENQUEUE, ...logValues(channel, own)]);
-    takers.set(store, kind === "latest" ? await planValues(channel, own, runner, statements) : own);
+    numberedRows.set(
+      store,
+      kind === "latest" ? await planValues(channel, own, runner, statements) : own,
+    );
   }
   statements.push(...insertCopies(of(RowKind.AmqpCopy).map(amqpCopyOf)));
   for (const [queue, own] of byStore(RowKind.AmqpDrop)) {
     statements.push(deleteCopies(queue, own.map((row) => Number(row.heldAt))));
   }
-  return { statements, takers };
+  return { statements, numberedRows };
 }
 
 /**
@@ -248,7 +251,7 @@ async function planValues(
     deletions.map((row) => row.topic),
   );
   const valued = new Set<string>(stored.flat());
-  const takers: PackedRow[] = [];
+  const numberedRows: PackedRow[] = [];
   const last = new Map<string, number>();
   const removed: string[] = [];
   for (const row of rows) {
@@ -257,13 +260,13 @@ async function planValues(
     if (row.payload.length === 0 && row.kind === RowKind.Retain) {
       last.delete(row.topic);
       removed.push(row.topic);
-    } else if (row.payload.length > 0 || had) last.set(row.topic, takers.push(row));
+    } else if (row.payload.length > 0 || had) last.set(row.topic, numberedRows.push(row));
   }
   const numbers = [...last.values()];
-  const values = messageValues(numbers.map((number) => takers[number - 1]));
+  const values = messageValues(numbers.map((number) => numberedRows[number - 1]));
   statements.push(
     ...forAny(removed, UNSET, channel, removed),
-    ...forAny(takers, SET, channel, ...values, numbers, takers.length, 0),
+    ...forAny(numberedRows, SET, channel, ...values, numbers, numberedRows.length, 0),
   );
-  return takers;
+  return numberedRows;
 }

@@ -123,11 +123,11 @@ export class PostgresqlWriter {
     waitsForLocks: boolean,
   ): Promise<void> {
     const { transactions, states, segments, ages, tables } = this.deps;
-    const { statements, takers } = await planPublishes(rows, states, transactions);
+    const { statements, numberedRows } = await planPublishes(rows, states, transactions);
     const ingested = rows.filter((row) => row.kind === RowKind.Ingest);
     const inserts = await tables.insert(ingested);
     statements.push(...waitsForLocks ? inserts : withoutWaiting(inserts));
-    const stores = [...takers.keys()];
+    const stores = [...numberedRows.keys()];
     const sealing = await segments.seal(transactions, stores);
     const results = await transactions.send(
       [...statements, ...sealing.statements, ...this.#bound(reserve)],
@@ -141,7 +141,7 @@ export class PostgresqlWriter {
     sealing.committed();
     this.#note(results);
     for (const [store, next] of results[0]) {
-      const own = takers.get(store)!;
+      const own = numberedRows.get(store)!;
       own.forEach((row, i) => offsets[row.place] = next - own.length + i);
       ages.add(store, own);
       segments.add(store, next - own.length, own);
