@@ -1,6 +1,6 @@
 import { type Message, ownedMessage } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
-import type { Debt } from "./log.ts";
+import type { Recipient } from "./log.ts";
 import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { logReaders } from "./log_reader.ts";
 import { liveQueues } from "./live_queue.ts";
@@ -19,7 +19,7 @@ const CACHED_TOPICS = 8_192;
 const CACHED_SUBSCRIBERS = 500_000;
 
 const NOBODY: readonly Session[] = [];
-const NO_DEBTS: readonly Debt[] = [];
+const NO_RECIPIENTS: readonly Recipient[] = [];
 
 /**
  * The recipients of a published message, in two lists. For some recipients the message is stored
@@ -32,7 +32,7 @@ export interface Audience {
    * The recipients for which the message is stored before delivery: persistent sessions that
    * subscribed at QoS 1 or 2.
    */
-  readonly debts: readonly Debt[];
+  readonly recipients: readonly Recipient[];
   /**
    * The recipients that get the message directly from memory, without storage: non-persistent
    * sessions, and all deliveries at QoS 0.
@@ -57,17 +57,19 @@ function divide(
   subscribers: readonly Session[],
   granted: (session: Session) => SubscriptionGrant | undefined,
 ): RememberedAudience {
-  let debts: Debt[] | undefined;
+  let recipients: Recipient[] | undefined;
   let live: Session[] | undefined;
   for (let i = 0; i < subscribers.length; i++) {
     const session = subscribers[i];
     const reader = logReaders.of(session);
     if (reader !== undefined && (granted(session)?.qos ?? 0) > 0) {
       live ??= subscribers.slice(0, i);
-      (debts ??= []).push(reader);
+      (recipients ??= []).push(reader);
     } else live?.push(session);
   }
-  return debts === undefined ? { debts: NO_DEBTS, live: subscribers } : { debts, live: live! };
+  return recipients === undefined
+    ? { recipients: NO_RECIPIENTS, live: subscribers }
+    : { recipients, live: live! };
 }
 
 /**
@@ -132,7 +134,7 @@ export class Broadcast {
    * 1 or 2) and those that get it from memory.
    */
   audience(message: Message, subscribers: readonly Session[]): Audience {
-    if (message.qos === 0) return { debts: NO_DEBTS, live: subscribers };
+    if (message.qos === 0) return { recipients: NO_RECIPIENTS, live: subscribers };
     const { topic, clientId } = message;
     let known = this.#audiences.get(topic);
     if (known === undefined) {
@@ -151,8 +153,8 @@ export class Broadcast {
   }
 
   #rememberAudience(topic: string, audience: RememberedAudience): void {
-    if (audience.debts.length > 0) {
-      this.#remembered += audience.debts.length + audience.live.length;
+    if (audience.recipients.length > 0) {
+      this.#remembered += audience.recipients.length + audience.live.length;
       if (this.#remembered > CACHED_SUBSCRIBERS) return this.forget();
     }
     this.#audiences.set(topic, audience);

@@ -39,7 +39,7 @@ const BUSY_RELEASE_BYTES = 64 * 1024;
  * A recipient for which messages are stored until it has received them: a persistent session or a
  * shared subscription.
  */
-export interface Debt {
+export interface Recipient {
   /**
    * Adds a stored message to the recipient's queue. To save memory, all recipients of a message
    * share one `owed` object.
@@ -101,20 +101,20 @@ export class BroadcastLog implements Flushable {
   /**
    * Called when a message has been committed to the log. Caches the message and queues it for each
    * recipient.
-   * @param debts the recipients: persistent sessions and shared subscriptions
+   * @param recipients the recipients: persistent sessions and shared subscriptions
    * @param bytes the size of the message that the recipients get
    */
   recorded(
     offset: Offset,
     message: Message,
-    debts: readonly Debt[],
+    recipients: readonly Recipient[],
     bytes = recordSize(message),
   ): void {
     this.#committed(offset, message);
-    if (debts.length === 0) return this.#release(offset);
+    if (recipients.length === 0) return this.#release(offset);
     const owed = { offset, bytes };
-    this.#owers.set(offset, debts.length);
-    for (const debt of debts) debt.owe(owed);
+    this.#owers.set(offset, recipients.length);
+    for (const recipient of recipients) recipient.owe(owed);
   }
 
   #committed(offset: Offset, message: Message): void {
@@ -131,9 +131,9 @@ export class BroadcastLog implements Flushable {
    * Called when a message could not be stored because the log is full and has nothing to evict.
    * Counts it as lost for every recipient.
    */
-  noRoom(debts: readonly Debt[]): void {
-    for (const debt of debts) debt.lost();
-    this.#warnOfNoRoom(1, debts.length);
+  noRoom(recipients: readonly Recipient[]): void {
+    for (const recipient of recipients) recipient.lost();
+    this.#warnOfNoRoom(1, recipients.length);
   }
 
   /**

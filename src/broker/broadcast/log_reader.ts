@@ -4,7 +4,7 @@ import type { Context } from "../context.ts";
 import type { DropCause } from "../counters.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
-import type { BroadcastLog, Debt } from "./log.ts";
+import type { BroadcastLog, Recipient } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
 import { LogWindow } from "./log_window.ts";
 import { charged, type Owed, OWED_BYTES, OwedList } from "./owed.ts";
@@ -34,7 +34,7 @@ type SendOutcome = "handed" | "blocked" | "later";
  * reader exists as long as the session. It also tracks the session's in-flight messages from shared
  * subscriptions.
  */
-export class LogReader implements DeliverySource, Debt, Borrower {
+export class LogReader implements DeliverySource, Recipient, Borrower {
   /**
    * Tracks the session's in-flight messages. It is created on first use, and freed while the client
    * is offline.

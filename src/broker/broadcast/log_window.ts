@@ -567,7 +567,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
    * For a redelivered message, that write would also have deleted the message's "requeued" mark.
    * The shared subscription is asked to delete the mark instead.
    */
-  letGo(): void {
+  releaseAll(): void {
     for (const { group, offset, returned } of this.#changes.handOvers) {
       if (returned) group.rowStale(offset);
     }

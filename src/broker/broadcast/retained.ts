@@ -16,7 +16,7 @@ import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { type Mark, openLiveQueue } from "./live_queue.ts";
-import type { BroadcastLog, Debt } from "./log.ts";
+import type { BroadcastLog, Recipient } from "./log.ts";
 import { logReaders } from "./log_reader.ts";
 import { type OfflineSearch, searchInTurn } from "./offline_searches.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
@@ -282,17 +282,20 @@ class RetainedValues implements DeliverySource, OfflineSearch {
     this.#copiedBytes = 0;
     this.#writing = true;
     const reader = logReaders.of(this.session)!;
-    const debts: Debt[] = [{ owe: (owed) => reader.oweCopy(owed), lost: () => reader.lost() }];
+    const recipients: Recipient[] = [{
+      owe: (owed) => reader.oweCopy(owed),
+      lost: () => reader.lost(),
+    }];
     const storing = copies.flatMap(({ shared }) => shared?.stored ?? []);
-    if (storing.length === 0) return this.#submit(copies, debts);
+    if (storing.length === 0) return this.#submit(copies, recipients);
     void Promise.all(storing).then((failures) => {
       const failure = failures.find((each) => each !== undefined);
-      if (failure === undefined) this.#submit(copies, debts);
-      else this.#written(copies, debts, failure);
+      if (failure === undefined) this.#submit(copies, recipients);
+      else this.#written(copies, recipients, failure);
     });
   }
 
-  #submit(copies: readonly RetainedCopy[], debts: readonly Debt[]): void {
+  #submit(copies: readonly RetainedCopy[], recipients: readonly Recipient[]): void {
     const { broadcastLog, logProvider } = this.deps;
     const rows = copies.map(({ message, shared }) => ({
       kind: "append" as const,
@@ -304,13 +307,13 @@ class RetainedValues implements DeliverySource, OfflineSearch {
       rows,
       bytes: rows.reduce((sum, { message }) => sum + recordSize(message), 0),
       settled: (failure) => {
-        if (failure !== undefined) return this.#written(copies, debts, failure);
+        if (failure !== undefined) return this.#written(copies, recipients, failure);
         rows.forEach(({ offset, message }, i) => {
           const { shared, message: whole } = copies[i];
           if (shared !== undefined) broadcastLog.payloads.referenced(offset, shared);
-          broadcastLog.recorded(offset, message, debts, recordSize(whole));
+          broadcastLog.recorded(offset, message, recipients, recordSize(whole));
         });
-        this.#written(copies, debts, undefined);
+        this.#written(copies, recipients, undefined);
       },
     });
     logProvider.hurry?.();
@@ -318,7 +321,7 @@ class RetainedValues implements DeliverySource, OfflineSearch {
 
   #written(
     copies: readonly RetainedCopy[],
-    debts: readonly Debt[],
+    recipients: readonly Recipient[],
     failure: StorageFailure | undefined,
   ): void {
     const { broadcastLog } = this.deps;
@@ -326,7 +329,7 @@ class RetainedValues implements DeliverySource, OfflineSearch {
     for (const copy of copies) {
       if (copy.shared !== undefined) broadcastLog.payloads.unclaim(copy.shared);
       if (failure === undefined) continue;
-      if (isAtBound(failure)) broadcastLog.noRoom(debts);
+      if (isAtBound(failure)) broadcastLog.noRoom(recipients);
       else {
         this.#withoutLog = true;
         this.#unlogged.push(copy);

@@ -224,7 +224,7 @@ export class SessionTeardown {
       group.finished(offset);
     }
     for (const { group, offset } of handed.delivered) group.finished(offset);
-    logReaders.of(session)?.window.letGo();
+    logReaders.of(session)?.window.releaseAll();
     shares.ended(ended);
     for (const name of groups) shares.leave(session, name);
   }

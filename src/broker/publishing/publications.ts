@@ -11,7 +11,7 @@ import {
 import { type Message, type Offset, ownedMessage, recordSize } from "../../storage/record.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
 import type { Copies, Release } from "./copies.ts";
-import type { BroadcastLog, Debt } from "../broadcast/log.ts";
+import type { BroadcastLog, Recipient } from "../broadcast/log.ts";
 import type { Pipeline, PublishCallback } from "./pipeline.ts";
 import { SENT_AT_ONCE } from "./reach.ts";
 import type { Session } from "../session/session.ts";
@@ -395,7 +395,7 @@ export class BroadcastPublication extends LoggedPublication {
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
   readonly #audience: Audience;
-  readonly #debts: readonly Debt[];
+  readonly #recipients: readonly Recipient[];
   readonly #liveGroups: readonly ShareGroup[];
   readonly #unmatched: boolean;
   /**
@@ -420,15 +420,15 @@ export class BroadcastPublication extends LoggedPublication {
     const { broadcast, broadcastLog, retained } = publisher.destinations;
     this.#audience = broadcast.audience(message, subscribers);
     this.#unmatched = subscribers.length === 0 && groups.length === 0;
-    const { debts, live } = this.#audience;
-    this.reach = debts.length + SENT_AT_ONCE * live.length;
+    const { recipients, live } = this.#audience;
+    this.reach = recipients.length + SENT_AT_ONCE * live.length;
     const keeping = groups.filter((group) => group.keeps(message));
-    this.#debts = keeping.length === 0 ? debts : [...debts, ...keeping];
+    this.#recipients = keeping.length === 0 ? recipients : [...recipients, ...keeping];
     this.#liveGroups = keeping.length === groups.length
       ? []
       : groups.filter((group) => !keeping.includes(group));
     this.required = message.retain ? retainRow(retained, message) : undefined;
-    this.logRow = this.#debts.length === 0
+    this.logRow = this.#recipients.length === 0
       ? undefined
       : { kind: "append", store: broadcastLog.store, message, offset: 0 };
   }
@@ -458,7 +458,7 @@ export class BroadcastPublication extends LoggedPublication {
   protected requiredStored(): void {}
 
   protected lost(): void {
-    this.publisher.destinations.broadcastLog.noRoom(this.#debts);
+    this.publisher.destinations.broadcastLog.noRoom(this.#recipients);
   }
 
   protected answered(logged: boolean): void {
@@ -486,7 +486,7 @@ export class BroadcastPublication extends LoggedPublication {
 
   #deliver(message: Message, logged: boolean): void {
     const { broadcast, broadcastLog } = this.publisher.destinations;
-    if (logged) broadcastLog.recorded(this.logRow!.offset, message, this.#debts);
+    if (logged) broadcastLog.recorded(this.logRow!.offset, message, this.#recipients);
     broadcast.deliver(message, this.#audience.live);
     if (message.retain) {
       const { offset } = this.required!;

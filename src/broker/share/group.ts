@@ -9,7 +9,7 @@ import {
 import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels, isExpired, remainingExpiry } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
-import type { BroadcastLog, Debt } from "../broadcast/log.ts";
+import type { BroadcastLog, Recipient } from "../broadcast/log.ts";
 import type { HandingGroup } from "../broadcast/handing.ts";
 import type { LogWindow } from "../broadcast/log_window.ts";
 import type { Owed } from "../broadcast/owed.ts";
@@ -64,7 +64,7 @@ export interface Feed {
  * - Any other QoS 1 or 2 message is stored, if a member has a persistent session.
  * - All remaining messages wait in memory, and only while a member is connected.
  */
-export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
+export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
   /**
    * True if the group exists in storage. Messages are then stored for the group while its members
    * are offline. The code that creates or deletes the stored group must update this field.
