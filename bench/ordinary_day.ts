@@ -24,7 +24,7 @@ const { values } = parseArgs({
     seconds: { type: "string", default: "30" },
     only: { type: "string" },
     beside: { type: "string" },
-    provider: { type: "string" },
+    "page-size": { type: "string", default: "512" },
     smoke: { type: "boolean", default: false },
   },
 });
@@ -54,17 +54,20 @@ const floor: Contender = {
   },
 };
 
-const plain = { limits: undefined, providerKeys: values.provider };
+/** A plain `saguin` has pages of 512 bytes. A provider with `file_path` has larger pages. */
+const plain = { limits: undefined, providerKeys: `page_size: ${values["page-size"]}` };
+const withPath = { limits: undefined };
 const TABLE = "routes: [{filter: site/#, table: readings, columns: {value: REAL, unit: TEXT}}]";
 const contenders = [
   saguin("ordinary", plain),
   saguin("append", { ...plain, channels: "site: {type: append, filter: site/#}" }),
   saguin("latest", { ...plain, channels: "site: {type: latest, filter: site/#}" }),
   saguin("table", { ...plain, ingest: TABLE }),
+  saguin("ordinary with file_path", withPath),
   floor,
   mosquitto,
 ].filter(({ name }) => only?.includes(name) ?? true);
-if (values.beside !== undefined) contenders.push(saguin("beside", plain, values.beside));
+if (values.beside !== undefined) contenders.push(saguin("beside", withPath, values.beside));
 
 interface Subject {
   readonly broker: Running;

@@ -9,6 +9,12 @@ import { absolutePath, type Overrides } from "./overrides.ts";
 import { DEFAULT_DATA_FOLDER, DEFAULT_PROVIDER_NAME } from "./table/storage.ts";
 
 /**
+ * The page size of a database without `file_path`, such as the database of a plain `saguin`. Such a
+ * broker usually runs on a gateway, where the smallest pages spare the SD card.
+ */
+const GATEWAY_PAGE_SIZE = "512";
+
+/**
  * Fills in the missing keys of `broker.storage`. Returns true if one of them was a required key in
  * early saguin versions.
  */
@@ -45,6 +51,7 @@ export function completeStorage(root: MapNode, { data, variables }: Overrides): 
         filled = true;
         const stem = name === DEFAULT_PROVIDER_NAME ? "saguin" : encodeURIComponent(name);
         put(provider, key, inFolder(type === "sqlite" ? `${stem}.db` : `${stem}-snapshots`));
+        if (type === "sqlite") fill(provider, "page_size", GATEWAY_PAGE_SIZE);
       } else if (data !== undefined && written && !(type === "memory" && written === "none")) {
         put(provider, key, inFolder(basename(written)));
       }

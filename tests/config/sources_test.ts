@@ -38,6 +38,8 @@ Deno.test("a file with only channels gets loopback listeners, a database beside 
   const text = "channels: {log: {type: append}}";
   assert.equal(addresses(text), "127.0.0.1:1883||127.0.0.1:9883");
   assert.equal(database(text), "/etc/saguin/saguin-data/saguin.db");
+  const [provider] = accepted(given(text)).storage.providers.values();
+  assert.equal(provider.pageSize, 512);
   const [log] = accepted(given(text)).channels;
   assert.deepEqual([log.retentionPeriodMs, log.retentionBytes], [604_800_000, 2 ** 28]);
   assert.equal(database(undefined), `${Deno.cwd()}/saguin-data/saguin.db`);

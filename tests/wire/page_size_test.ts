@@ -37,7 +37,7 @@ Deno.test("with page_size 512 a lone publish adds under 3 KB to the log, and the
 });
 
 Deno.test("a new database has small pages, and a migration to snapshots and back keeps another size", async () => {
-  for (const [size, text] of [[1024, configurationText], [512, withPages(512)]] as const) {
+  for (const [size, text] of [[2048, configurationText], [512, withPages(512)]] as const) {
     await using broker = await BrokerProcess.start(text);
     using client = await WireClient.connected(broker.port, {
       clientId: "sensor",

@@ -170,7 +170,7 @@ export const STORAGE_KEYS = [
     path: "broker.storage.providers.*.page_size",
     field: false,
     kind: word("a page size", "512", "1024", "2048", "4096"),
-    default: { says: "1024, or 4096 with `max_bytes`" },
+    default: { says: "512 without `file_path`; otherwise 2048, or 4096 with `max_bytes`" },
     only: SQLITE,
     doc: "The page size in bytes for a new database file. Small pages cause less wear on an SD " +
       "card. Large pages are faster under load.",

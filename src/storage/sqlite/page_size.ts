@@ -1,9 +1,9 @@
 /**
- * The default page size in bytes of a new database. Small pages reduce the wear on an SD card,
- * because even a small commit writes three whole pages. Pages of 512 bytes would lower the maximum
- * throughput by a quarter.
+ * The default page size in bytes of a new database at a written `file_path`. A commit of one small
+ * message writes three whole pages, so small pages spare an SD card. Pages of 1024 bytes would cost a
+ * fifth of the highest message rate.
  */
-export const PAGE_SIZE = 1024;
+export const PAGE_SIZE = 2048;
 
 /**
  * The default page size of a new database that has a size limit (`max_bytes`). It is larger than

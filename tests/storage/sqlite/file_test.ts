@@ -87,10 +87,10 @@ Deno.test("S93 S96 tables that a publish writes have their key and no other inde
     assert.deepEqual(rowsOf(file, "SELECT channel FROM latest_values"), [[RETAINED]]);
   }));
 
-Deno.test("S179 pages are of 1 KiB in a file made here, and of the file's own size in one made elsewhere", () =>
+Deno.test("S179 pages are of 2 KiB in a file made here, and of the file's own size in one made elsewhere", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, () => Promise.resolve());
-    assert.deepEqual(rowsOf(file, "PRAGMA page_size"), [[1024]]);
+    assert.deepEqual(rowsOf(file, "PRAGMA page_size"), [[2048]]);
     const other = file + ".other";
     const database = openDatabase(other);
     database.exec("PRAGMA page_size=8192");
