@@ -41,13 +41,13 @@ Deno.test("D8.1 D8.5 D10.5 who is owed a broadcast follows every change of anybo
     const qos = random.below(3) as QoS;
     const message = { topic, qos, clientId: random.pick([...CLIENTS, ""]) } as Message;
     const subscribers = broadcast.subscribers(topic);
-    const { debts, live } = broadcast.audience(message, subscribers);
+    const { recipients, live } = broadcast.audience(message, subscribers);
     const owed = qos === 0
       ? []
       : subscribers.filter((each) =>
         logReaders.of(each) !== undefined && (each.grant(message)?.qos ?? 0) > 0
       );
-    assert.deepEqual(debts, owed.map((each) => logReaders.of(each)));
+    assert.deepEqual(recipients, owed.map((each) => logReaders.of(each)));
     assert.deepEqual(live, subscribers.filter((each) => !owed.includes(each)));
   }
 });
