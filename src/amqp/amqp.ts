@@ -108,9 +108,9 @@ export class Amqp {
   }
 
   /**
-   * Lets a listener recognize the users that were imported from RabbitMQ. If the listener accepts a
-   * client as anonymous, and the client gave an imported user's name and password, the client
-   * becomes that user.
+   * Lets users that were imported from RabbitMQ log in on a listener that allows anonymous clients.
+   * A client that gives an imported user's name and password becomes that user instead of being
+   * anonymous.
    *
    * This never admits a client that the listener refuses. If there is an ACL file, the client stays
    * anonymous, so that it gains no permissions.

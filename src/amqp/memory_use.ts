@@ -34,7 +34,7 @@ export const AMQP_BYTES = {
 /** The error that an AMQP client gets when the broker has too little memory for a request. */
 export const NO_AMQP_MEMORY: AmqpRefusal = refuse(Reply.ResourceError, NO_MEMORY);
 
-/** The parts of a connection that take memory. */
+/** The fields of a connection that are needed to estimate its memory use. */
 export interface MeasuredConnection {
   readonly name: string;
   readonly channels: { readonly size: number };
@@ -45,7 +45,7 @@ export interface MeasuredConnection {
   raise(refusal: AmqpRefusal, method: undefined): void;
 }
 
-/** The parts of a queue that take memory. */
+/** The fields of a queue that are needed to estimate its memory use. */
 interface MeasuredQueue {
   readonly uniqueName: string;
   readonly memoryBytes: number;
@@ -54,7 +54,7 @@ interface MeasuredQueue {
   readonly ready: Iterable<QueueEntry>;
 }
 
-/** The parts of the virtual hosts that take memory. */
+/** The fields of the virtual hosts that are needed to estimate their memory use. */
 interface MeasuredHosts {
   readonly objectCount: number;
   readonly definitionBytes: number;

@@ -134,8 +134,9 @@ export class AmqpPermissions {
   }
 
   /**
-   * Checks a user's RabbitMQ-style permissions in this virtual host, and ignores the ACL file.
-   * These permissions apply only if the host has the `restricted` setting.
+   * Checks a request against the user's stored RabbitMQ permissions (`configure`, `write`, `read`),
+   * and returns a refusal if they deny it. Only a virtual host with the `restricted` setting
+   * enforces them. The ACL file is not checked here.
    */
   byStored(
     user: string | null,
@@ -192,8 +193,8 @@ export class AmqpPermissions {
   }
 
   /**
-   * Guesses whether a name that could also be an AMQP queue name is meant as an MQTT topic. Returns
-   * true in either of these cases:
+   * Guesses whether `topic` is an MQTT topic rather than the name of an AMQP queue. Returns true in
+   * either of these cases:
    *
    * - The broker is configured to store messages on `topic`.
    * - An ACL allow rule names the first level of `topic`.
@@ -223,9 +224,9 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the user `declaredBy` may forward messages to `exchange`. That user owns a queue that
-   * dead-letters to `exchange`, or an exchange that has it as its alternate. The check runs for
-   * each message, because another user can declare `exchange` later.
+   * Whether `exchange` may be used as a dead-letter exchange or an alternate exchange. The check
+   * runs for each message, because another user can declare `exchange` later.
+   * @param declaredBy the owner of the queue or exchange that forwards the message
    */
   passesOn(declaredBy: string | null, exchange: string, key?: string): boolean {
     return this.toPassOn(declaredBy, exchange, key) === undefined;

@@ -13,9 +13,8 @@ interface Client {
 
 export class Refusals {
   /**
-   * The errors that were already added to the list of refused requests that operators can view. A
-   * refused publish is reported again when it closes its AMQP channel, and this set prevents a
-   * duplicate entry.
+   * The errors that are already in the operators' list of refused requests. The set prevents a
+   * duplicate entry when the same error later closes the AMQP channel.
    */
   readonly #kept = new WeakSet<AmqpRefusal>();
 

@@ -117,7 +117,10 @@ export class VirtualHost implements QueueHost {
   readonly refusals: Refusals;
   readonly counters: AmqpCounters;
   readonly definitions = new HostDefinitions();
-  /** The text that makes the names of this host's queues and exchanges unique across all hosts. */
+  /**
+   * The prefix that is added to this host's queue and exchange names to make them unique across all
+   * virtual hosts.
+   */
   readonly prefix: string;
   /** True once an operator has begun to delete the host. */
   deleted = false;
@@ -175,7 +178,10 @@ export class VirtualHost implements QueueHost {
     }
   }
 
-  /** The host's name in storage. It is empty for the default host, whose name is configured. */
+  /**
+   * The virtual host's name in storage. The default host is stored under the empty name, because
+   * its real name comes from the configuration.
+   */
   get storedName(): string {
     return this.isDefault ? "" : this.name;
   }
@@ -422,11 +428,11 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Waits until the acks, nacks and rejects that clients sent earlier have taken effect in storage.
-   * This includes the dead-lettering that they caused, and the acks for job queues. Returns
-   * undefined instead of a promise if nothing is pending.
-   * @param mark how many of the queued message deletions and updates to wait for, as counted by
-   *   `removals.added`
+   * Waits until earlier acks, nacks and rejects have been written to storage. It also waits for the
+   * dead-lettering that they caused, and for acks of jobs. Returns undefined if there is nothing to
+   * wait for.
+   * @param mark a value of the counter `removals.added`. The wait covers all deletions and updates
+   *   up to that value.
    * @throws StorageFailure
    */
   settledUpTo(mark: number): Promise<unknown> | undefined {

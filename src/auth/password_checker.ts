@@ -16,8 +16,8 @@ export const CHECKS_AT_ONCE = 2;
 export const WAITING_CHECKS = 4_096;
 
 /**
- * The limit on the total size of the waiting passwords. One password may be nearly as long as
- * `limits.max_connect_size`.
+ * The maximum total size of the passwords that wait to be checked. This limit is needed because one
+ * password can be almost as large as `limits.max_connect_size`.
  */
 export const WAITING_BYTES = 8 * 1024 * 1024;
 
@@ -57,8 +57,8 @@ export class PasswordChecker {
   readonly #most: { readonly checks: number; readonly bytes: number };
 
   /**
-   * Only tests pass arguments, to change the size limits of the queue or to replace the function
-   * that verifies a password.
+   * The arguments are only for tests. They change the size limits of the queue, or replace the
+   * function that verifies a password.
    */
   constructor(
     most: { readonly checks?: number; readonly bytes?: number } = {},

@@ -66,8 +66,8 @@ function replace(text: string, { at }: Found, line: PasswordLine): Edited {
 }
 
 /**
- * Returns why a user name cannot be written to a password file, or undefined if it can. Some names
- * that are valid in a client certificate are refused here.
+ * Returns the reason why a user name cannot be written to a password file, or undefined if it can.
+ * The rules are stricter than those for names in client certificates.
  */
 function writtenNameFault(user: string): string | undefined {
   if (user.includes(":")) return "holds a colon, which ends the name in this file";

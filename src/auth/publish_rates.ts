@@ -79,12 +79,11 @@ export class PublishBudgets {
   }
 
   /**
-   * Counts one message against the client's rate limits. If the message must wait, counts nothing
-   * and returns the waiting time.
+   * Counts one message against the client's rate limits. If the message would exceed a limit, it is
+   * not counted, and the time to wait is returned.
    *
-   * A message that is larger than the per-second byte limit is a special case, because it would
-   * never fit. It is accepted as soon as the client is within its limit. Its full size is counted,
-   * which delays later messages.
+   * A message larger than the bytes-per-second limit could never pass this test. It is accepted as
+   * soon as the client is within its limit. Its full size is counted, which delays later messages.
    */
   take(spender: Spender, rates: PublishRates, bytes: number): OverRate | undefined {
     const { messagesPerSecond, bytesPerSecond } = rates;
@@ -99,8 +98,8 @@ export class PublishBudgets {
   }
 
   /**
-   * Counts `bytes` against the client's byte rate limit. It is for a message that was accepted
-   * before its size was known.
+   * Counts `bytes` against the client's byte rate limit, without checking the limit. Use it for a
+   * message that was accepted before its size was known.
    */
   owe(spender: Spender, rates: PublishRates, bytes: number): void {
     if (rates.bytesPerSecond !== undefined) this.#budgetOf(spender, rates).bytes += bytes;
@@ -167,8 +166,8 @@ function refill(budget: Budget, now: number): void {
 }
 
 /**
- * Returns how much of a token bucket is still used after it has refilled for `seconds` at the rate
- * `perSecond`. The result is never negative, and is 0 if there is no rate limit.
+ * Refills a token bucket for `seconds` at the rate `perSecond`, and returns the new number of used
+ * tokens. The result is never negative, and is 0 if there is no rate limit.
  */
 function paidOff(used: number, perSecond: number | undefined, seconds: number): number {
   return perSecond === undefined ? 0 : Math.max(0, used - perSecond * seconds);

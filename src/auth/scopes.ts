@@ -26,8 +26,8 @@ export const ACTION_NAMES = [
 ] as const;
 
 /**
- * The path prefix of the HTTP routes that show a topic's complete last message and its stored
- * records.
+ * The path prefix of the HTTP routes that return message contents: a topic's last message, and its
+ * stored messages.
  */
 export const MESSAGES = "/v1/operations/messages";
 
@@ -71,9 +71,8 @@ export const SCOPED_ROUTES: readonly string[] = [
 ];
 
 /**
- * The HTTP routes on which an operator can be limited to one job queue or one database table. The
- * operator's allowed path then ends with the queue or table name, as in
- * `/v1/operations/queues/jobs`.
+ * The HTTP routes that accept a job queue name or a table name as their last path segment. An
+ * operator can be limited to one such name, as in `/v1/operations/queues/jobs`.
  */
 const NAMING: readonly string[] = ["/v1/operations/ingest", "/v1/operations/queues"];
 
@@ -118,10 +117,12 @@ export function scopeCovers(scope: string, path: string): boolean {
 }
 
 /**
- * Returns true if an operator with these scopes (allowed URL path prefixes) may request `path`. An
- * operator without scopes may use every route except those of `EXPLICIT_SCOPES`. Routes under
- * `/v1/actions` change the broker and need a scope that begins with `/v1/actions`, so `/v1` alone
- * allows only reading.
+ * Returns true if an operator may request the URL path `path`.
+ * @param scopes the path prefixes that the operator may use. Undefined allows every route except
+ *   those in `EXPLICIT_SCOPES`.
+ *
+ * Routes under `/v1/actions` change the broker, so a shorter prefix does not allow them. The scope
+ * `/v1` therefore allows only reading.
  */
 export function scopesReach(scopes: readonly string[] | undefined, path: string): boolean {
   const explicit = EXPLICIT_SCOPES.find((scope) => scopeCovers(scope, path));

@@ -37,8 +37,8 @@ const TICK_MS = 1_000;
  */
 const STEADY_MS = 10_000;
 /**
- * How long a stopping bridge waits for the remote broker's acknowledgements. Stored messages that
- * remain unacknowledged are sent again after the next start.
+ * How long a bridge waits for the remote broker's acknowledgements when the bridge stops. Stored
+ * messages that remain unacknowledged are sent again after the next start.
  */
 const GOODBYE_MS = 1_000;
 /**
@@ -58,7 +58,7 @@ export class Bridge implements ConnectionEvents {
   readonly rules: OutboundRule[] = [];
   readonly healer: Healer;
   readonly retry: Retry;
-  /** The number of connections that the peer has accepted. */
+  /** The number of times that the bridge has successfully connected to the remote broker. */
   connections = 0;
   /**
    * The time at which the bridge last connected to or disconnected from its peer, in ms on the
@@ -148,8 +148,8 @@ export class Bridge implements ConnectionEvents {
   }
 
   /**
-   * The hooks that pass each published message to the bridge's outbound rules. They are used for
-   * ordinary MQTT topics, whose messages the bridge cannot read from a stored channel.
+   * The hooks that give newly published messages to the bridge for forwarding. They are needed for
+   * ordinary MQTT topics, because the bridge cannot read those messages from storage.
    */
   get copying(): Copying[] {
     return this.rules.flatMap(({ copying }) => copying ?? []);
@@ -343,8 +343,8 @@ export class Bridge implements ConnectionEvents {
   }
 
   /**
-   * Records that the link went up or down. Returns how long the previous state lasted, in
-   * milliseconds.
+   * Records that the bridge has connected or disconnected. Returns how long the previous state
+   * lasted, in milliseconds.
    */
   #change(connected: boolean): number {
     const before = this.changedAt;

@@ -9,9 +9,9 @@ export class BridgeContext {
   stopped = false;
   connected = false;
   /**
-   * True if the bridge may send several messages of one topic without waiting for each
-   * acknowledgement. This requires the remote broker to be a saguin broker. After refusing one
-   * message, saguin also refuses the topic's later messages, so that they cannot overtake it.
+   * True if the remote broker keeps each topic's messages in order itself, which only saguin does.
+   * The bridge can then send several messages of a topic without waiting for each acknowledgement.
+   * If saguin refuses one of them, it also refuses the later ones, so that they cannot overtake it.
    */
   chained = false;
   /**
@@ -20,9 +20,9 @@ export class BridgeContext {
    */
   perTopic = 1;
   /**
-   * True for an hour after the remote broker has left a publish unacknowledged. As a precaution,
-   * the bridge then has only one message per topic in flight. This limit does not apply if the
-   * remote broker preserves each topic's order itself (`chained`).
+   * True if the remote broker has failed to acknowledge a publish within the last hour. While it is
+   * true, the bridge sends only one message per topic at a time. The exception is a remote broker
+   * that keeps each topic in order itself (`chained`).
    */
   skipping = false;
   /**
@@ -83,8 +83,8 @@ export class BridgeContext {
   }
 
   /**
-   * Counts that the bridge has suspended ("parked") the forwarding of one topic. It also logs a
-   * warning, at most once a minute.
+   * Records that the bridge has suspended the forwarding of `topic`. Increments a counter, and logs
+   * a warning at most once a minute.
    */
   parked(filter: string, topic: string, reason: string): void {
     const total = ++this.parkings;

@@ -23,8 +23,8 @@ export class Notification {
   }
 
   /**
-   * Publishes the bridge's connection state if it has changed, or if its last publish could not be
-   * stored.
+   * Publishes the bridge's connection state if it has changed. Also retries an earlier publish of
+   * the state that could not be stored.
    */
   tick(): void {
     const { notificationTopic: topic, name } = this.deps.settings;

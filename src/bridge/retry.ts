@@ -21,7 +21,10 @@ export class Retry {
     return this.#timer !== undefined;
   }
 
-  /** Schedules the next attempt, unless one is already scheduled. */
+  /**
+   * Schedules a retry after a failed attempt, with exponential backoff. Does nothing if a retry is
+   * already scheduled.
+   */
   failed(): void {
     if (this.waiting) return;
     const { retryMinMs, retryMaxMs } = this.bounds;
@@ -33,7 +36,7 @@ export class Retry {
     });
   }
 
-  /** Cancels the scheduled attempt and resets the delay to its minimum. */
+  /** Cancels the scheduled retry and resets the backoff delay to its minimum. */
   reset(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

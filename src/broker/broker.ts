@@ -69,8 +69,8 @@ export class Broker {
   readonly system: SystemTopics;
   readonly values: TopicValues;
   /**
-   * Tells whether the storage of the sessions has room for optional data, such as a bridge's
-   * default outage buffer.
+   * Tells whether the session storage has room for optional data, such as the messages that a
+   * disconnected bridge buffers by default.
    */
   readonly spareRoom: SpareRoom;
   readonly #subscriptions: Subscriptions;

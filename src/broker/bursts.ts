@@ -4,11 +4,11 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
 
 /**
- * The number of bytes that a client may have to read before the broker can see any progress.
+ * How many bytes a client can read before the broker notices that the client is reading.
  *
- * The broker sees progress only when the socket becomes writable again. On Linux, that happens when
- * a third of the send buffer is free. The buffer can grow to 4 MiB, and a third of that is rounded
- * up to 2 MiB here.
+ * The broker notices only when the socket becomes writable again. On Linux, that happens when a
+ * third of the send buffer is free. The buffer can grow to 4 MiB, and a third of that is rounded up
+ * to 2 MiB here.
  */
 export const UNSEEN_BYTES = 2 * 1024 * 1024;
 
@@ -35,9 +35,9 @@ const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
 
 /**
- * Returns how many bytes a delivery queue may borrow beyond its limit while its client shows no
- * sign of reading. The count restarts whenever a delivery is sent or acknowledged. The result is a
- * fraction of `limits.burst_bytes`, and at least 8 MiB.
+ * Returns how many extra bytes a full delivery queue may take while its client shows no sign of
+ * reading. This allowance is renewed whenever a delivery is sent or acknowledged. It is a fraction
+ * of `limits.burst_bytes`, and at least 8 MiB.
  */
 function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
@@ -57,8 +57,8 @@ export interface BurstReader {
   /** A counter that changes whenever a delivery is sent or acknowledged. */
   readonly progress: number;
   /**
-   * True if a client that shows no progress should get extra time, because it may only be slow.
-   * That is the case if the client has acknowledged a message before, or if bytes are waiting to be
+   * True if the client may be reading slowly, although no progress is visible. Such a client gets
+   * extra time. The signs are that it has acknowledged a message before, or that bytes wait to be
    * written to its socket.
    */
   readonly mayBeReading: boolean;
@@ -113,9 +113,11 @@ export class Bursts {
   }
 
   /**
-   * Drops queued deliveries until the memory that queues have borrowed beyond their own limits fits
-   * in `limits.burst_bytes`. Each round caps every queue's borrowed memory at 15/16 of the largest
-   * amount. Dropping many deliveries per round avoids a search for each delivery.
+   * Drops queued deliveries until the borrowed memory of all queues fits in `limits.burst_bytes`. A
+   * queue borrows the memory that it uses above its own size limit.
+   *
+   * Each round finds the largest borrowed amount, and cuts every queue down to 15/16 of it. This is
+   * cheaper than one search for each dropped delivery.
    */
   makeRoom(): void {
     while (this.#bytes > this.limits.burstBytes) {
@@ -137,20 +139,20 @@ export class Loan {
   #largest = 0;
   #checkTimer: Timer | undefined;
   /**
-   * The value of the client's progress counter when the client was found to have stopped reading.
-   * Its queue may not borrow memory again until the counter changes.
+   * The value of the client's progress counter when the broker noticed that the client had stopped
+   * reading. The client's queue may not exceed its size limit again until the counter changes.
    */
   #stoppedAt = -1;
   /**
-   * Used to check that the client is still reading while its delivery queue is over the size limit.
-   * It is the client's progress counter at the time when the queue last borrowed extra memory.
+   * The value of the client's progress counter when its delivery queue last borrowed memory. A
+   * later change of the counter shows that the client is still reading.
    */
   #seenAt = -1;
   #onTrust = 0;
 
   /**
-   * @param overhead the bytes that are added to each delivery's size when the queue's size limit is
-   *   checked
+   * Creates the object that enforces the size limit of the delivery queue `list`.
+   * @param overhead the extra bytes that each delivery counts towards that limit
    */
   constructor(
     private readonly bursts: Bursts,

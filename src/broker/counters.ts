@@ -168,9 +168,9 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly positionLosses = new PositionLosses();
 
   /**
-   * Counts a message that a shared subscription dropped without ever queueing it. The "queued"
-   * counter is increased as well as the "dropped" counter, so that monitoring can still compute the
-   * backlog as queued - sent - dropped.
+   * Counts a message that a shared subscription dropped before queueing it. The message is counted
+   * as both "queued" and "dropped". This keeps the formula for monitoring correct: backlog = queued
+   * - sent - dropped.
    */
   shareDropped(cause: ShareDropCause): void {
     this.sharesHeld++;

@@ -1,18 +1,21 @@
 import { memory } from "../platform/memory/account.ts";
 
 /**
- * The maximum total size in bytes of the records that consumer groups and scans of stored values
- * have read ahead.
+ * The memory limit, in bytes, for records that are read from storage in advance. It covers all
+ * consumer groups and all scans of stored values together.
  */
 const HELD_BYTES = 16 * 1024 * 1024;
 
 /**
- * The minimum number of bytes that each consumer group or scan of stored values may read ahead. It
- * applies even when the total limit for read-ahead memory is reached.
+ * The minimum read-ahead limit of one reader, in bytes. A reader is a consumer group or a scan of
+ * stored values. The minimum applies even when the memory for read-ahead is used up.
  */
 const LEAST_BYTES = 16 * 1024;
 
-/** The fraction of the remaining read-ahead memory that one consumer group or scan may use. */
+/**
+ * The fraction of the free read-ahead memory that one reader may use. A reader is a consumer group
+ * or a scan of stored values.
+ */
 const SHARE_OF_ROOM = 1 / 8;
 
 /**
@@ -36,8 +39,9 @@ class HeldAhead {
   }
 
   /**
-   * Returns a function that `holder` calls to report how many bytes of records it has in memory.
-   * The bytes leave the total when `holder` is garbage collected, so no `close` call is needed.
+   * Returns a function with which `holder` reports the size of its buffered records. That size is
+   * added to the total read-ahead memory. It is subtracted when `holder` is garbage collected, so
+   * no `close` call is needed.
    */
   meter(holder: object): (bytes: number) => void {
     const held = { bytes: 0 };

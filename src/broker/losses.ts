@@ -18,7 +18,7 @@ export interface Passing {
    * or a consumer group.
    */
   readonly kind: "consumer" | "session" | "bridge" | "group";
-  /** True if the reader was notified of the loss. */
+  /** True if the reader was notified that its unread records were deleted. */
   readonly reported: boolean;
   readonly position: Offset;
   readonly floor: Offset;
@@ -34,7 +34,7 @@ export interface PositionLoss {
   lastPosition: Offset;
   lastFloor: Offset;
   lastSeen: Nanoseconds;
-  /** True if the reader was notified of every loss. */
+  /** True if the reader was notified each time that retention deleted its unread records. */
   reported: boolean;
   count: number;
   recordsMissed: number;
@@ -47,8 +47,8 @@ export interface PositionLoss {
 export class PositionLosses {
   readonly #losses = new Map<string, PositionLoss>();
   /**
-   * The number of readers with lost messages that were left out or evicted because this table was
-   * full. A reader can be counted more than once.
+   * Counts the readers that lost messages but are not listed in this table, because it was full.
+   * Evicted entries count too, so a reader can be counted more than once.
    */
   untracked = 0;
 
@@ -97,9 +97,9 @@ export class PositionLosses {
   }
 
   /**
-   * Makes room in the full table for a new reader that lost `missed` messages. Evicts the reader
-   * with the fewest losses, but only if that reader lost fewer than `missed`. Returns true if a
-   * reader was evicted.
+   * Evicts a reader from the full table, to make room for a new reader that lost `missed` messages.
+   * The reader with the fewest lost messages is evicted, but only if it lost fewer than `missed`.
+   * Returns true if a reader was evicted.
    */
   #makeRoom(missed: number): boolean {
     this.untracked++;

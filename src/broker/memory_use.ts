@@ -125,13 +125,16 @@ export function admitsFilter(owner: SessionOwner, filter: string): boolean {
   return admitsFor(owner, filterBytes(filter));
 }
 
-/** From this size on, memory is reserved for a message until the message is stored. */
+/**
+ * A message of at least this many bytes counts as large. Memory is reserved for a large message
+ * until it is stored.
+ */
 export const LARGE_MESSAGE_BYTES = 1024 * 1024;
 
 /**
- * The memory that each type of storage needs while it writes a message, as a multiple of the
- * message's size. `onHeap` is the part of `all` that is in the JavaScript heap. PostgreSQL needs
- * most, because it gets the message as hexadecimal text.
+ * How much memory each storage type needs to write a message, as a multiple of the message's size.
+ * `all` is the total, and `onHeap` is the part in the JavaScript heap. PostgreSQL needs the most,
+ * because it gets the message as hexadecimal text.
  */
 const WHILE_STORING = {
   memory: { all: 2, onHeap: 0 },
@@ -149,8 +152,8 @@ export function memoryToStore(
 }
 
 /**
- * Reserves the memory that the most demanding of `providers` needs to store a large MQTT message.
- * Returns undefined if there is no room.
+ * Reserves memory for storing a large MQTT message. The amount is the highest that any storage
+ * backend in `providers` needs. Returns undefined if there is not enough memory.
  */
 export function reserveForPublish(
   providers: Iterable<Pick<Provider, "kind">>,

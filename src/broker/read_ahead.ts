@@ -13,20 +13,23 @@ import { type Offset, ownedMessage, recordSize, type StoredRecord } from "../sto
 export const READ_AHEAD_BYTES = 32 * 1024 * 1024;
 
 /**
- * The minimum size in bytes that one storage read is allowed, however many subscribers share the
- * read-ahead memory.
+ * The lowest size limit for one storage read, in bytes. A read may always fetch this much, even
+ * when many subscribers share the read-ahead memory.
  */
 const SMALLEST_READ_BYTES = 16 * 1024;
 
 /** The estimated size of a record's objects in memory, in bytes. */
 const RECORD_OBJECT_BYTES = 256;
 
-/** The payload size from which readers use the store's own buffer instead of a copy. */
+/**
+ * A payload of at least this many bytes is not copied when it is read. Readers use the store's own
+ * buffer.
+ */
 const UNCOPIED_BYTES = 32 * 1024;
 
 /**
- * The time in ms for which a cached read of a single record is protected from eviction. The
- * subscriber is about to get that record, so evicting it would only cause a second read.
+ * If a storage read returns only one record, that record stays cached for at least this many ms. A
+ * subscriber is about to get it, so evicting it would only cause a second read.
  */
 const SINGLE_RECORD_MS = 1_000;
 
@@ -42,14 +45,14 @@ export class ReadPage {
    */
   records = NONE;
   /**
-   * The end of the offset range that this storage read covered, exclusive. `records` has every
-   * matching record from `from` up to this offset. The value is 0 after the page was evicted from
-   * the cache.
+   * The first offset that this storage read did not cover. `records` has every matching record from
+   * the offset `from` to just before this one. The value is 0 once the records are evicted from the
+   * cache.
    */
   end: Offset = 0;
   /**
-   * The oldest offset that is still stored. It is set only if retention has deleted the record at
-   * which this read was to start.
+   * Set if the read failed because retention has deleted its first record. The value is the oldest
+   * offset that is still stored.
    */
   floor: Offset | undefined;
   /**
@@ -72,7 +75,7 @@ export class ReadPage {
 export interface PageRequest {
   readonly store: AppendStore;
   readonly from: Offset;
-  /** The topic filters, or undefined for every record. */
+  /** The topic filters that select the records to read, or undefined to read every record. */
   readonly filters: readonly string[] | undefined;
   readonly records: number;
   readonly bytes: number;
@@ -81,11 +84,11 @@ export interface PageRequest {
 export class ReadAhead {
   /** The estimated memory of all records that are read ahead from storage, in bytes. */
   bytes = 0;
-  /** The total number of bytes that the storage reads in progress may return, at most. */
+  /** An upper bound on the bytes that all running storage reads will return. */
   #expected = 0;
   /**
-   * The cached pages of records that are being read from storage or used by a subscriber, oldest
-   * first.
+   * The cached batches of records (pages), oldest first. Each one is still loading or is in use by
+   * a subscriber.
    */
   readonly #pages = new Set<ReadPage>();
   /**
@@ -134,7 +137,7 @@ export class ReadAhead {
   }
 
   /**
-   * Yields the cached pages of records that are being read from storage or used by a subscriber.
+   * Yields every cached batch of records (page) that is still loading or is in use by a subscriber.
    */
   pages(): Iterable<ReadPage> {
     return this.#pages;

@@ -6,8 +6,8 @@ import { Reason, type Refusal } from "./refusals/reason.ts";
 import type { Destination } from "./destination.ts";
 
 /**
- * The destination of a publish. It depends only on the topic, and changes only when a reload adds a
- * channel.
+ * The destination of a publish. It depends only on the topic, and changes only when a configuration
+ * reload adds a channel.
  */
 export type Route =
   | { readonly kind: "channel"; readonly channel: Destination }
@@ -100,8 +100,8 @@ export class Routes<Channel extends Destination = Destination> {
   }
 
   /**
-   * Returns the queue channel that stores every topic that `filter` matches, or undefined if no
-   * single queue does.
+   * Returns the queue channel that covers all topics matching `filter`. Returns undefined if no
+   * single queue covers them all.
    */
   insideQueue(filter: string): Channel | undefined {
     const channel = this.#holders.inside(filter)?.value.channel;

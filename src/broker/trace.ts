@@ -11,7 +11,10 @@ import { intersects } from "../topics/filter.ts";
 export const LONGEST_TRACE_SECONDS = 3_600;
 export const MOST_TRACES = 16;
 
-/** Traces write at most this many lines in a second, so that they cannot fill a small disk fast. */
+/**
+ * The maximum number of log lines per second that packet traces may write. The limit protects a
+ * small disk from filling quickly.
+ */
 const LINES_PER_SECOND = 200;
 const RECENT_LINES = 200;
 const LONGEST_KEPT_TEXT = 256;
@@ -103,7 +106,10 @@ export class PacketTrace {
     return true;
   }
 
-  /** Returns the running traces, and the last packets that traces have logged, oldest first. */
+  /**
+   * Returns the active packet traces, and the packets that they logged most recently. The packets
+   * are listed oldest first.
+   */
   report(): { traces: object[]; packets: readonly LogFields[] } {
     const traces = [...this.#traces.values()].map(({ subject, endsAt }) => ({
       ...subject,
@@ -112,7 +118,7 @@ export class PacketTrace {
     return { traces, packets: this.#recent };
   }
 
-  /** Logs a packet if a trace follows it or the log level is `debug`. */
+  /** Logs a packet if it matches a running trace, or if the log level is `debug`. */
   packet({ names, topics, fields }: TracedPacket): void {
     const { log, always, clock } = this.#output!;
     const followed = this.#traces.values().some(({ subject }) =>
@@ -152,7 +158,7 @@ export class PacketTrace {
 }
 
 /**
- * The packet logger that all connections of this process share. It is global, so that each
- * connection saves the memory of a reference to it.
+ * The packet logger that all connections of this process share. It is global to save memory: no
+ * connection needs its own reference to it.
  */
 export const packetTrace = new PacketTrace();

@@ -17,7 +17,10 @@ import {
 import type { RouteCommand } from "./route.ts";
 import type { FromMosquittoCommand } from "./from_mosquitto.ts";
 
-/** The arguments that select a configuration. Without `file`, the variable `SAGUIN_CONFIG` applies. */
+/**
+ * The command-line arguments that select a configuration. If `file` is absent, the environment
+ * variable `SAGUIN_CONFIG` names the file.
+ */
 export interface ConfigurationChoice {
   readonly file?: string;
   readonly port?: string;
@@ -180,9 +183,9 @@ function command(
 }
 
 /**
- * Returns the command for which the user wants help, such as `passwd` for `--passwd --help`.
- * Returns undefined if `--help` comes after the user name of `--passwd`, because there it is a
- * password.
+ * Returns the command that `--help` asks about, such as `passwd` for `--passwd --help`. Exception:
+ * after the user name in a `--passwd` command, `--help` is taken as the password, and the result is
+ * undefined.
  */
 function commandToExplain(argv: readonly string[]): string | undefined {
   const end = argv.indexOf("--");
@@ -230,9 +233,9 @@ function behindPasswd(argv: readonly string[]): readonly string[] {
 }
 
 /**
- * Moves a flag that takes no value ahead of a preceding flag that expects one. Otherwise the parser
- * would read the second flag as that value. For example, `--check-config --output FILE` becomes
- * `--output --check-config FILE`.
+ * Reorders the arguments so that a flag is not mistaken for the value of the flag before it. For
+ * example, `--check-config --output FILE` becomes `--output --check-config FILE`. Only flags that
+ * take no value are moved.
  */
 function switchesFirst(args: string[]): string[] {
   const flagAt = (i: number) => FLAGS.find(({ name }) => args[i] === `--${name}`);

@@ -28,8 +28,8 @@ export interface Input {
   /**
    * Reads one password for each prompt, without echo. Returns undefined if the user cancels.
    *
-   * If standard input is not a terminal, the prompts are not shown. The result can then have fewer
-   * lines than prompts, so that a script need not confirm a password by sending it twice.
+   * If standard input is not a terminal, no prompts are shown, and fewer passwords may be returned.
+   * A script therefore does not have to repeat a password to confirm it.
    */
   secrets(prompts: readonly string[]): Promise<readonly string[] | undefined>;
 }

@@ -163,7 +163,9 @@ function fileOf({ file }: ConfigurationChoice, on: Dependencies): string {
   return file ?? on.options.overrides?.variables.SAGUIN_CONFIG ?? NO_FILE;
 }
 
-/** Returns the dependencies with the flags `--port` and `--data` added to the load options. */
+/**
+ * Returns a copy of `on` in which the flags `--port` and `--data` override the configuration file.
+ */
 function withFlags({ port, data }: ConfigurationChoice, on: Dependencies): Dependencies {
   const overrides = { variables: {}, ...on.options.overrides, port, data };
   return { ...on, options: { ...on.options, overrides } };

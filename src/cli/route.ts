@@ -33,10 +33,11 @@ export interface RouteStreams {
 }
 
 /**
- * One output line of `--route`: a topic or filter (`subject`), and a channel (configured message
- * store) that it matches. For a topic, `why` is the channel's filter that matched. For a filter,
- * `why` says what a subscriber gets, such as `replayed`. `channel` and `why` are null if no channel
- * matches.
+ * One output line of `--route`.
+ * - `subject`: the topic or filter that was looked up.
+ * - `channel`: a channel that matches it, or null if none does.
+ * - `why`: for a topic, the channel's filter that matched. For a filter, what a subscriber gets,
+ *   such as `replayed`. Null if no channel matches.
  */
 interface RouteLine {
   readonly subject: string;

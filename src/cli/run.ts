@@ -4,7 +4,8 @@ import { main, realDependencies } from "./main.ts";
 import { startBroker } from "../server/start.ts";
 
 /**
- * Runs a command line in this process and returns the exit code. `start` starts the worker threads.
+ * Runs the program with the arguments `argv`, and returns the exit code. `start` is a function that
+ * creates a worker thread.
  */
 export function run(argv: readonly string[], start: (name: string) => Worker): Promise<number> {
   const spawn = withDescriptorCheck(start);

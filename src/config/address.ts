@@ -16,7 +16,9 @@ export interface Address {
   readonly text: string;
   /** The addresses and networks whose connections to a listener begin with a PROXY header. */
   readonly trustedProxies?: readonly string[];
-  /** True if the listener at this address closes the connections that arrive over IPv4. */
+  /**
+   * True if the listener accepts only IPv6 clients. It closes connections that arrive over IPv4.
+   */
   readonly ipv6Only?: boolean;
 }
 

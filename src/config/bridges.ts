@@ -32,7 +32,7 @@ export interface BridgeConfiguration extends Fields<"bridges.*"> {
   readonly maxQos: 1 | 2;
   /** The value of `inflight_per_topic`, or 1 if the key is not written. */
   readonly inflightPerTopic: number;
-  /** True if the configuration has the key `inflight_per_topic`. */
+  /** True if the user set `inflight_per_topic` explicitly for this bridge. */
   readonly inflightWritten: boolean;
   /**
    * The local topic that shows whether the bridge is connected, or undefined if there is no such
@@ -50,18 +50,18 @@ export interface BridgeRule {
   readonly direction: "in" | "out" | "both";
   readonly filter: string;
   /**
-   * The template that rewrites a message's topic when the bridge forwards it. Undefined if the rule
-   * forwards in both directions.
+   * The template that rewrites a message's topic when the bridge forwards it. A rule that forwards
+   * in both directions has no template.
    */
   readonly topic: string | undefined;
   /** True if the rule also forwards the messages that other bridges of this broker received. */
   readonly relay: boolean;
   /**
-   * The stored buffer for messages that wait to be sent to the remote broker: its name and its size
-   * limit. Undefined if the bridge rule has no buffer.
+   * The name and size limit of the bridge rule's buffer, or undefined if it has none. The buffer
+   * stores messages until they can be sent to the remote broker.
    *
-   * The buffer is kept in the same storage as the sessions. Messages that a channel (a configured
-   * message store) already holds do not use it.
+   * It uses the same storage as the sessions. A message is not buffered if it is already stored in
+   * a channel.
    */
   readonly keep: {
     readonly store: string;

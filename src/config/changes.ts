@@ -32,9 +32,9 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
 }
 
 /**
- * A placeholder value that says that a list item, such as a listener, exists. To compare two
- * configurations, each is flattened into a map from key path to text. A list item has no text, so
- * its path maps to this placeholder. The item's keys come next in the map.
+ * The placeholder value for a list item, such as a listener, when two configurations are compared.
+ * Each configuration is flattened into a map from key path to text. A list item has no text of its
+ * own, so its path maps to this value. The item's keys follow it in the map.
  */
 const ITEM = "\0";
 

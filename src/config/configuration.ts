@@ -218,8 +218,8 @@ export interface IngestRoute {
    */
   readonly each?: string;
   /**
-   * If set, the table row of a bridged message gets the time at which the original broker received
-   * the message, instead of the local arrival time.
+   * If set, a message that arrives over a bridge keeps its original receive time in the SQL table.
+   * By default, the table gets the arrival time at this broker.
    */
   readonly receivedAt?: "origin";
 }
@@ -241,8 +241,8 @@ export type ProviderConfiguration =
   | PostgresqlProviderConfiguration;
 
 /**
- * The settings that all storage providers (configured storage backends) of one type have, plus the
- * provider's name and its position in the configuration file. `Type` is a value such as `"sqlite"`.
+ * The common fields of a storage backend's configuration: its name, its position in the file, and
+ * the settings for its `Type`, such as `"sqlite"`.
  */
 type ProviderBase<Type extends string> = Fields<"broker.storage.providers.*", Type> & {
   readonly name: string;

@@ -20,8 +20,8 @@ export const PORT_VARIABLES = {
 } as const;
 
 /**
- * Returns true if a listener in the configuration file has no `address`. This shows that the file
- * was not written for an early saguin version, because those versions required the key.
+ * Returns true if a listener in the configuration file has no `address`. Early saguin versions
+ * required that key, so such a file must be in the new format.
  */
 export function lacksAddress(root: MapNode): boolean {
   return SERVICES.some((service) => {
@@ -38,9 +38,9 @@ export function lacksAddress(root: MapNode): boolean {
 
 export class DefaultListeners {
   /**
-   * @param complete true if the configuration file sets every key that early saguin versions
-   *   required. For compatibility, such a file keeps the old defaults: MQTT on all interfaces, and
-   *   no HTTP listener.
+   * @param complete true for a file in the old format, which sets every key that early saguin
+   *   versions required. Such a file keeps the old defaults: MQTT on all interfaces, and no HTTP
+   *   listener.
    */
   constructor(
     private readonly root: MapNode,
@@ -98,7 +98,10 @@ export class DefaultListeners {
     return all.find((listener) => lookUp(listener, "tls") === undefined) ?? all[0];
   }
 
-  /** Returns the host of a listener that has no address. An empty host means all interfaces. */
+  /**
+   * Chooses the default host for a listener that has no `address` setting. An empty result means
+   * all interfaces.
+   */
   #host(service: Service, listener: MapNode): string {
     const listen = lookUp(this.root, "broker", service, "listen");
     const alone = listen?.form === "map" && listen.entries.length === 1;
@@ -156,8 +159,8 @@ export class DefaultListeners {
 }
 
 /**
- * The error message for a broker that has no configuration file and no login, but listens on an
- * address that other machines can reach.
+ * The error message for an unprotected listener that other machines can reach. It is used when the
+ * broker runs without a configuration file and without a user name and password.
  */
 export const NEEDS_LOGIN = "lets other machines connect, and there is no login; set SAGUIN_USER " +
   "and SAGUIN_PASSWORD, or admit everybody with SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS=true";

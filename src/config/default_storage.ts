@@ -9,14 +9,15 @@ import { absolutePath, type Overrides } from "./overrides.ts";
 import { DEFAULT_DATA_FOLDER, DEFAULT_PROVIDER_NAME } from "./table/storage.ts";
 
 /**
- * The page size of a database without `file_path`, such as the database of a plain `saguin`. Such a
- * broker usually runs on a gateway, where the smallest pages spare the SD card.
+ * The default SQLite page size if `file_path` is not configured, for example when `saguin` runs
+ * without a configuration. Such a broker usually runs on a small gateway, where small pages reduce
+ * the wear on the SD card.
  */
 const GATEWAY_PAGE_SIZE = "512";
 
 /**
- * Fills in the missing keys of `broker.storage`. Returns true if one of them was a required key in
- * early saguin versions.
+ * Fills in defaults for the missing keys of `broker.storage`. Returns true if the file lacks a key
+ * that early saguin versions required, which shows that it is not in the old format.
  */
 export function completeStorage(root: MapNode, { data, variables }: Overrides): boolean {
   const storage = section(root, "broker", "storage");

@@ -90,7 +90,10 @@ export function readDocument(
   return atOnce(readingDocument(bytes, file, findings));
 }
 
-/** Returns whether the broker has the memory to go on reading a file. If not, adds an error. */
+/**
+ * Returns true if there is enough free memory to continue reading a YAML file. Otherwise adds an
+ * error to `findings`.
+ */
 export function hasRoomToRead(file: string, findings: Findings): boolean {
   if (memory.hasRoom(ROOM_FOR_A_STEP)) return true;
   const says = "needs more memory than the broker has free; " +
@@ -109,8 +112,8 @@ interface ReadingOptions {
 }
 
 /**
- * Does the work of `readDocument` in short steps, so that a running broker can serve clients in
- * between. A file that does not fit into memory is reported as an error.
+ * Parses a YAML file like `readDocument`, but in short steps, so that the broker can serve clients
+ * in between. Reports an error if the file does not fit into memory.
  */
 export function* readingDocument(
   bytes: Uint8Array,

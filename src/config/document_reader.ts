@@ -23,7 +23,10 @@ export const TOO_DEEP = "is nested too deeply to be read; no key lies that deep"
 /** The maximum number of YAML syntax errors that are reported for one file. */
 const MOST_SYNTAX_FAULTS = 10;
 
-/** The nesting depth at which parsing stops, because each open level takes memory. */
+/**
+ * The maximum nesting depth that the YAML parser may reach. The limit protects memory, because each
+ * level takes some.
+ */
 const DEEPEST_PARSED = 10_000;
 
 /** The number of errors after which the rest of a large file is not read. */
@@ -36,8 +39,8 @@ const MOST_FAULTS = 10_000;
 const SHARED_TEXTS = 1_024;
 
 /**
- * The number of children from which a YAML list or mapping counts as large. The children of a large
- * one can be kept in a compact form to save memory.
+ * A YAML list or mapping counts as large if it has at least this many children. Its children can
+ * then be kept in a compact form to save memory.
  */
 const MANY_CHILDREN = 16;
 
@@ -49,7 +52,7 @@ interface Children {
   readonly place: Place;
   readonly items: DocumentNode[];
   readonly entries: MapEntry[];
-  /** The place of each key, to report a key that is written twice. */
+  /** The position in the file of each key read so far. It is used to report duplicate keys. */
   readonly keys: Map<string, Place>;
 }
 

@@ -18,7 +18,7 @@ export function scalar(text: string, place: Place): ScalarNode {
   return { form: "scalar", place, text, quoted: false, include: false, supplied: true };
 }
 
-/** Returns the value at a path of keys, or undefined if the document does not have it. */
+/** Returns the YAML node at the path `keys` below `node`, or undefined if there is none. */
 export function lookUp(
   node: DocumentNode | undefined,
   ...keys: readonly string[]
@@ -30,7 +30,10 @@ export function lookUp(
   return node;
 }
 
-/** Returns the text at a path of keys, or undefined if there is no single value. */
+/**
+ * Returns the text of the YAML value at the path `keys`. Returns undefined if the value is missing
+ * or is not a scalar.
+ */
 export function textAt(
   node: DocumentNode | undefined,
   ...keys: readonly string[]
@@ -39,7 +42,7 @@ export function textAt(
   return found?.form === "scalar" ? found.text : undefined;
 }
 
-/** Sets one key of a mapping, in place of an earlier value. */
+/** Sets one key of a YAML mapping. Replaces the old value if the key exists. */
 export function put(map: MapNode, key: string, value: DocumentNode): void {
   const entries = map.entries as MapEntry[];
   const at = entries.findIndex((entry) => entry.key === key);
@@ -53,8 +56,8 @@ export function fill(map: MapNode, key: string, text: string, place = map.place)
 }
 
 /**
- * Returns the mapping at a path of keys, and creates the mappings that are missing. Returns
- * undefined if the path leads to a list or a single value. Validation reports that mistake later.
+ * Returns the YAML mapping at the path `keys`, and creates any missing mappings on the way. Returns
+ * undefined if the path leads to a list or a scalar. Validation reports that mistake later.
  */
 export function section(map: MapNode | undefined, ...keys: readonly string[]): MapNode | undefined {
   for (const key of keys) {
@@ -69,7 +72,7 @@ export function section(map: MapNode | undefined, ...keys: readonly string[]): M
   return map;
 }
 
-/** Returns the mappings of a key that takes either one mapping or a list of mappings. */
+/** Returns the YAML mappings in `node`, which may be a single mapping or a list of mappings. */
 export function mappings(node: DocumentNode | undefined): MapNode[] {
   const items = node?.form === "list" ? node.items : node === undefined ? [] : [node];
   return items.filter((item) => item.form === "map");

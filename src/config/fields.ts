@@ -79,9 +79,8 @@ type KeyValue<Row extends Key> = Row["kind"] extends { words: readonly (infer Wo
   : NonNullable<ReturnType<(typeof READERS)[Row["kind"]["of"] & PlainKind]>>;
 
 /**
- * Adds `undefined` to the type of a configuration field that can be unset. It resolves to
- * `undefined` if the key accepts `none`, or is optional and has no default. Otherwise it resolves
- * to `never`, which adds nothing to a union.
+ * A helper type that is `undefined` if a configuration field can be unset, and `never` otherwise. A
+ * field can be unset if its key accepts `none`, or is optional and has no default.
  */
 type Unset<Row extends Key, Type extends string> = Row["kind"] extends { none: string } ? undefined
   : Row extends { required: true } | { default: string | { of: unknown } } ? never

@@ -18,8 +18,8 @@ export interface ConfigurationPair {
 }
 
 /**
- * The checks on the running broker that a configuration reload uses to decide whether a new item,
- * such as a channel, can be added without a restart.
+ * Tells a configuration reload about the state of the running broker. The reload uses it to decide
+ * whether a new item, such as a channel, can be added without a restart.
  */
 export interface ReloadRoom {
   /** Returns true if the storage provider with this name is open. */
@@ -70,7 +70,7 @@ export function settingsInForce(
   return next;
 }
 
-/** Returns true if two definitions of an ingest table differ in nothing but retention. */
+/** Returns true if two definitions of an SQL table are equal, ignoring their retention periods. */
 export function isSameTable(one: IngestTable, other: IngestTable): boolean {
   const shape = (table: IngestTable) => ({
     ...table,
@@ -104,8 +104,8 @@ function take(block: Block, written: Block, keys: readonly string[]): void {
 }
 
 /**
- * On a reload, applies each `password_file` that was added to a section that had none. The
- * `allow_anonymous` keys of that section and its subsections are applied too. A changed or removed
+ * Applies newly added `password_file` settings during a configuration reload. The `allow_anonymous`
+ * settings in the same section and its subsections are applied with them. Changing or removing a
  * `password_file` needs a restart.
  */
 function takeFirstPasswordFiles(broker: Block, written: Block): void {
@@ -150,8 +150,9 @@ function writesAnonymous(block: Block): boolean {
 }
 
 /**
- * On a reload, copies the channel changes that need no restart into `next`. These are the retention
- * settings of running channels, and the new channels that can start at once.
+ * Applies changed channel settings during a configuration reload, by copying them into `next`. Only
+ * two kinds of change are applied: new retention settings, and new channels that can start at once.
+ * Other changes need a restart.
  */
 function takeChannels(
   next: Settings,
@@ -182,9 +183,9 @@ function takeChannels(
 }
 
 /**
- * On a reload, copies the ingest routes that need no restart into `next`. These are the routes to
- * new tables and to unchanged tables. If the file removes or redefines a table, that table keeps
- * its current routes.
+ * Applies changed ingest routes during a configuration reload, by copying them into `next`. Only
+ * routes to new or unchanged SQL tables are applied. Removing or redefining a table needs a
+ * restart, so such a table keeps its current routes.
  */
 function takeIngest(
   next: Settings,

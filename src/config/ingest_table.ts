@@ -20,7 +20,7 @@ export type TimeUnit = typeof TIME_UNITS[number];
 
 /** The settings that tell a TIMESTAMP column how to read its values. */
 export interface TimeOptions {
-  /** The zone of times that have no UTC offset. */
+  /** The time zone to assume for a timestamp that has no UTC offset. */
   readonly timeZone?: string;
   readonly format?: string;
   readonly unit?: TimeUnit;
@@ -53,7 +53,10 @@ export interface IngestTable {
   readonly rollups?: readonly Rollup[];
 }
 
-/** A table of aggregates, with one row for each time bucket and each group. */
+/**
+ * The definition of a rollup, a table of aggregates computed from another table. It has one row for
+ * each time interval and GROUP BY group.
+ */
 export interface Rollup {
   readonly name: string;
   readonly every: string;

@@ -19,10 +19,10 @@ export interface Overrides {
 export const NO_OVERRIDES: Overrides = { variables: {} };
 
 /**
- * Selects the `SAGUIN_` variables of an environment. An empty variable counts as not set.
+ * Returns the environment variables whose names begin with `SAGUIN_`. Empty variables are left out.
  *
- * Kubernetes describes each Service in variables. A Service named `saguin-mqtt` gives
- * `SAGUIN_MQTT_PORT=tcp://10.0.0.1:1883`. Such a value is no setting, so it is left out.
+ * Port variables that Kubernetes generates are left out too, because they are not settings. For
+ * example, a Service named `saguin-mqtt` produces `SAGUIN_MQTT_PORT=tcp://10.0.0.1:1883`.
  */
 export function variablesOf(environment: Variables): Variables {
   return Object.fromEntries(

@@ -69,7 +69,7 @@ const WITHOUT_EFFECT: Readonly<Record<string, ParameterRule>> = {
 
 const RULES = new Map(Object.entries({ ...HONOURED, ...WITHOUT_EFFECT }));
 
-/** The parameters of libpq that the broker cannot honour, each with what to do instead. */
+/** Maps each unsupported parameter of a PostgreSQL URL to advice on what to do instead. */
 const UNSUPPORTED = new Map([
   ["passfile", "use password_file"],
   ["service", "write the settings of the service into the URL"],
@@ -80,9 +80,10 @@ const UNSUPPORTED = new Map([
 ]);
 
 /**
- * Returns why a URL parameter cannot be used, or undefined if it can be used. An empty value means
- * the default, as in libpq.
- * @param mayBeSecret true if an unknown name may be a part of a password, and must not be printed
+ * Validates one parameter of a PostgreSQL URL. Returns an error message, or undefined if the
+ * parameter is supported. An empty value means the default, as in libpq.
+ * @param mayBeSecret true to keep an unknown name out of the message, because it may be part of a
+ *   password
  */
 export function parameterFault(
   name: string,

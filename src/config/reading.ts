@@ -131,9 +131,9 @@ export function range(kind: KindOf<"count" | "size" | "duration">): string {
 }
 
 /**
- * Returns true if a numeric configuration key has no practical upper limit, so that messages should
- * say only "at least N". Such a key's `max` is the largest safe JavaScript integer, or the longest
- * MQTT interval (about 136 years).
+ * Returns true if a numeric configuration key has no practical maximum. Messages about such a key
+ * say only "at least N". Two values of `max` count as unlimited: the largest safe JavaScript
+ * integer, and the longest MQTT interval (about 136 years).
  */
 export function isOpen(kind: KindOf<"count" | "size" | "duration">): boolean {
   return kind.max === Number.MAX_SAFE_INTEGER ||

@@ -173,8 +173,9 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
 }
 
 /**
- * Returns an MQTT listener's password file, and whether it allows anonymous clients. Both default
- * to the settings in `broker.mqtt`, unless the listener has its own password file. If
+ * Returns an MQTT listener's password file, and whether the listener allows anonymous clients.
+ *
+ * A listener without its own password file takes the defaults for both from `broker.mqtt`. If
  * `allow_anonymous` is not set, anonymous clients are allowed only when there is no password file.
  */
 function credentials(
@@ -235,7 +236,10 @@ function addressOf(listener: Block): Address {
   return listener.flag("ipv6_only") ? { ...address, ipv6Only: true } : address;
 }
 
-/** Returns the `connectRules` field of an MQTT listener, or no field if the listener sets no rule. */
+/**
+ * Collects an MQTT listener's rules for CONNECT packets, such as a required client id prefix.
+ * Returns an empty object if the listener has no such rules.
+ */
 function connectRulesOf(listener: Block): Pick<MqttListenerConfiguration, "connectRules"> {
   const versions = listener.texts("protocol_versions");
   const connectRules = {

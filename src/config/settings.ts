@@ -143,7 +143,10 @@ export class Block {
 
 /** The top level of the configuration file, which holds all its sections and settings. */
 export class Settings extends Block {
-  /** The flags and variables that were applied. A reload must apply them again. */
+  /**
+   * The command-line flags and environment variables that were applied to the configuration. A
+   * reload must apply them again.
+   */
   overrides = NO_OVERRIDES;
   /**
    * True if the configuration file sets every key that early saguin versions required. For

@@ -143,8 +143,8 @@ function isList({ key }: SchemaNode): boolean {
 }
 
 /**
- * Finds the YAML mapping in which an environment variable sets the key `last`. `steps` are the
- * parts of the variable's name that lead there. Missing mappings are created.
+ * Finds the YAML mapping that an environment variable's name points to, and creates any missing
+ * mappings on the way. `last` is the final part of the name, and `steps` are the parts before it.
  *
  * Returns an error message if the name does not select exactly one item of a list. Returns
  * undefined if the file has an invalid value on the path.
@@ -204,8 +204,8 @@ function listItem(
 }
 
 /**
- * Returns the item of `list` that defines the channel or storage provider `name`. If there is no
- * such item, appends an empty mapping and returns that.
+ * Finds the YAML mapping in `list` that has the key `name`, the name of a channel or storage
+ * provider. If there is none, appends an empty mapping and returns it.
  */
 function groupWith(list: ListNode, name: string): MapNode {
   const group = mappings(list).find((map) => lookUp(map, writtenName(map, name)) !== undefined);

@@ -1,7 +1,7 @@
 /**
- * Parses YAML in pieces. The YAML library's syntax tree takes over a hundred times the size of the
- * text. This module therefore takes the finished items out of the parser's open collections at
- * intervals, so that the caller can convert them and the library's objects are freed.
+ * Parses YAML incrementally to save memory. The YAML library's full syntax tree is over a hundred
+ * times larger than the text. This module regularly removes finished items from that tree and hands
+ * them to the caller, so that the library's objects can be freed.
  */
 import { Composer, CST, Lexer, type ParsedNode, Parser, YAMLParseError } from "yaml";
 
@@ -13,8 +13,8 @@ const OPTIONS = {
 } as const;
 
 /**
- * The number of items at the end of an unfinished YAML list or mapping that must stay in the
- * parser, because it may still change them.
+ * How many of the last items of a partly parsed YAML list or mapping are left in the parser. The
+ * parser may still change these items.
  */
 const OPEN_ITEMS = 2;
 
@@ -54,8 +54,8 @@ export class PiecewiseParser {
   }
 
   /**
-   * Removes the finished items from an open collection, and returns them as a collection of their
-   * own. Returns undefined if no item is finished.
+   * Removes the fully parsed items from a YAML list or mapping that is still being parsed. Returns
+   * those items as a separate list or mapping, or undefined if there are none yet.
    */
   takeFinished(collection: YamlCollection): Composed | undefined {
     const count = collection.items.length - OPEN_ITEMS;
@@ -118,9 +118,9 @@ function cutFlow(flow: CST.FlowCollection, count: number): YamlCollection | unde
 }
 
 /**
- * Converts an item of an unfinished `[...]` list into its final form. The YAML parser first treats
- * each such item as a mapping key. It corrects that only at the closing bracket, which it has not
- * reached yet.
+ * Corrects an item of a partly parsed `[...]` list, so that it is a list value and not a mapping
+ * key. The YAML parser makes this correction only at the closing bracket, which it has not reached
+ * yet.
  */
 function asListItem(item: CST.CollectionItem): CST.CollectionItem {
   const { start, key, sep, value } = item;

@@ -8,8 +8,8 @@
 import { Buffer } from "node:buffer";
 
 /**
- * The key of the objects that stand for values that JSON cannot express, as in `{"$":
- * "undefined"}`. No object in a query result has this key.
+ * The JSON key that marks a value that JSON cannot express. For example, `undefined` is encoded as
+ * `{"$": "undefined"}`. Real query results never use this key.
  */
 const MARKER = "$";
 const UNDEFINED = "undefined";

@@ -15,12 +15,12 @@ export interface Collector<T> {
 }
 
 /**
- * A callback that adds a new row to the memory count of a query result. `cells` is the row's
+ * A callback that counts the memory of a row that is added to a query result. `cells` is the row's
  * content, and `values` is its number of data points.
  */
 export type Charge = (cells: readonly Cell[], values?: number) => void;
 
-/** Collects every row, for a time series without aggregates. */
+/** Collects the result of a query that returns individual rows instead of aggregates. */
 export class EveryRow implements Collector<Cell[]> {
   #groups = new Groups<ScannedRow[]>(() => []);
 
@@ -42,8 +42,8 @@ export class EveryRow implements Collector<Cell[]> {
   }
 
   /**
-   * Does nothing. A query reads each table row only once, so there are never two entries to
-   * combine.
+   * Does nothing, because this collector never has two partial results for the same row. A query
+   * reads each table row only once.
    */
   combine(): void {}
 }
@@ -74,7 +74,10 @@ export class NewestRows implements Collector<ScannedRow[]> {
   }
 }
 
-/** Collects the aggregates of each group and time interval. */
+/**
+ * Collects the result of an aggregate query: one set of aggregates for each GROUP BY group and time
+ * interval.
+ */
 export class Aggregates implements Collector<(Kept | undefined)[]> {
   tally: Tally;
   readonly combine = combineFigures;

@@ -1,4 +1,4 @@
-/** Turns one published message into the rows of its ingest tables. */
+/** Converts one published message into rows for the SQL tables that are configured to store it. */
 import type { Copies } from "../broker/publishing/copies.ts";
 import { atFirstReceipt } from "../broker/publishing/origin_times.ts";
 import { toMilliseconds } from "../platform/clock.ts";
@@ -56,8 +56,8 @@ export class IngestedCopies implements Copies {
   ) {}
 
   /**
-   * Adds the table rows that one ingest route makes from the message. Does nothing if an earlier
-   * route has already added rows for the same table.
+   * Converts the message into rows for the SQL table of one ingest route, and adds them to `rows`.
+   * Does nothing if an earlier route has already added rows for that table.
    */
   enter({ table, decoder, originTime }: TableRoute): void {
     if (this.rows.some((row) => row.kind === "ingest" && row.table === table)) return;
@@ -111,11 +111,11 @@ export class IngestedCopies implements Copies {
   }
 
   /**
-   * Called when the broker refuses the publish that these table rows came from. If a Sparkplug
-   * birth message was not written, it is marked to be stored later.
+   * Called when the broker refuses the publish that produced these table rows. If `written` is
+   * false, any Sparkplug birth message in the same write is marked to be stored later.
    *
-   * Rows that were already committed to a separate database are not removed. If the publisher
-   * retries, they can be duplicated.
+   * Rows that were already committed to a separate database stay there. A retry by the publisher
+   * can duplicate them.
    */
   refused(written: boolean): void {
     if (!written) this.#birth?.failed();

@@ -244,7 +244,10 @@ function builtIn(row: IngestedRow, name: string): Cell {
   return name === "_topic" ? row.topic : name === "_received_at" ? row.receivedAt : row.messageId;
 }
 
-/** Returns the topic if the filter matches only one. */
+/**
+ * Returns `filter` if it has no wildcards and so names exactly one topic. Otherwise returns
+ * undefined.
+ */
 function oneTopic(filter: string | undefined): string | undefined {
   return filter === undefined || /[+#]/.test(filter) ? undefined : filter;
 }

@@ -1,32 +1,49 @@
 /**
- * Finds out whether a series received a row with a plausible time after its row from the far
- * future. The newest plausible row cannot tell that, because rows may arrive out of time order.
+ * Helps queries deal with timestamps far in the future, as from a wrong device clock. It checks
+ * whether a row with a normal timestamp arrived later in the same series.
+ *
+ * It is not enough to check the row with the latest normal timestamp, because rows may arrive out
+ * of time order.
  */
 import type { Cell, IngestScan, ScannedRow } from "../storage/ingest.ts";
 
-/** The maximum number of series that one scan examines. */
+/**
+ * The maximum number of time series that one table scan tracks for timestamps far in the future.
+ */
 const MOST_SERIES = 1_000;
 
-/** The maximum number of rows that the search for later arrivals reads. */
+/**
+ * The maximum number of rows that `laterArrivals` scans. That method looks for normal rows that
+ * arrived after a row with a timestamp far in the future.
+ */
 const MOST_ROWS = 100_000;
 
 interface Series {
   readonly group: readonly Cell[];
-  /** The newest row from the far future. */
+  /** The row of this series whose timestamp is furthest in the future. */
   ahead: ScannedRow;
-  /** The highest id among the rows with a plausible time that were read. */
+  /**
+   * The highest id among the scanned rows of this series that have a normal timestamp, not one far
+   * in the future.
+   */
   plausibleId?: number;
 }
 
-/** Follows the series that have a row from the far future, for one scan of a `last` query. */
+/**
+ * Tracks the time series that have a row with a timestamp far in the future, as from a wrong device
+ * clock. One instance serves one scan of a query for the latest values.
+ */
 export class FutureRows {
   readonly #series = new Map<string, Series>();
   #highestId = 0;
 
-  /** @param horizon the time at which the far future begins */
+  /** @param horizon timestamps from this time on count as too far in the future to be trusted */
   constructor(private readonly horizon: number) {}
 
-  /** Notes a row that the query has read. */
+  /**
+   * Records a row that the query has read, to track which series have a timestamp far in the
+   * future. `group` identifies the row's series.
+   */
   add(group: readonly Cell[], row: ScannedRow): void {
     this.#highestId = Math.max(this.#highestId, row[0]);
     const isAhead = row[1] >= this.horizon;
@@ -40,8 +57,11 @@ export class FutureRows {
   }
 
   /**
-   * Yields a series and the id of a row that has a plausible time and that arrived after the
-   * series' row from the far future. It scans only if `add` got no such row for some series.
+   * Finds the series whose timestamps have returned to normal. In such a series, a row with a
+   * normal timestamp arrived after the row that is dated far in the future. Yields each series with
+   * the id of that later row.
+   *
+   * The table is scanned only if the rows given to `add` do not settle the question.
    * @param by the columns that identify a series
    */
   async *laterArrivals(
@@ -69,7 +89,10 @@ export class FutureRows {
     }
   }
 
-  /** Returns a scan of the plausible rows that arrived after the first future row of `open`. */
+  /**
+   * Builds a table scan for the series in `open`, each of which has a row dated far in the future.
+   * The scan finds rows with a normal timestamp that arrived after the earliest of those rows.
+   */
   #scanAfter(scan: IngestScan, by: readonly string[], open: readonly Series[]): IngestScan {
     const first = Math.min(...open.map(({ ahead }) => ahead[0]));
     const among = new Map(scan.among);

@@ -14,8 +14,8 @@ import type { TableCounts } from "./table_counts.ts";
 const EXAMINED_ROWS = 10_000;
 
 /**
- * The threshold for suspecting that a Unix time was given in seconds instead of milliseconds. Read
- * as milliseconds, a smaller value would be before 1974.
+ * A query time below this value was probably given in seconds instead of milliseconds. As a Unix
+ * time in milliseconds, it would be before 1974.
  */
 const PROBABLY_SECONDS = 1e11;
 

@@ -17,9 +17,9 @@ import { KeptRollup } from "./rollup.ts";
 const ROLLUP_EVERY_MS = 2_000;
 
 /**
- * Limits how long queries can postpone the update of a rollup (a table of aggregates). The periodic
- * update is skipped while a query reads the rollup, because a waiting update would block new
- * queries. After this many skips in a row, the update runs anyway.
+ * The maximum number of periodic updates of an aggregate table (rollup) that may be skipped in a
+ * row. An update is skipped while a query reads the rollup, because a waiting update would block
+ * new queries.
  */
 const MOST_TURNS_PASSED = 15;
 
@@ -50,8 +50,9 @@ export class IngestMaintenance {
   }
 
   /**
-   * Applies the ingest configuration to the rollups (tables of aggregates). A new table gets its
-   * rollups. The rollups of an existing table get the new topic filters and retention periods.
+   * Sets up the rollups (tables of aggregates) from the configuration. For a new table, it creates
+   * the rollup objects. For an existing table, it updates their topic filters and retention
+   * periods.
    */
   #adopt({ tables, routes }: IngestConfiguration): void {
     for (const [i, table] of tables.entries()) {
@@ -93,11 +94,11 @@ export class IngestMaintenance {
   }
 
   /**
-   * Updates a table's rollups (tables of aggregates) with all new rows, before its expired rows are
-   * deleted.
+   * Brings a table's aggregates (rollups) up to date before its expired rows are deleted. Returns
+   * true if the rows may be deleted.
    *
-   * Returns true if the deletion may proceed, which requires that every update succeeded. An update
-   * that failed because storage is full is an exception, because the deletion frees space.
+   * A failed update blocks the deletion. The exception is a failure due to full storage, because
+   * the deletion frees space.
    */
   async mayTrim(table: number): Promise<boolean> {
     return (await this.#rollUp(table)).every((error) =>

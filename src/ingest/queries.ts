@@ -87,8 +87,8 @@ export class TableQueries {
 
 class Inquiry {
   /**
-   * The earliest timestamp for which the query reads raw rows instead of precomputed aggregates. It
-   * is used to warn if retention may have deleted such rows.
+   * The earliest time for which the query reads original rows instead of precomputed aggregates.
+   * The client gets a warning if retention may have deleted some of these rows.
    */
   rowsFrom: number;
   readonly #scan: IngestScan;
@@ -127,9 +127,9 @@ class Inquiry {
 
   /**
    * Runs a query for the newest values in a table.
-   * @param horizon timestamps from this time on are too far in the future to be trusted. A row with
-   *   such a timestamp counts as the newest only until a row with a plausible timestamp arrives.
-   *   `horizon` is ignored if the query has an end time.
+   * @param horizon timestamps from this time on are too far in the future to be trusted. Such a row
+   *   stops counting as the newest when a normal row of the same series arrives. `horizon` is
+   *   ignored if the query has an end time.
    */
   async last(horizon: number): Promise<QueryResult> {
     const { by, values, skipsNull, time, to } = this.query;

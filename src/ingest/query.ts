@@ -56,7 +56,7 @@ export interface QueryResult extends Disposable {
   readonly batches: AsyncIterable<readonly AnswerRow[]>;
   /** True if the rows are read from a temporary file. The result then holds little memory. */
   readonly large: boolean;
-  /** Sentences that tell the client which data the result may lack. */
+  /** Warnings for the client about data that may be missing from the query result. */
   readonly notes?: readonly string[];
 }
 

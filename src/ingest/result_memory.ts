@@ -42,15 +42,15 @@ export interface HeldPoints {
   points: number;
 }
 
-/** Holds the result of one query, from the first row that is read to the last row that is sent. */
+/** Holds the result of one query while its rows are collected and sent to the client. */
 export class ResultMemory<T, C extends Collector<T>> implements Disposable {
   readonly collector: C;
   readonly #runs: SortedRuns<T>;
   #points = 0;
   #entries = 0;
   /**
-   * The size of the query result, in data points, at the last check of the process's memory limit.
-   * The next check asks only for the growth since then.
+   * The number of data points that the query result had at the last memory check. The next check
+   * requests memory only for the points added since then.
    */
   #admitted = 0;
   readonly #unregister: () => void;

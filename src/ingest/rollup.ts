@@ -185,7 +185,7 @@ export class KeptRollup {
   }
 
   /**
-   * Computes what the source rows that match `choice` have contributed to the rollup (a table of
+   * Aggregates the source rows that match `choice`, to find their share of the rollup (a table of
    * aggregates). Rows inserted since the rollup's last update are skipped, because the rollup does
    * not include them yet.
    */

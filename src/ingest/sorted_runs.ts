@@ -16,9 +16,15 @@ export type Entry<T> = readonly [group: readonly Cell[], time: number, id: numbe
 
 /** The read position in one run, which is a sorted part of a query result in the temporary file. */
 interface Run<T> {
-  /** The position in the temporary file of the next block to read from this sorted part. */
+  /**
+   * The file position of this run's next unread block. A run is a sorted part of a query result in
+   * a temporary file.
+   */
   position: number;
-  /** The sizes in bytes of the unread blocks of this sorted part of the temporary file. */
+  /**
+   * The size in bytes of each unread block of this run. A run is a sorted part of a query result in
+   * a temporary file.
+   */
   readonly blocks: number[];
   /**
    * The result rows that were read from the temporary file, and that the merge sort has not
@@ -31,7 +37,10 @@ export class SortedRuns<T> implements Disposable {
   readonly #runs: Run<T>[] = [];
   #file: TemporaryFile | undefined;
 
-  /** @param folder the folder for the file, or undefined for the system's temporary folder */
+  /**
+   * @param folder the folder for the temporary sort file, or undefined for the system's temporary
+   *   folder
+   */
   constructor(private readonly folder: string | undefined) {}
 
   get count(): number {
@@ -89,8 +98,8 @@ export class SortedRuns<T> implements Disposable {
   }
 
   /**
-   * Reads the next block from the temporary file for each sorted part (run) that has no entries
-   * left in memory. Returns the runs that still have entries.
+   * Refills each empty run with its next block from the temporary file. A run is one sorted part of
+   * the query result. Returns the runs that still have entries.
    */
   async #refill(): Promise<Run<T>[]> {
     for (const run of this.#runs) {

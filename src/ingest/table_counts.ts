@@ -90,8 +90,8 @@ const LONG_TEXT: Advice = {
 };
 
 /**
- * Counts the messages stored in one SQL table since the broker started. It also counts the misfits,
- * which are the values that did not fit their column, and keeps one example of each cause.
+ * The statistics of one SQL table since the broker started. They count the stored rows, and the
+ * payload values that did not fit their columns. One example is kept for each kind of problem.
  */
 export class TableCounts {
   readonly name: string;
@@ -107,8 +107,8 @@ export class TableCounts {
   /** For each time column, the arrival time of the newest row in which that column is NULL. */
   readonly lastWithoutTime = new Map<string, number>();
   /**
-   * The time columns whose stored rows have been searched for missing timestamps. For these
-   * columns, `lastWithoutTime` also covers rows from before the broker started.
+   * The TIMESTAMP columns that have already been searched for NULL values in the database. For
+   * these columns, the field `lastWithoutTime` also covers rows stored before the broker started.
    */
   readonly examinedTimes = new Set<string>();
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
@@ -116,7 +116,9 @@ export class TableCounts {
   readonly #paths: readonly DocumentPath[];
   readonly #indexed: ReadonlySet<string>;
 
-  /** @param longestIndexed the most bytes that the database stores in an indexed text column */
+  /**
+   * @param longestIndexed the database's size limit for a value in an indexed text column, in bytes
+   */
   constructor(
     table: IngestTable,
     private readonly log: Log,
@@ -236,7 +238,10 @@ export class TableCounts {
   }
 }
 
-/** Returns true if the column's type can hold the timestamps for a query. */
+/**
+ * Returns true if a query can use this column as its time column, which must be a TIMESTAMP or an
+ * INTEGER.
+ */
 function canBeTime({ type }: Column): boolean {
   return type === "TIMESTAMP" || type === "INTEGER";
 }

@@ -19,7 +19,10 @@ export class Groups<T> {
     return this.#last[1];
   }
 
-  /** Returns the groups in SQL order: NULL, then numbers, then texts. */
+  /**
+   * Returns the query's groups, sorted by their GROUP BY values. As in SQL, NULL comes first, then
+   * numbers, then texts.
+   */
   sorted(): (readonly [group: readonly Cell[], kept: T])[] {
     return [...this.#all.values()].sort(([a], [b]) => compareGroups(a, b));
   }

@@ -126,8 +126,8 @@ export class AdmissionSlot {
   }
 
   /**
-   * Gives up waiting for room under `limits.max_connections`, so the client will be refused. Until
-   * the socket closes, it still counts as one of the few sockets allowed above that limit.
+   * Refuses a socket that is still waiting because `limits.max_connections` was reached. Until it
+   * closes, the socket counts as one of the few that may be open above that limit.
    */
   stopWaiting(): void {
     if (this.state !== "waiting") return;
@@ -148,8 +148,8 @@ export class AdmissionSlot {
   }
 
   /**
-   * Ends the socket's wait under the connection limit. `state` says whether the socket is admitted
-   * or refused.
+   * Admits or refuses a socket that is waiting because the connection limit was reached. `state`
+   * holds the decision.
    * @internal
    */
   settle(state: PlaceState): void {

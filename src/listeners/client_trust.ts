@@ -90,8 +90,9 @@ export class ClientTrust {
   }
 
   /**
-   * Returns the reason for refusing a certificate under `require_crl`, or undefined if the
-   * certificate's issuer has an unexpired revocation list.
+   * Enforces the setting `require_crl`: a client certificate's issuer must have an unexpired
+   * revocation list. Returns the reason for refusing the certificate, or undefined if it is
+   * acceptable.
    */
   withoutList({ serials: [own] }: CertificateProof, nowMs: number): string | undefined {
     if (!this.requireCrl) return undefined;
@@ -129,7 +130,10 @@ export function revokedBy(pem: string): Revocations | undefined {
   }
 }
 
-/** Returns the issuer of a revocation list and the list's `nextUpdate`, which may be absent. */
+/**
+ * Returns the issuer and the expiry time (`nextUpdate`) of a certificate revocation list. The time
+ * is Infinity if the list has none.
+ */
 function expiryOf(list: Uint8Array): [issuer: string, expiryMs: number] {
   const fields = signedFields(list);
   const [_algorithm, issuer] = fields.filter(({ tag }) => tag === SEQUENCE);

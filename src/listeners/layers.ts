@@ -46,8 +46,8 @@ export interface LayerContext {
   /** The listener's name, for logs. */
   readonly listener: string;
   /**
-   * Called just before a handshake sends a refusal to the client, so that the connection stops
-   * counting towards `limits.max_connections`.
+   * A callback that stops counting the connection towards `limits.max_connections`. It is called
+   * just before a failed handshake sends its refusal to the client.
    */
   readonly closing?: () => void;
   /**

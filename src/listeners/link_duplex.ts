@@ -46,9 +46,9 @@ export class LinkDuplex extends Duplex {
   }
 
   /**
-   * Pauses (false) or resumes (true) reading from the socket, for backpressure. Set this only after
-   * the TLS handshake, because the first assignment marks the handshake as finished. During the
-   * handshake, reading is never paused.
+   * Set to false to pause reading from the socket, and to true to resume. The first assignment also
+   * marks the TLS handshake as finished, so do not set it earlier. Reading is never paused during
+   * the handshake.
    */
   set demand(wanted: boolean) {
     this.#shakingHands = false;

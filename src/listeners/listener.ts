@@ -175,11 +175,11 @@ export class Listener {
   }
 
   /**
-   * Listens on the remaining IP addresses of the configured host name, after `bind` has taken the
-   * first. Logs a warning for each address that cannot be bound.
+   * Binds the other IP addresses of the configured host name; `bind` binds only the first one. Logs
+   * a warning for each address that fails. Does nothing before `bind`.
    *
-   * Call it only after all listeners have called `bind`, because one of them may be configured for
-   * such an address. Does nothing if this listener has not called `bind`.
+   * Call it only after all listeners have called `bind`. Otherwise it could take an address that
+   * another listener is configured to use.
    */
   bindFurther(log: Log): void {
     if (this.#listener === undefined) return;

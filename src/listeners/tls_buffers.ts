@@ -21,9 +21,11 @@ interface TlsHandle {
 }
 
 /**
- * Makes a TLS socket free its large blocks of encrypted output early, by wrapping Deno's internal
- * method `drainEncOut`. Each block is freed in the next microtask. That is safe, because Deno
- * copies the block at once. Does nothing if the runtime has no `drainEncOut`.
+ * Makes a TLS socket free large buffers of encrypted output without waiting for the garbage
+ * collector.
+ *
+ * It wraps Deno's internal method `drainEncOut`, and does nothing if that method is missing. Each
+ * buffer is freed in the next microtask. That is safe, because Deno copies the buffer at once.
  */
 export function freeEncryptedBlocks(socket: TLSSocket): void {
   const handle = (socket as unknown as { _handle?: TlsHandle })._handle;

@@ -13,8 +13,8 @@ export class TlsLink implements ByteLink {
   #ended = false;
   #closed = false;
   /**
-   * True once this connection frees its large blocks of encrypted output early, without waiting for
-   * the garbage collector. The first large write turns this on.
+   * True if this connection frees large buffers of encrypted output explicitly, without waiting for
+   * the garbage collector. It becomes true at the first large write.
    */
   #freesBlocks = false;
   #wake: (() => void) | undefined;

@@ -42,7 +42,7 @@ export interface Secured {
 export interface NotSecured {
   readonly refused: string;
   /**
-   * The MQTT reason code under which this failed TLS handshake is counted in the metric of refused
+   * The MQTT reason code to record for this failed TLS handshake in the metric of refused
    * connections. Undefined if the connection was simply lost.
    */
   readonly code: ReasonCode | undefined;

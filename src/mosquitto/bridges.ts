@@ -9,9 +9,9 @@ import { freeName, type MosquittoImport, readText, type Remark } from "./move.ts
 const LEFT_OUT = "the bridge is left out";
 
 /**
- * The size of the disk buffer that keeps a bridge's outgoing messages while the bridge is
- * disconnected. A bridge topic imported from mosquitto gets this buffer if its QoS is above 0 and
- * the bridge used a persistent local session.
+ * The size of the disk buffer for an imported bridge topic. The buffer keeps outgoing messages
+ * while the bridge is disconnected. A topic gets it only if its QoS is above 0 and the mosquitto
+ * bridge had a persistent local session.
  */
 const KEEP = "64MiB";
 
@@ -62,9 +62,9 @@ export function translateBridges(
 }
 
 /**
- * Returns true if `clientId` is the id with which this mosquitto bridge connects to its own broker.
- * That client's session holds the bridge's queued outgoing messages. The default id is
- * `local.<host>.<bridge name>`, and any host is accepted here.
+ * Returns true if `clientId` is the local client id of this mosquitto bridge. The session with that
+ * id holds the bridge's queued outgoing messages. The default id is `local.<host>.<bridge name>`;
+ * the host part is not compared.
  */
 export function isLocalId(bridge: Section, clientId: string): boolean {
   const own = bridge.get("local_clientid")?.value;

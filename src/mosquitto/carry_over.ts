@@ -18,7 +18,7 @@ import type { SavedMessage } from "./saved_message.ts";
  */
 const NAMED_LOSSES = 100;
 
-/** The size that a queued message is assumed to have in addition to its own bytes. */
+/** The estimated overhead of one queued message in bytes. It is added to the message's own size. */
 const QUEUED_OVERHEAD_BYTES = 256;
 
 const FINISH = "let mosquitto finish them, then run the command again";
@@ -74,7 +74,10 @@ export class ImportedState implements Disposable {
   readonly largest = { message: 0, topic: 0, clientId: 0, queue: 0 };
   #losses = 0;
 
-  /** @param at the line of mosquitto.conf that the notes about the database refer to */
+  /**
+   * Selects the retained messages and sessions to import from mosquitto's database.
+   * @param at the mosquitto.conf line to cite in warnings about the database
+   */
   constructor(
     readonly saved: SavedState,
     private readonly bridges: readonly Section[],

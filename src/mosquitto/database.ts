@@ -19,8 +19,8 @@ const SENT_STATES = [4, 5];
 const RECEIVED_STATES = [6, 9];
 
 /**
- * The number of a message of mosquitto.db. The messages are numbered from 0, in the order in which
- * mosquitto received them.
+ * The index of a message in mosquitto.db. Indexes start at 0 and follow the order in which
+ * mosquitto received the messages.
  */
 export type MessageNumber = number;
 
@@ -124,7 +124,10 @@ export class SavedState implements Disposable {
     this.#file[Symbol.dispose]();
   }
 
-  /** Numbers the messages by their ids, which mosquitto assigns in ascending order. */
+  /**
+   * Builds an index of the messages in mosquitto.db, sorted by id. mosquitto assigns the ids in
+   * ascending order.
+   */
   #index(): void {
     const file = this.#file;
     const withId = () =>
@@ -138,9 +141,11 @@ export class SavedState implements Disposable {
   }
 
   /**
-   * Returns the number of the message whose id is at the start of `chunk`. Returns undefined if the
-   * file lacks the message. mosquitto does not save its own $SYS messages, but it sometimes saves
-   * references to them.
+   * Looks up the message that a mosquitto.db record refers to, and returns its index. The message
+   * id is at the start of `chunk`.
+   *
+   * Returns undefined if the file has no such message. This can happen for $SYS messages: mosquitto
+   * does not save them, but may save references to them.
    */
   #numberOf(chunk: Buffer): MessageNumber | undefined {
     const id = idOf(chunk);
@@ -221,11 +226,11 @@ function idOf(chunk: Buffer): bigint {
 }
 
 /**
- * Reads the two strings at the end of a mosquitto.db record. `first` and `second` are their
- * lengths.
+ * Reads the last two strings of a mosquitto.db record. `first` and `second` are their lengths in
+ * bytes.
  *
- * Their position is counted from the end of the record. The data before them has a different size
- * on different processors.
+ * The strings are located from the end of the record, because the size of the data before them
+ * depends on the processor.
  */
 function lastTexts(chunk: Buffer, first: number, second: number): string[] {
   return pieces(chunk, chunk.length - first - second, [first, second]).map(String);

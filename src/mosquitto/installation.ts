@@ -73,9 +73,9 @@ export class Section {
 }
 
 /**
- * Matches the mosquitto.conf keys that make mosquitto open its default listener, the one that has
- * no `listener` line. Such a key counts only if it comes before the first `listener` line. The
- * default listener's port is the `port` setting, or 1883.
+ * Matches the mosquitto.conf keys that enable mosquitto's default listener. They have this effect
+ * only before the first `listener` line. The default listener uses the `port` setting, or port
+ * 1883.
  */
 const OPENS_DEFAULT =
   /^(port|bind_address|ca(file|path)|certfile|password_file|psk_hint|mount_point)$/;
@@ -111,12 +111,14 @@ export class Installation {
    * differently.
    */
   readonly ambiguous = new Set<Section>();
-  /** The `port` or `bind_address` line that was read after the last `listener` line, if any. */
+  /**
+   * The latest `port` or `bind_address` line of mosquitto.conf. These keys configure the default
+   * listener. The field is cleared at each `listener` line.
+   */
   #defaultLine: Remark | undefined;
   /**
-   * The mosquitto.conf lines whose meaning depends on the mosquitto version. Version 2.0 applies
-   * such a line to the listener in the field `listener`. Version 2.1 applies it to the default
-   * listener.
+   * The mosquitto.conf lines that mosquitto 2.0 and 2.1 apply to different listeners. The field
+   * `listener` holds the choice of version 2.0. Version 2.1 uses the default listener.
    */
   readonly #disputed: { readonly line: Remark; readonly listener: Section }[] = [];
   /**

@@ -9,8 +9,8 @@ export interface MosquittoKey {
    */
   readonly advice?: string;
   /**
-   * The value of this mosquitto.conf key with which mosquitto already behaves like saguin. If the
-   * user's file has this value, the import prints no advice about the key.
+   * The value that makes this mosquitto setting behave the same as saguin. If the user's
+   * mosquitto.conf has this value, the import prints no advice about the setting.
    */
   readonly unless?: string;
 }

@@ -10,8 +10,8 @@ export const LEFT_OUT = "the listener is left out";
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /**
- * Returns the `tls` block for a listener. Returns undefined, and adds a note, if saguin cannot serve
- * the listener as strictly as mosquitto did.
+ * Translates a mosquitto listener's TLS settings into a `tls` block for saguin.yaml. If saguin
+ * cannot enforce the same restrictions, adds a warning to the import report and returns undefined.
  */
 export function translateTls(section: Section, name: string, move: MosquittoImport) {
   const [cert, key, file, folder, list] = ["certfile", "keyfile", "cafile", "capath", "crlfile"]
@@ -93,9 +93,9 @@ function certificatePart(section: Section): "common_name" | "subject" | undefine
 }
 
 /**
- * Selects the CA certificates in the PEM file `path` that lead to a root certificate in the same
- * file. mosquitto trusts only those CAs, whereas saguin would trust every CA in the file. Returns
- * the path of a file with the selected CAs, or undefined if there are none.
+ * Filters the CA file `path`, keeping only the CAs whose root certificate is in the same file.
+ * mosquitto trusts only those CAs, but saguin would trust every CA in the file. Returns the path of
+ * the filtered file, or undefined if no CA is left.
  */
 function withRoots(
   path: string,

@@ -158,7 +158,10 @@ export class TranslatedAcl {
   }
 }
 
-/** Returns true if the clients of a mosquitto listener could use every topic. */
+/**
+ * Returns true if a mosquitto listener is known to have no ACL, so its clients had access to every
+ * topic.
+ */
 function isOpen({ aclFile, rulesUnknown }: MosquittoListener): boolean {
   return aclFile === undefined && !rulesUnknown;
 }

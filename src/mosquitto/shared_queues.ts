@@ -1,10 +1,11 @@
 /**
  * Decides which queued messages of mosquitto.db can be stored once and shared by several sessions.
  *
- * saguin does not store a message list for each session. A session first receives the messages that
- * were copied for it alone. It then reads a shared log from a start offset, and receives every
- * message that matches its subscriptions. So the last part of a mosquitto queue can be shared only
- * if reading the log gives exactly those messages. The earlier part of the queue is copied.
+ * In saguin, a session receives its private messages first. It then reads a shared log from a start
+ * offset, and gets every message that matches its subscriptions.
+ *
+ * Each mosquitto queue is therefore split in two. The newer part goes into the shared log, but only
+ * if reading the log gives exactly those messages. The older part becomes private copies.
  */
 import type { QoS } from "../storage/record.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
@@ -24,8 +25,8 @@ export interface QueuePlan {
    */
   readonly shared: readonly MessageNumber[];
   /**
-   * For each session, the number of messages at the start of its queue that cannot be shared. They
-   * are stored as copies for that session alone.
+   * For each session, how many of its oldest queued messages are imported as its own private
+   * copies. The rest of its queue is stored once and shared with other sessions.
    */
   readonly copies: ReadonlyMap<SavedSession, number>;
 }
@@ -77,9 +78,12 @@ export function planQueues(saved: SavedState, sessions: readonly SavedSession[])
 }
 
 /**
- * Finds the last part of each session's queue that can be stored as shared messages. The search
- * goes from the newest message to the oldest. It ends for a session at the first message that
- * matches its subscriptions but is not the next one in its queue.
+ * Decides which queued messages are stored once for all sessions, instead of being copied for each
+ * session.
+ *
+ * Only the newest part of a queue can be shared. The search goes from the newest message to the
+ * oldest. For each session, it stops at the first message that matches the session's subscriptions
+ * but is not next in its queue.
  * @param waiters for each message, the number of queues that hold it
  * @param mayShare decides whether to share a message, given how many subscribers have it queued and
  *   how many do not

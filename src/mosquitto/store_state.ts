@@ -24,9 +24,9 @@ import { type MessageNumber, type OpenExchange, type SavedSession, unpack } from
 import { planQueues } from "./shared_queues.ts";
 
 /**
- * Writes the sessions and messages from mosquitto to storage, and completes the import. The queued
- * messages are written in two parts. Those that are copied for a single session come first, and
- * those that sessions share come last.
+ * Writes the sessions and messages from mosquitto to storage, and completes the import. Each
+ * session's private copies of queued messages are written first. The queued messages that several
+ * sessions share are written last.
  */
 export async function storeCarried(
   carried: ImportedState,

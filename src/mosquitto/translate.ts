@@ -191,8 +191,8 @@ function logLevel(broker: Section): string {
 }
 
 /**
- * Formats a value as YAML below a comment header. Lists of words and single rules are written on
- * one line, as a person would write them.
+ * Formats `value` as YAML, with `comments` at the top. To keep the file easy to read, a list of
+ * simple values takes one line, and so does each rule in a list.
  */
 function yamlText(value: object, comments: readonly string[]): string {
   const document = new Document(value, { aliasDuplicateObjects: false });

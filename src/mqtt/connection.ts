@@ -65,9 +65,9 @@ const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 const LAST_WRITE_MS = 5_000;
 
 /**
- * A generous allowance for the size of a message's topic and properties. It provides a shortcut for
- * checking the client's Maximum Packet Size. If the payload plus this allowance fits, the broker
- * skips computing the exact packet size.
+ * A generous upper estimate for the size of a message's topic and properties. If the payload size
+ * plus this value is within the client's Maximum Packet Size, the broker need not compute the exact
+ * packet size.
  */
 const AMPLE_BYTES = 255 * 1024 * 1024;
 
@@ -528,8 +528,8 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
   }
 
   /**
-   * Adds this connection to the metric of refused connections, under the reason code with which the
-   * broker closes it.
+   * Counts a connection that the broker closes in the metric of refused connections, by reason
+   * code.
    */
   #countClose({ code, reason }: CloseReason, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};

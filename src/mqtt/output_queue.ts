@@ -17,9 +17,8 @@ const WRITE_BYTES = 32 * 1024;
 interface WriteLimits {
   readonly writeTimeoutMs: number | undefined;
   /**
-   * The read rate that the broker assumes for its slowest client, in bytes per second. The write
-   * timeout is extended by the time that such a client needs to read the data in the kernel's
-   * buffers.
+   * The assumed read rate of the slowest client, in bytes per second. The broker extends the write
+   * timeout so that a client at this rate can empty the kernel's socket buffers.
    */
   readonly slowestReader: number | undefined;
 }

@@ -21,8 +21,8 @@ export class Pacing {
   /** Work that must finish before the next packet is decoded. */
   busy: Promise<void> | undefined;
   /**
-   * The storage backend that received this connection's last publish, if it is overloaded. Reading
-   * from the connection pauses until that backend accepts writes again.
+   * The overloaded storage backend that this connection waits for, if any. It is the backend of the
+   * connection's last publish. Reading pauses until the backend accepts writes again.
    */
   saturated: Provider | undefined;
   /**
@@ -122,8 +122,8 @@ export class Pacing {
   }
 
   /**
-   * Called when one of the connection's publishes has been acknowledged or refused. If a caller is
-   * waiting for pending publishes to finish, and enough have now finished, that caller is woken.
+   * Reports that one of the connection's publishes was acknowledged or refused. Wakes the code that
+   * waits for pending publishes, if enough of them have now finished.
    */
   answered(): void {
     if (this.#waiter?.done()) this.#wake();

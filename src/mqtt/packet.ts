@@ -64,8 +64,8 @@ export interface ConnectPacket {
   readonly type: typeof PacketType.Connect;
   readonly level: ProtocolLevel;
   /**
-   * Set if the client marked itself as a bridge of another broker, with the top bit of the
-   * CONNECT's protocol level.
+   * True if the client is a bridge from another broker. A bridge says so by setting the top bit of
+   * the protocol level in its CONNECT.
    */
   readonly bridge?: true;
   readonly cleanStart: boolean;

@@ -42,8 +42,8 @@ export interface PacketHandler {
   readonly keepAlive: KeepAlive;
   readonly output: OutputQueue;
   /**
-   * Reads batches of messages. It is set only if the client is another saguin broker's bridge that
-   * is allowed to send batches.
+   * Decodes the batches of messages that a bridge from another saguin broker sends. Undefined for
+   * other clients, and for a bridge that may not send batches.
    */
   readonly batches: BatchReader | undefined;
   /**
@@ -103,7 +103,7 @@ export class PacketInput {
   }
 
   /**
-   * Handles the messages of a batch that another broker's bridge has sent, until one of them pauses
+   * Handles a batch of messages from another broker's bridge. Stops early if a message pauses
    * decoding. Returns the error if the batch is malformed.
    */
   #takeRecords(batches: BatchReader): MalformedPacket | undefined {
@@ -116,7 +116,7 @@ export class PacketInput {
   }
 
   /**
-   * Counts a large packet that has partly arrived against the memory limit. Closes the connection
+   * Applies the memory limit to a large packet that has only partly arrived. Closes the connection
    * if there is no memory for the rest of the packet.
    * @param grown the number of bytes that the last read added to the packet or to its buffer
    */
@@ -206,8 +206,8 @@ export class PacketInput {
 }
 
 /**
- * Waits for the client to read, until at most `mostUnread` bytes of replies remain unsent. Also
- * resolves when the connection ends.
+ * Waits until the client has read enough replies that at most `mostUnread` bytes remain unsent.
+ * Also resolves when the connection ends.
  */
 async function untilTaken(handler: PacketHandler, mostUnread: number): Promise<void> {
   while (handler.reading && handler.output.unsentReplies > mostUnread) await handler.output.taken();

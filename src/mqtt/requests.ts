@@ -58,8 +58,8 @@ export class Requests {
   #publishes = 0;
   /**
    * True if this connection's pending publishes are job responses, and false if they are ordinary
-   * messages. A job response is the publish with which a consumer of a work queue reports success
-   * or failure. The two kinds are never pending at the same time.
+   * messages. A consumer of a work queue publishes a job response to report success or failure. The
+   * two kinds are never pending at the same time.
    */
   #responding = false;
   /** True if the broker has already logged that this client exceeds its publish rate limit. */
@@ -234,8 +234,8 @@ export class Requests {
   }
 
   /**
-   * Records a QoS 2 publish until its PUBREL arrives. Returns true if the client has now exceeded
-   * the Receive Maximum.
+   * Returns true if this QoS 2 publish exceeds the Receive Maximum. The publish is counted from now
+   * until its PUBREL arrives.
    */
   #beyondReceiveMaximum(packetId: number): boolean {
     return (this.#unreleased ??= new Set()).add(packetId).size >

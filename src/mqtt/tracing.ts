@@ -18,15 +18,15 @@ export interface TracedConnection {
 interface TraceState {
   clientId?: string;
   /**
-   * The topics of recent packets, by direction and packet identifier. A trace that is limited to a
-   * topic uses them to show the acknowledgements, which contain no topic.
+   * The topics of recent packets, by direction and packet identifier. An acknowledgement contains
+   * no topic, so a trace that filters by topic looks the topic up here.
    */
   readonly topics: Map<string, readonly string[]>;
 }
 
 /**
- * The maximum number of packets per connection whose topic the trace remembers, so that it can show
- * the topic with the acknowledgement.
+ * The maximum number of packets that a trace remembers per connection. The trace remembers a
+ * packet's topic in order to log it with the acknowledgement.
  */
 const MOST_REMEMBERED = 256;
 /** The maximum number of topic filters that are logged for one SUBSCRIBE or UNSUBSCRIBE. */

@@ -27,14 +27,16 @@ export interface Caller {
 }
 
 /**
- * The decision to serve or refuse an HTTP request. For a refusal, the field `why` is the reason for
- * the log and never contains a password.
+ * The decision to serve or refuse an HTTP request. In a refusal, `why` is the reason to log. It
+ * never contains a password.
  */
 export type AccessDecision =
   /**
-   * The decision to serve an HTTP request. `operator` is the user's name, and is set only if the
-   * request may change the broker's state. For that, the user's entry in the password file must
-   * list the requested path, or have no path restrictions.
+   * The decision to serve an HTTP request. `operator` is the user's name if the user may change the
+   * broker's state.
+   *
+   * A user may make changes if the password file lists the requested path for that user, or sets no
+   * path restrictions for that user.
    */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
@@ -61,8 +63,8 @@ const LINK_CALLER: Caller = {
 };
 
 /**
- * The only HTTP path that a client may read if it has a verified identity but no entry in the
- * password file. The identity comes from a TLS client certificate or from a proxy.
+ * The only HTTP path for authenticated clients that are not in the password file. Such a client was
+ * identified by a TLS client certificate or by a proxy.
  */
 const OPEN_TO_NAMED = "/metrics";
 

@@ -10,8 +10,8 @@ import type { Caller } from "./access.ts";
 import { LINK_USER } from "./start_link.ts";
 
 /**
- * The interval in which a user's repeated requests for the same message payloads are logged only
- * once. Without it, the web page would add an audit line to the log every few seconds.
+ * When a user views the same message payloads repeatedly, the broker logs it only once in this
+ * period. The web page repeats its request every few seconds, which would flood the audit log.
  */
 const LOOK_LOGGED_MS = 600_000;
 
@@ -19,8 +19,8 @@ export const PAYLOAD_SCOPE = "/v1/operations/topics";
 
 export class Actions {
   /**
-   * Remembers which users have recently viewed message payloads, so that a repeated request is not
-   * logged again. Each entry is the JSON of the user, path and queue.
+   * The recent requests in which users viewed message payloads. A repeat of such a request is not
+   * logged again. Each entry is the user, path and queue, as JSON.
    */
   readonly #looks = new Set<string>();
   #looksFrom = 0;
@@ -32,8 +32,8 @@ export class Actions {
   constructor(readonly on: boolean, private readonly log: Log, private readonly clock: Clock) {}
 
   /**
-   * Returns true if the feature that allows administrative actions and the viewing of payloads is
-   * enabled for this user. The user's permissions must be checked separately.
+   * Returns true if administrative actions and payload viewing are enabled for this user. It does
+   * not check the user's permissions.
    */
   isOnFor(name: string | undefined): boolean {
     return this.on || name === LINK_USER;
@@ -58,8 +58,8 @@ export class Actions {
   }
 
   /**
-   * Returns true if the user may see message payloads through the routes below `/api`, and logs
-   * that access. Only the user's permissions count. Unlike `look`, this method ignores the setting
+   * Returns true if the user may see message payloads through the `/api` routes, and logs the
+   * access. It checks only the user's permissions, and ignores the setting
    * `broker.operations.actions`.
    */
   lookAs({ path, query }: HttpRequest, caller: Caller, scope = PAYLOAD_SCOPE): boolean {

@@ -27,8 +27,8 @@ export interface ApiRoute {
   readonly acts?: (body: JsonObject) => boolean;
   readonly showsPayloads?: boolean;
   /**
-   * Names the secret that the response would reveal, such as `password hashes`, or returns
-   * undefined if there is none. A secret is shown only to a user who may see message payloads.
+   * Returns the kind of secret in the response, such as `password hashes`, or undefined if there is
+   * none. Only a user who may see message payloads gets a response with a secret.
    */
   readonly secret?: (names: Record<string, string>) => string | undefined;
   readonly answer: (

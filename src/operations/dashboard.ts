@@ -58,8 +58,9 @@ export class Dashboard {
   readonly collector: StatsCollector;
   readonly history: History;
   /**
-   * Serves the web page's topic tree, which shows each topic's last payload. Undefined if
-   * `broker.operations.actions` is off and there is no token, because nobody may then see payloads.
+   * Serves the web page's topic tree, which shows each topic's last payload. Undefined if nobody
+   * may see payloads: `broker.operations.actions` is off, and the broker printed no login link at
+   * startup.
    */
   readonly topics: TopicsRoute | undefined;
   readonly #disks: Disks;
@@ -172,8 +173,8 @@ export class Dashboard {
   }
 
   /**
-   * Adds up the MQTT and AMQP counters that belong to the chart `plot` of the web page. The result
-   * is a running total since startup, from which the chart's rate is computed.
+   * Returns the total since startup for one rate chart (`plot`) of the web page. It is the sum of
+   * the chart's MQTT and AMQP counters. The chart shows how fast this total grows.
    */
   #total(plot: Plot, { counters, amqpCounters }: BrokerStats): number {
     const { amqp } = this.deps;

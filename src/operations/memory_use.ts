@@ -9,8 +9,8 @@ import type { Family } from "./metrics/exposition.ts";
 import { type Scrape, single } from "./metrics/family.ts";
 
 /**
- * How many of the largest memory users (clients, queues and so on) are listed by the HTTP route
- * `memory`, and how many by the Prometheus metric.
+ * The length of the list of largest memory users, such as clients and queues. `route` is for the
+ * HTTP API, and `metric` is for Prometheus.
  */
 const OWNERS = { route: 100, metric: 5 };
 

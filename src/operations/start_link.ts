@@ -8,19 +8,19 @@ import { randomBytes, timingSafeEqual } from "node:crypto";
 import type { Settings } from "../config/settings.ts";
 
 /**
- * The user name shown in the log and on the dashboard for someone who used the login link printed
- * at startup. No real user can have this name, because a name in a password file cannot contain a
- * colon.
+ * The user name of someone who logged in with the link that the broker prints at startup. It
+ * appears in the log and on the dashboard. It cannot match a real user, because names in a password
+ * file cannot contain a colon.
  */
 export const LINK_USER = "link:start";
 
 /**
- * Creates the access token for the dashboard link that is printed at startup. Returns undefined in
- * two cases:
+ * Creates the access token for the dashboard link that is printed at startup. Returns undefined,
+ * which disables the link, in two cases:
  *
  * - The configuration explicitly sets `actions: false`.
- * - The configuration file sets every key that saguin's first releases required. Such a file keeps
- *   the defaults of those releases.
+ * - The configuration file looks like one from an early release: it sets every key that was
+ *   required then. Such a file keeps the old defaults.
  */
 export function tokenFor(settings: Settings): string | undefined {
   const actions = settings.at("broker.operations.actions");

@@ -54,8 +54,8 @@ export interface AppendStats extends ChannelStatsBase {
   readonly consumers: number;
   readonly lowestPosition: number;
   /**
-   * The name of the channel's slowest reader, if that reader has lost messages because retention
-   * deleted them before it read them. Undefined otherwise.
+   * The name of the channel's slowest reader, if retention has deleted messages that this reader
+   * had not read. Otherwise undefined.
    */
   readonly passedReader: string | undefined;
   readonly positionsLost: number;
@@ -80,14 +80,14 @@ export interface QueueStats extends ChannelStatsBase {
   readonly redelivered: number;
   readonly deadLettered: number;
   /**
-   * The number of the queue's dead letters that no operator has retried or purged, including those
-   * from before the last restart.
+   * The number of the queue's dead letters that an operator has not yet retried or purged. Dead
+   * letters from before the last restart count too.
    */
   readonly unresolvedDeadLetters: number;
   readonly expired: number;
   /**
-   * The number of the queue's messages that expired while they were waiting, and not while a
-   * consumer was processing them.
+   * The number of messages that expired while waiting in the queue. It excludes messages that
+   * expired during processing by a consumer.
    */
   readonly expiredWaiting: number;
   readonly retainIgnored: number;
@@ -190,8 +190,8 @@ export class StatsCollector {
 }
 
 /**
- * Returns the number of messages that are in flight or queued for a session. The count excludes the
- * session's unread backlog in channels (the broker's message stores).
+ * Returns the number of messages that are in flight or queued for a session. Unread messages in
+ * channels (stored message logs) are not counted.
  */
 export function queuedFor(session: Session): number {
   return session.outbox.window.size + (liveQueues.of(session)?.length ?? 0) +
@@ -200,8 +200,8 @@ export function queuedFor(session: Session): number {
 
 /**
  * Adds up the connection, subscription and queue statistics of all sessions.
- * @param slicing an output array that receives each session with a partitioned subscription (one
- *   that gets only the topics in its hash partition)
+ * @param slicing an output array. Each session that subscribes to only a hash partition of a
+ *   filter's topics is added to it.
  */
 function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals {
   let v5 = 0;
@@ -232,8 +232,8 @@ function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals 
 }
 
 /**
- * Returns the names of the channels that a session reads with a partitioned subscription (one that
- * gets only the topics in its hash partition).
+ * Returns the names of the channels that a session reads with a partitioned subscription. Such a
+ * subscription receives only a share of the topics, chosen by hash.
  * @param reached a cache that maps a topic filter to the names of the channels that it matches
  */
 function reachedBySlices(

@@ -151,8 +151,8 @@ export interface SeekableBridge {
     seek(offset: number): Promise<void>;
   }[];
   /**
-   * Makes the bridge send its remote broker the current values that it may be missing. These are
-   * the retained messages, and the last message of each topic in `latest` channels.
+   * Makes the bridge resend each topic's current value that the remote broker may be missing. A
+   * current value is a retained message, or a topic's last message in a `latest` channel.
    */
   refill(): void;
 }

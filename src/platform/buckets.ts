@@ -51,8 +51,8 @@ interface OffsetPeriod {
   readonly ms: number;
   readonly text: string;
   /**
-   * The local time just before the clock change that began this period, in milliseconds. If the
-   * clocks jumped from 02:00 to 03:00, it is 02:00 on that day.
+   * The local time at which the clocks were changed to this UTC offset, in milliseconds. It is the
+   * time before the change: 02:00 if the clocks jumped from 02:00 to 03:00.
    */
   readonly shownBefore: number;
 }

@@ -21,9 +21,10 @@ export interface Clock {
    */
   wall(): Nanoseconds;
   /**
-   * Runs `work` and hides any jump of the system time until `work` has finished.
+   * Runs `work`. If the system time jumps meanwhile, this clock ignores the jump until `work` has
+   * finished.
    *
-   * A clock need not have this method, so call it through the function `withoutStep`.
+   * The method is optional, so call it through the function `withoutStep`.
    */
   holdStill?<T>(work: () => Promise<T>): Promise<T>;
 }

@@ -12,8 +12,8 @@ import type { Timers } from "./timers.ts";
 export const WRITTEN_AT_ONCE = 10;
 
 /**
- * The interval at which the counts of suppressed warnings are logged. If no repeat of a warning was
- * suppressed for a whole interval, the warning is logged normally again.
+ * How often the log reports the number of suppressed repeats of a warning. After a whole interval
+ * without repeats, the warning is logged normally again.
  */
 export const COUNTED_FOR_MS = 60_000;
 
@@ -49,9 +49,8 @@ interface MessageTally {
 export class CoalescingLog implements Log {
   readonly #kinds = new Map<string, MessageTally>();
   /**
-   * The fallback counters for repeated warnings, keyed by log message. Normally each peer gets its
-   * own counter. Once the limit on those counters is reached, further peers are counted together
-   * here.
+   * Shared counters of repeated warnings, one per log message. Normally each peer has its own
+   * counter, but the number of those is limited. Peers beyond the limit are counted here.
    */
   readonly #others = new Map<string, MessageTally>();
   #armed = false;

@@ -1,16 +1,16 @@
 import { TurnoverMap } from "./turnover_map.ts";
 
 /**
- * A reserved place in a queue of callbacks. It is a function: call it once with the callback
- * `work`. `work` runs as soon as all callbacks ahead of it have run.
+ * A function that puts a callback into its reserved place in a queue. Call it once. The callback
+ * `work` runs as soon as all callbacks ahead of it have run.
  */
 export type OrderSlot = (work: () => void) => void;
 
 interface OrderedEntry<Key> {
   readonly keys: readonly Key[];
   /**
-   * The number of earlier callbacks that this callback directly waits for. This callback can run
-   * when the number is 0.
+   * The number of earlier callbacks that this one still waits for directly. It can run when the
+   * number reaches 0.
    */
   before: number;
   readonly followers: OrderedEntry<Key>[];
@@ -31,8 +31,9 @@ export class InOrder<Key> {
   }
 
   /**
-   * Reserves a position for a callback, behind all earlier reservations that share one of `keys`.
-   * Returns the function that later takes the callback. The keys must be distinct.
+   * Reserves a place in the queue for a callback. The callback will run after all earlier callbacks
+   * that share a key with it. Pass the callback to the returned function when it is ready. `keys`
+   * must not contain duplicates.
    */
   enter(...keys: readonly Key[]): OrderSlot {
     const entry: OrderedEntry<Key> = { keys, before: 0, followers: [], work: undefined };
@@ -50,8 +51,8 @@ export class InOrder<Key> {
   }
 
   /**
-   * Runs the callback of the entry `first`. Then runs the later callbacks that this has unblocked.
-   * If callbacks throw, the others still run, and the first exception is rethrown at the end.
+   * Runs the callback of the entry `first`, and then the callbacks that were waiting for it. If a
+   * callback throws, the others still run. The first exception is rethrown at the end.
    */
   #run(first: OrderedEntry<Key>): void {
     const due = [first];

@@ -28,8 +28,8 @@ class Batch {
 export class PendingWork {
   #current = new Batch();
   /**
-   * The promise that `finished()` last returned, while its tasks are still running. Undefined once
-   * they have all finished.
+   * The promise that `finished()` returned most recently. It is reset to undefined when the tasks
+   * that it waits for have finished.
    */
   #earlier: Promise<void> | undefined;
 

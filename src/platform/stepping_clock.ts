@@ -1,13 +1,12 @@
 /**
- * A wall clock that detects jumps of the system time (steps), so that timestamps taken before a
- * jump can be corrected.
+ * A wall clock that detects jumps of the system time, so that earlier timestamps can be corrected.
  *
- * The clock has an epoch number, which increases with every jump. Each timestamp carries the epoch
- * number at which it was taken. This shows which jumps it still needs to be corrected for, and
- * whether an earlier process took it.
+ * The clock counts the jumps in an epoch number, and writes that number into each timestamp. A
+ * timestamp's epoch shows which jumps happened after it was taken. It also shows whether an earlier
+ * process took it.
  *
- * The epoch number is stored in the six lowest digits of the timestamp. These digits are free,
- * because timestamps are in nanoseconds but the clock has only millisecond precision.
+ * The epoch is in the timestamp's six lowest digits. They are free, because timestamps are in
+ * nanoseconds but the clock has only millisecond precision.
  */
 
 const MS = 1_000_000n;
@@ -19,8 +18,8 @@ const MS = 1_000_000n;
 const LEAST_STEP_MS = 1_000;
 
 /**
- * The tolerance for using the system's uptime to measure how long the machine was suspended. The
- * uptime has only whole seconds, so the difference between two readings can be wrong by this much.
+ * The possible error in the measured duration of a system suspend, in milliseconds. The duration is
+ * computed from two readings of the uptime, which has only whole seconds.
  */
 const BOOT_TIME_ERROR_MS = 2_000;
 
@@ -72,9 +71,9 @@ export function epochOf(stamp: bigint): bigint {
 }
 
 /**
- * Returns a random first epoch number for this process. The clock writes its epoch number into
- * every timestamp, and increments the number when the system time jumps. A random start tells this
- * process's timestamps apart from those of earlier processes.
+ * Returns the clock's first epoch number. The epoch is stored in every timestamp, and increases
+ * when the system time jumps. It starts at a random number, so that this process can tell its own
+ * timestamps from those of earlier processes.
  *
  * The result is from 1 to 500,000, which leaves room for increments within six digits. 0 means "no
  * epoch".
@@ -93,13 +92,13 @@ export class SteppingClock {
   #stepping: Promise<void> | undefined;
   readonly #holders = new Set<Promise<unknown>>();
   /**
-   * The size in milliseconds of a detected jump of the system time that this clock has not applied
-   * yet. It is applied when the broker starts to correct its stored timestamps.
+   * The size of a jump of the system time that was detected but not yet applied, in milliseconds.
+   * This clock applies the jump when the broker starts to correct its stored timestamps.
    */
   #pendingMs = 0;
   /**
-   * How far the wall time and the uptime are ahead of the monotonic clock, in milliseconds. A
-   * change in these differences reveals a jump of the system time or a suspend.
+   * Two clock differences in milliseconds: the wall time minus the monotonic time, and the uptime
+   * minus the monotonic time. They change when the system time jumps or the machine is suspended.
    */
   #ahead: { wall: number; boot: number } | undefined;
   #lastMs = NaN;
@@ -131,8 +130,8 @@ export class SteppingClock {
   };
 
   /**
-   * Starts detecting jumps of the system time. A detected jump is applied only after `follow` has
-   * been called to register a callback that corrects the stored timestamps.
+   * Starts detecting jumps of the system time. The clock ignores a detected jump until `follow` has
+   * registered the callback that corrects stored timestamps.
    */
   watch(): void {
     const { wall, monotonic } = this.#reading();

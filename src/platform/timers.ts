@@ -74,7 +74,7 @@ export class HeapTimers implements Timers {
   }
 
   /**
-   * Removes a timer that was cancelled or is due from the heap of scheduled timers.
+   * Removes a cancelled or due timer from the heap of scheduled timers.
    * @internal
    */
   remove(entry: HeapEntry): void {

@@ -1,6 +1,7 @@
 /**
- * A `TurnoverMap` copies its entries to a new Map when its removals exceed this number plus twice
- * its number of entries. The copying keeps V8's garbage collections short.
+ * The minimum number of removals before a `TurnoverMap` copies its entries to a new Map. The full
+ * threshold is this number plus twice the number of entries. The copying keeps V8's garbage
+ * collections short.
  */
 const FEWEST_REMOVALS = 64;
 

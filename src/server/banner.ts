@@ -114,8 +114,8 @@ function recovered(broker: Broker): string {
 }
 
 /**
- * If the broker accepts only local connections, returns startup hints on how to let other machines
- * connect.
+ * Returns startup hints on how to let other machines connect. There are none unless all MQTT
+ * listeners accept only local connections.
  */
 function advice({ mqtt, file }: Configuration): string[] {
   if (!mqtt.listeners.every(isLocal)) return [];

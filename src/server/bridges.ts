@@ -110,8 +110,8 @@ export class BridgeService {
   }
 
   /**
-   * Records which bridges should run after a configuration reload; `update` applies the change.
-   * Call it right after the reload has added its channels.
+   * Saves the list of bridges from a reloaded configuration. The method `update` later starts and
+   * stops bridges to match the list. Call `want` right after the reload has added its channels.
    */
   want(bridges: readonly BridgeConfiguration[]): void {
     this.#wanted = bridges;
@@ -159,8 +159,8 @@ export class BridgeService {
   }
 
   /**
-   * Returns true if `bridge` can keep running after a configuration reload. That requires unchanged
-   * `settings`, and that no newly added channel matches the bridge's rules.
+   * Returns true if `bridge` can keep running after a configuration reload. It cannot if its
+   * settings have changed, or if a new channel matches one of its rules.
    */
   #runsAs(bridge: Bridge, settings: BridgeConfiguration | undefined): boolean {
     if (bridge.deps.stopped || !isDeepStrictEqual(bridge.deps.settings, settings)) return false;

@@ -8,9 +8,9 @@ import { isOutOfDescriptors } from "../platform/threads.ts";
 const SPARE = 160;
 
 /**
- * The maximum number of files that the broker opens at startup to test its file descriptor limit.
- * It is about the limit that the systemd unit sets. Higher limits are not tested, because an
- * operator who needs one has set it deliberately.
+ * The highest file descriptor limit that the broker tests at startup. The test opens up to this
+ * many files. The value is close to the limit in the systemd unit. An operator who needs a higher
+ * limit has set it deliberately.
  */
 const MOST_TRIED = 66_000;
 

@@ -30,8 +30,8 @@ interface Needed {
 /**
  * Yields the folders that the configuration needs, in the order in which to create them.
  *
- * Folders that other users must enter, such as that of a Unix socket, come first. If such a folder
- * also holds a database, it is thus still created with permissions that let them in.
+ * Folders that other users must enter come first, such as the folder of a Unix socket. This order
+ * gives a folder the more open permissions even if it also holds a database.
  */
 function* neededBy(configuration: Configuration): Generator<Needed> {
   const { pidFile, mqtt, operations, storage } = configuration;

@@ -1,7 +1,7 @@
 /**
- * A socket through which `saguin --health` checks a standby broker that has no HTTP listener. A
- * standby opens no MQTT listener either, so it answers on an abstract Unix socket (Linux only). The
- * socket is closed when the standby takes over.
+ * Lets `saguin --health` check a standby broker that has no HTTP listener. A standby has no open
+ * MQTT listener either, so it answers on an abstract Unix socket (Linux only). The socket is closed
+ * when the standby takes over.
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path/posix";

@@ -33,8 +33,8 @@ export class Identities {
   readonly access: AccessControl;
   #credentials: Credentials;
   /**
-   * The credentials that were loaded at startup. They are compared with the current ones to detect
-   * that a reload has disabled anonymous access on a listener.
+   * The credentials that were loaded at startup. The broker compares them with the current
+   * credentials to see whether a reload has disabled anonymous access on a listener.
    */
   readonly #started: Credentials;
 

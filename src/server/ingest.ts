@@ -29,8 +29,8 @@ export class IngestService {
   }
 
   /**
-   * Prepares the SQL tables for published messages, and the payload decoders. No message is written
-   * to the tables until the method `enter` is called.
+   * Prepares the SQL tables for published messages, and the payload decoders. Writing to the tables
+   * begins later, when the method `enter` is called.
    */
   async open(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { storage } = this.configuration;

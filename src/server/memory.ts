@@ -9,8 +9,8 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import { defaultMemoryLimit, processMemory } from "../platform/memory/process_memory.ts";
 
 /**
- * This constant and the next two estimate memory overhead in bytes, without messages. They are for
- * one consumer group, one reader of a group and one job of a work queue.
+ * The estimated memory overhead in bytes of one consumer group, one reader of a group, and one job
+ * of a work queue. Messages are not included.
  */
 const GROUP_BYTES = 3_000;
 const GROUP_READER_BYTES = 4_000;
@@ -20,8 +20,8 @@ const JOB_BYTES = 500;
 const RECOVERED_MS = 1_000;
 
 /**
- * A low-memory warning names this many of the largest parts of the broker, and this many of the
- * largest clients, queues or other memory users.
+ * The number of entries in each list of a low-memory warning. The warning lists the largest broker
+ * components, and the largest clients, queues or other memory users.
  */
 const NAMED_IN_LOG = 3;
 

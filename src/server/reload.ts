@@ -10,8 +10,8 @@ import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
 import { EMPTY_FILE_BYTES } from "../storage/sqlite/page_size.ts";
 
 /**
- * The maximum number of configuration keys that one warning names. The warning follows a reload,
- * and lists the changed keys that need a restart.
+ * After a reload, a warning lists the changed configuration keys that need a restart. It lists at
+ * most this many.
  */
 const MOST_KEYS = 5;
 
@@ -36,10 +36,10 @@ export interface PreparedReload {
 }
 
 /**
- * Reads the new settings of one component for a reload, without applying them. `now` is the current
- * content of the configuration file. `next` is the same configuration without the changes that need
- * a restart.
+ * Prepares a configuration reload for one component: reads its new settings without applying them.
  *
+ * @param now the whole new configuration, as read from the file
+ * @param next the new configuration without the changes that need a restart
  * @throws Error with one sentence naming the file or the listener; the component is then unchanged
  */
 export type Prepare = (
@@ -130,9 +130,9 @@ export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 
 /**
- * Returns the reload step that changes `broker.log_level`. It must be the last step. During the
- * reload, the more verbose of the old and new levels applies. At its end, this step switches to the
- * new level.
+ * Returns the reload step that changes `broker.log_level`. It must be the last step. While the
+ * reload runs, the log uses the old or the new level, whichever is more verbose. The new level
+ * applies once the reload has ended.
  */
 export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   let level = from.logLevel;

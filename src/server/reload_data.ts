@@ -34,8 +34,8 @@ export function reloadChannels(broker: () => Broker): Prepare {
 }
 
 /**
- * Returns the step of a configuration reload that updates ingest, which writes publishes into SQL
- * tables. The step adds topic-to-table routes and changes the tables' retention.
+ * Returns the reload step for ingest, the feature that writes published messages into SQL tables.
+ * The step adds routes from topics to tables, and changes the tables' retention.
  * @param started called with the new ingest service when a reload adds the first route
  */
 export function reloadIngest(

@@ -1,7 +1,7 @@
 /**
- * Implements the setting `broker.standby`: at startup, the broker waits until no other broker is
- * using any of its databases. Without the setting, it waits only until the database lock (lease) of
- * a dead broker expires.
+ * Makes a standby broker (`broker.standby`) wait at startup until no other broker uses its
+ * databases. A broker that is not a standby waits only for the expiry of a database lock that a
+ * dead broker left behind.
  */
 import { storesOf } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";

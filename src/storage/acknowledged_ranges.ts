@@ -15,8 +15,8 @@ export type AcknowledgedRanges = readonly number[];
 export const MOST_STRETCHES = 4_096;
 
 /**
- * Returns the offset that follows the highest offset that a consumer has acknowledged out of order.
- * Returns `position` if there is no such acknowledgement.
+ * Returns the end (exclusive) of the last range of offsets that a consumer acknowledged out of
+ * order. Returns `position` if there are no ranges.
  */
 export function rangesEnd(
   position: Offset,
@@ -36,8 +36,8 @@ export function rangesText(acknowledgedRanges: AcknowledgedRanges | undefined): 
 }
 
 /**
- * Returns `{ acknowledgedRanges }`, or an empty object if there are no ranges. Callers spread the
- * result into another object, so that an empty list adds no field.
+ * Wraps a consumer's acknowledged offset ranges in an object, for use with the spread syntax. The
+ * object is empty if there are no ranges, so spreading it adds no field.
  */
 export function rangesField(
   acknowledgedRanges: AcknowledgedRanges | undefined,

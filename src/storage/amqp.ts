@@ -40,8 +40,8 @@ export interface AmqpCopy extends Omit<StoredAmqpMessage, "body"> {
 export interface AmqpCopyRow extends AmqpCopy {
   readonly kind: "amqp-copy";
   /**
-   * Unused and always 0. Other kinds of write report the stored message's log offset here, but AMQP
-   * queues have no offsets.
+   * Always 0, because AMQP queues have no offsets. The field exists because other kinds of write
+   * return the stored message's offset in it.
    */
   offset: number;
 }
@@ -50,8 +50,8 @@ export interface AmqpCopyRow extends AmqpCopy {
 export interface AmqpDropRow extends AmqpPosition {
   readonly kind: "amqp-drop";
   /**
-   * Unused and always 0. Other kinds of write report the stored message's log offset here, but AMQP
-   * queues have no offsets.
+   * Always 0, because AMQP queues have no offsets. The field exists because other kinds of write
+   * return the stored message's offset in it.
    */
   offset: number;
 }
@@ -107,8 +107,8 @@ export interface StoredBinding {
  */
 export interface StoredDefinition {
   /**
-   * The virtual host that this definition belongs to. It is empty for the default virtual host, and
-   * if the definition describes a user.
+   * The virtual host that this definition belongs to. An empty string means the default virtual
+   * host. The definition of a user always has an empty string.
    */
   readonly vhost: string;
   readonly kind: string;
@@ -282,9 +282,9 @@ export interface AmqpStore {
    */
   read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]>;
   /**
-   * Tests whether a database that was full has space for publishes again. It writes `bytes` bytes
-   * of test data and deletes them. Like a publish, the test cannot use the database's reserved
-   * space. The promise rejects if the write fails.
+   * Tests whether a full database has space for publishes again. It writes `bytes` bytes and
+   * deletes them. The promise rejects if the write fails. Like a publish, the test may not use the
+   * database's reserved space.
    */
   probe(bytes: number): Promise<void>;
 }

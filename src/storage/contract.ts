@@ -71,12 +71,15 @@ export function isAtBound(error: unknown): boolean {
 }
 
 /**
- * The error for a write that contains a text or key which the database can never store. Other
+ * The error for a write that the database can never accept, because of a text or key in it. Other
  * writes still work.
  */
 export class Unstorable extends StorageFailure {}
 
-/** Returns true if the storage itself has failed or its disk is full. */
+/**
+ * Returns true if a failure means that the storage is broken or its disk is full. Returns false for
+ * a configured size limit, and for data that cannot be stored.
+ */
 export function isOutage(failure: StorageFailure): boolean {
   return !isAtBound(failure) && !(failure instanceof Unstorable);
 }
@@ -130,9 +133,10 @@ export interface Selection extends RecordPage {
 export type PublishRow = RecordRow | ReleaseRow | ExtensionRow;
 
 /**
- * A write that deletes a stored QoS 2 publish when its PUBREL arrives. It must come first in its
- * transaction. The following writes store the message for delivery. If the QoS 2 publish is not
- * found, none of these writes is applied.
+ * The write that handles a PUBREL: it deletes the QoS 2 publish that was waiting for that PUBREL.
+ *
+ * It must be first in its transaction. The writes after it store the message for delivery. If the
+ * waiting publish is not found, none of the writes is applied.
  *
  * The broker has already accepted the message with PUBREC. So these writes may use the reserved
  * space when storage is full, and are committed without a batching delay.
@@ -146,8 +150,8 @@ export interface ReleaseRow {
 }
 
 /**
- * A write that targets an AMQP queue or an SQL table of ingested messages, instead of one of the
- * MQTT message stores (channels). It gets no offset, and channel size limits do not apply to it.
+ * A write to an AMQP queue or to an SQL table of published messages. Unlike a write to an MQTT
+ * message store, it gets no offset and is not subject to a channel's size limit.
  */
 export type ExtensionRow = AmqpRow | IngestRow;
 
@@ -186,8 +190,9 @@ export interface PublishEntry {
   readonly bytes: number;
   /**
    * An estimate of how many sessions will receive the message. It can be omitted if there are few.
-   * After a commit, storage uses the estimate to spread the `settled` callbacks over several
-   * event-loop turns, so that a large fan-out does not block the loop.
+   *
+   * After a commit, storage uses the estimate to limit how many publishes it completes per
+   * event-loop turn. A large fan-out then does not block the loop.
    */
   readonly reach?: number;
   /**
@@ -318,8 +323,8 @@ export interface AppendStore extends RecordStore {
    */
   onEviction(listener: (offsets: readonly Offset[]) => void): void;
   /**
-   * Erases the content of the messages at `offsets`, in one transaction. An empty placeholder
-   * replaces each message, so the log keeps all its offsets and has no gaps.
+   * Erases the content of the messages at `offsets`, in one transaction. Each message is replaced
+   * by an empty placeholder, so that the log has no gaps.
    */
   erase(offsets: readonly Offset[]): Promise<void>;
   /**
@@ -386,9 +391,11 @@ export interface LatestStore extends RecordStore {
    */
   scan(filter: string, from: Offset, deletions: boolean): Scan;
   /**
-   * Reads all values of each filter from one state of the store. The result ends before the first
-   * filter whose values do not fit into `maxBytes` or into one read. Only a store in a database
-   * has this method, because each of its reads waits for a thread or a server.
+   * Returns the latest messages for several topic filters in one consistent read. The result has
+   * one list per filter. If a list would exceed `maxBytes` or the size of one read, it and all
+   * later lists are left out.
+   *
+   * Only databases have this method. It saves them round trips to a thread or a server.
    */
   readTogether?(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]>;
   /**
@@ -432,8 +439,8 @@ export interface Offer extends Lease {
   /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
   /**
-   * True if the last worker that received this job (a message in a work queue) left without
-   * acknowledging or rejecting it.
+   * True if the job was delivered before, and its last worker left without acknowledging or
+   * rejecting it.
    */
   readonly redelivered?: boolean;
 }
@@ -495,8 +502,9 @@ export interface QueueStore extends RecordStore {
    */
   offer(now: number): Promise<Offer | undefined>;
   /**
-   * Chooses the next job to send to a worker, like `offer`, but never reads from storage. Returns
-   * undefined if that job is not in memory, so `offer` may still find one.
+   * Chooses the next job to send to a worker, without reading from storage. Returns undefined if
+   * the next job is not in memory. The method `offer` does read storage, so it may still find a
+   * job.
    */
   offerBuffered(now: number): Offer | undefined;
   /** Returns the monotonic time at which the next retry delay ends, or Infinity if no job waits. */
@@ -561,9 +569,9 @@ export interface QueueStore extends RecordStore {
    */
   job(lease: Lease): Promise<Job | undefined>;
   /**
-   * Returns up to `max` jobs that must be removed from the work queue. A job qualifies if it was
-   * received earlier than the time `before`, or if it has no delivery attempts left. Jobs that a
-   * worker is processing are skipped.
+   * Returns up to `max` jobs that are too old or have no delivery attempts left. They must be
+   * removed from the work queue. Jobs that a worker is processing are skipped.
+   * @param before a job that was received before this time is too old
    */
   overdue(before: Nanoseconds, max: number): Promise<readonly Job[]>;
   /**
@@ -585,9 +593,11 @@ export interface QueueStore extends RecordStore {
 // -------------------------------------------------------------------------------------- providers
 
 /**
- * The names of the broker's two internal stores. The broadcast log keeps messages that belong to no
- * channel, until offline or slow sessions have received them. The retained store keeps the retained
- * messages.
+ * The names of the broker's two internal stores:
+ *
+ * - `BROADCAST_LOG` keeps ordinary MQTT messages until offline or slow sessions have received them.
+ *   Messages that a channel stores are not in it.
+ * - `RETAINED` keeps the retained messages.
  */
 export const BROADCAST_LOG = "$saguin/broadcast";
 export const RETAINED = "$saguin/retained";
@@ -617,8 +627,8 @@ export type ClosedBy = "records" | "interval" | "commit" | "unbatched";
 /** Statistics that SQLite and PostgreSQL storage have, but in-memory storage does not. */
 export interface FileStatistics {
   /**
-   * The number of transactions that have stored publishes since startup, counted by the reason for
-   * the commit. The next field, `publishRecords`, counts the publishes in those transactions.
+   * The number of commits of publishes since startup, for each reason to commit. `publishRecords`
+   * is the total number of publishes in these commits.
    */
   readonly publishCommits: Readonly<Record<ClosedBy, number>>;
   readonly publishRecords: number;
@@ -721,8 +731,8 @@ export interface Provider {
    */
   addStores(stores: readonly StoreSpec[]): Promise<void>;
   /**
-   * Creates or opens more SQL tables for published messages while the storage is in use. They are
-   * appended to `ingest().tables`. In-memory storage does not have this method.
+   * Adds SQL tables for published messages to storage that is already open. Each table is created
+   * if needed, and is appended to `ingest().tables`. In-memory storage does not have this method.
    * @throws StorageFailure if a table cannot be created. In that case none is appended.
    */
   addTables?(tables: readonly IngestTable[]): Promise<void>;
@@ -789,11 +799,11 @@ export interface Provider {
     readonly abandoned: number;
   }>;
   /**
-   * Corrects the stored timestamps after a jump of the system clock, which `step` describes. Only
-   * timestamps written since the broker started are affected.
+   * Corrects stored timestamps after the system clock has jumped. `step` describes the jump. Only
+   * timestamps written since the broker started are corrected.
    *
-   * From then on, storage also corrects the timestamps that it writes or compares. Reads can still
-   * return an uncorrected timestamp, so callers must pass each timestamp that they read to
+   * After this call, storage also corrects each timestamp that it writes or compares. A read can
+   * still return an uncorrected timestamp, so pass every timestamp from a read to
    * `adjustForClockStep`.
    */
   restamp(step: ClockStep): Promise<void>;

@@ -18,9 +18,8 @@ type InFlightOrigin = Pick<InFlight, "channel" | "group">;
 const CHANNEL = "$channel/";
 
 /**
- * An SQL condition for the table of unacknowledged deliveries. It selects the messages that came
- * from the broadcast log (the stored messages for offline sessions) and not from a channel. It
- * works in SQLite and PostgreSQL.
+ * An SQL condition on the table of unacknowledged deliveries, for SQLite and PostgreSQL. It selects
+ * the deliveries from the log of messages for offline sessions, and leaves out those from channels.
  */
 export const IN_BROADCAST_LOG = `coalesce(share_group, '') NOT LIKE '${CHANNEL}%'`;
 

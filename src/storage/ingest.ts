@@ -42,7 +42,10 @@ export interface IngestCondition {
   readonly value: string | number | bigint;
 }
 
-/** A paging cursor in an ingest table. Rows are read newest first. */
+/**
+ * The position of a row in a table of published messages, used as a cursor for paging. Rows are
+ * read newest first.
+ */
 export interface IngestPlace {
   /** The time when the row was received, in Unix milliseconds. */
   readonly receivedAt: number;
@@ -113,8 +116,8 @@ export interface IngestScan extends RowChoice {
    */
   readonly table: string;
   /**
-   * The name of the column that `from` (inclusive) and `to` (exclusive) are compared with. It is a
-   * time column or `_id`. With `_id`, the scan returns the rows in id order.
+   * The name of the column that limits the scan's range, from `from` (inclusive) to `to`
+   * (exclusive). It is a time column or `_id`. With `_id`, the scan returns the rows in id order.
    */
   readonly time: string;
   readonly from?: number;
@@ -150,8 +153,8 @@ export interface RollupState {
 export interface RollupRow {
   readonly bucket: number;
   /**
-   * The values of this row's GROUP BY columns, in the order in which the configuration lists those
-   * columns. `figures` holds the row's aggregates, also in the configured order.
+   * The values of this row's GROUP BY columns, in the configured order. The next field, `figures`,
+   * holds the row's aggregates, also in the configured order.
    */
   readonly group: readonly Cell[];
   readonly figures: readonly (Figures | undefined)[];
@@ -179,7 +182,10 @@ export interface IndexProgress {
   readonly done: number;
 }
 
-/** Stores and queries ingest tables. Every method rejects with a StorageFailure if it fails. */
+/**
+ * Manages the SQL tables that store published messages (ingest tables). Every method rejects with a
+ * StorageFailure if it fails.
+ */
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
   /**
@@ -188,11 +194,11 @@ export interface IngestStore {
    */
   readonly longestIndexed?: number;
   /**
-   * Deletes one batch of an ingest table's oldest rows, to enforce the retention period. Returns
-   * the number deleted, or 0 if nothing is left to delete.
-   * @param before rows received before this time (Unix ms) are deleted
-   * @param after rows dated after this time are also deleted, if they were stored before the
-   *   broker's last start. This removes rows that a wrong clock dated in the future.
+   * Deletes one batch of expired rows from a table of published messages. Returns the number
+   * deleted, or 0 if nothing is left to delete.
+   * @param before rows received before this time (Unix ms) are expired
+   * @param after rows with a later time are deleted too, because a wrong clock dated them in the
+   *   future. This applies only to rows from before the broker's last start.
    */
   trim(table: number, before: number, after?: number): Promise<number>;
   /** Runs a query in small steps, so that it does not block other reads for long. */

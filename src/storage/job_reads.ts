@@ -21,7 +21,7 @@ export interface JobBuffer {
   jobs: readonly Job[];
   /** The index in `jobs` of the next job to consider for delivery. */
   at: number;
-  /** The queue offset from which this buffer's jobs have not yet been considered for delivery. */
+  /** The queue offset at which the search for a job to deliver continues in this buffer. */
   from: Offset;
   /**
    * The offset after the last queue job in this buffer. It is Infinity while the jobs are still
@@ -102,8 +102,8 @@ export class JobReads {
   }
 
   /**
-   * Returns the buffer of queue jobs that were already read from storage, if its remaining jobs
-   * begin at the offset `from`.
+   * Returns the current buffer of queue jobs without waiting for storage. Returns undefined unless
+   * the buffer has jobs left and continues at the offset `from`.
    */
   buffered(from: Offset): JobBuffer | undefined {
     const current = this.#current;

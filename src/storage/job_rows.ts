@@ -3,8 +3,8 @@ import type { AppendStore, Job, JobSketch, RecordStore } from "./contract.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
 
 /**
- * The stored jobs (messages) of a work queue. Which jobs are being delivered is tracked elsewhere,
- * in memory. Each write is atomic and may use the reserved space of full storage.
+ * The stored jobs (messages) of a work queue. The state of deliveries is kept elsewhere, in memory.
+ * Each write is atomic, and may use reserved space when storage is full.
  *
  * Unlike a log, a queue does not track its lowest stored offset, because jobs are removed in any
  * order and no consumer reads them by offset. Completing a job is therefore a single deletion that

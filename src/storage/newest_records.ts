@@ -7,7 +7,10 @@ const PAGE_BYTES = 1024 * 1024;
 /** The progress of reading one message log backwards, from its newest record to its oldest. */
 interface UnreadLog {
   readonly store: AppendStore;
-  /** The log is read backwards. The records below this offset have not been read yet. */
+  /**
+   * The offset that the backward read of this log has reached. The records below this offset have
+   * not been read yet.
+   */
   end: Offset;
   /**
    * The timestamp of the oldest record read so far from this log. It is Infinity before the first

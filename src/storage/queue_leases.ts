@@ -39,8 +39,8 @@ interface LeaseState {
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
   /**
-   * The time when this delivery was added to the job's count of attempts, or 0n if it has not been
-   * added yet. The time is kept in memory, because a job's last attempt may be stored only when the
+   * The time when this delivery was counted as an attempt, or 0n if it has not been counted yet.
+   * The time is needed later if this is the job's last attempt, which may not be stored until the
    * job is dead-lettered.
    */
   countedAt: Nanoseconds;
@@ -92,7 +92,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   #epoch = 0;
   #maxAttempts = Infinity;
   #backoff: Backoff = { kind: "none" };
-  /** Runs the searches for the next job to deliver one at a time. */
+  /** Makes sure that only one search for the next job runs at a time. */
   readonly #scans = new Serial();
   /**
    * The number of queue jobs that are being deleted from storage right now. The store's job count
@@ -385,9 +385,9 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
 
   /**
    * Removes a job from the queue by running the storage callback `write`, and returns the
-   * callback's result. If `lease` is outdated or wrongly left out, nothing is written and the
-   * result is undefined.
-   * @param lease identifies the job's current delivery. It is required if a worker has the job.
+   * callback's result.
+   * @param lease identifies the job's current delivery, and is required if a worker has the job. If
+   *   it is outdated, or required but missing, nothing is written and the result is undefined.
    */
   async #takeOut<T>(
     offset: Offset,

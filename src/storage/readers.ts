@@ -43,22 +43,21 @@ export function groupReader(group: string): string {
 }
 
 /**
- * The name under which a channel stores the earliest offset at which new shared subscriptions may
- * start. The name has no topic filter, so no real subscription can have it.
+ * The name of a special stored read position: the earliest offset at which new shared subscriptions
+ * may start. No real subscription can have this name, because it contains no topic filter.
  *
- * This offset is stored during an upgrade from the oldest storage format, so that old messages are
- * not delivered again. That format did not record how far the shared subscriptions of clean
- * sessions had read.
+ * An upgrade from the oldest storage format stores this position, so that old messages are not
+ * delivered again. That format had no read positions for the shared subscriptions of clean
+ * sessions.
  */
 export const GROUP_START = "group:$start";
 
 /**
- * Returns the read position that keeps new shared subscriptions from receiving a channel's old
- * messages. It points to the current end of the channel, and is stored during an upgrade from the
- * oldest storage format.
+ * Returns a read position at the current end of a channel, as a list with one item. An upgrade from
+ * the oldest storage format stores this position, so that new shared subscriptions do not receive
+ * old messages.
  *
- * The result is a list with that one position. It is empty unless the channel is a message log
- * (`append`) that has messages.
+ * The list is empty unless the channel is a message log (`append`) that has messages.
  */
 export function groupStartMark(
   { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },
@@ -85,8 +84,8 @@ export function clientOfReader(reader: string): string | undefined {
 }
 
 /**
- * Adds each session's read position to `channel` before it is saved, if `channel` is the internal
- * log of messages for offline sessions. Any other channel is returned unchanged.
+ * Prepares the log of messages for offline sessions for saving, by adding each session's read
+ * position. If `channel` is not that log, it is returned unchanged.
  */
 export function withSessionCursors<Channel extends ChannelImage>(
   channel: Channel,

@@ -64,9 +64,12 @@ export interface Message {
   readonly clientId: string;
   readonly qos: QoS;
   /**
-   * True if this is a copy of a channel's message, queued for delivery to shared subscriptions.
-   * There is one exception: if `onlyFor` is also set, true means that the record holds, or refers
-   * to, a payload that several sessions share (see `shared_payload.ts`).
+   * A flag whose meaning depends on the field `onlyFor`:
+   *
+   * - If `onlyFor` is empty, true marks a copy of a channel's message that is queued for shared
+   *   subscriptions.
+   * - If `onlyFor` is set, true means that several sessions share the payload (see
+   *   `shared_payload.ts`). The record holds that payload or refers to it.
    */
   readonly groupCopy: boolean;
   /**

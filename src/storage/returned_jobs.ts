@@ -56,8 +56,8 @@ export class ReturnedJobs {
   }
 
   /**
-   * Adds a requeued job. If too many jobs are then tracked, it removes the job whose retry delay
-   * ends soonest and returns that job.
+   * Starts to track a requeued job's retry delay. If this exceeds the limit on tracked jobs, the
+   * job whose delay ends soonest is removed and returned.
    */
   add(job: ReturnedJob): ReturnedJob | undefined {
     const slot: ReturnedJobSlot = { ...job, due: false, index: 0 };
@@ -79,8 +79,8 @@ export class ReturnedJobs {
   }
 
   /**
-   * Returns the job with the lowest offset whose retry delay has ended at `now`. The job is not
-   * removed.
+   * Looks at the jobs whose retry delay has ended at `now`, and returns the one with the lowest
+   * offset. The job is not removed.
    */
   lowestReady(now: number): ReturnedJob | undefined {
     while (this.#waiting.length > 0 && this.#waiting[0].readyAt <= now) {

@@ -47,8 +47,8 @@ export function isSharedPayload(message: Message): boolean {
 }
 
 /**
- * A stored message can hold a reference to a shared payload instead of the payload itself. Returns
- * the offset of the record with that payload, or undefined if `message` holds no such reference.
+ * Returns the offset of the shared payload that `message` refers to. A stored message can hold such
+ * a reference in place of its payload. Returns undefined if `message` holds no reference.
  */
 export function payloadOffsetOf(message: Message): Offset | undefined {
   if (!isPayloadPart(message) || message.qos === 0) return undefined;
@@ -56,8 +56,8 @@ export function payloadOffsetOf(message: Message): Offset | undefined {
 }
 
 /**
- * Rebuilds a complete message from a stored record that only points to its payload (`reference`),
- * and that payload.
+ * Rebuilds a complete message whose payload is stored separately.
+ * @param reference the stored message, which has only a reference in place of the payload
  */
 export function withPayload(reference: Message, payload: Uint8Array): Message {
   return { ...reference, groupCopy: false, payload };

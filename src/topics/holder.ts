@@ -23,8 +23,8 @@ const CACHED_TOPICS = 4096;
 const CACHED_TOPIC_LENGTH = 256;
 
 /**
- * A marker in the stack that is used to search the tree of topic filters. It means: use this node's
- * `#` filter, because no more specific filter matched. The other stack entries are positions in the
+ * A special stack entry in the search of the topic filter tree. It tells the search to use the
+ * node's `#` filter, because no more specific filter matched. Normal entries are positions in the
  * topic, so they are never negative.
  */
 const TAKE_HASH = -1;
@@ -179,9 +179,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the channels (or other owners) that hold topics which match `filter`. Each topic
-   * belongs to the owner with the most specific matching filter. Each result also has a filter for
-   * the topics that match both the owner's filter and `filter`.
+   * Finds the owners, such as channels, of the topics that match `filter`. A topic belongs to the
+   * owner with the most specific matching filter. Each owner is returned with the intersection of
+   * its own filter and `filter`.
    */
   holding(filter: string): FilterClaim<T>[] {
     const held: FilterClaim<T>[] = [];

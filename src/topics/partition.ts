@@ -141,8 +141,8 @@ const FORM = "saguin-filter takes topic_hash(<partitions>, <index>)";
 const FUNCTION = "topic_hash";
 
 /**
- * The error messages for an invalid `saguin-filter` User Property, with which a SUBSCRIBE selects
- * partitions of its topics.
+ * The error messages for an invalid `saguin-filter` User Property. A client sends this property in
+ * a SUBSCRIBE to receive only some partitions of the matching topics.
  */
 const Refused = {
   empty: `${FORM}: the value is empty`,

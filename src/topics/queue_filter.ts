@@ -6,9 +6,9 @@
 export const QUEUE_FORM = "$saguin/queue/";
 
 /**
- * An optional suffix of a queue subscription, as in `$saguin/queue/jobs/#`. If a worker uses it,
- * the topic of each delivered job is changed to match the worker's filter. This is for clients such
- * as Node-RED, which discard a message whose topic matches none of their filters.
+ * An optional suffix of a queue subscription, as in `$saguin/queue/jobs/#`. With this suffix, the
+ * broker changes the topic of each delivered job so that it matches the subscription. Clients such
+ * as Node-RED need this, because they discard messages that match none of their filters.
  */
 export const MATCHING_TOPICS = "/#";
 

@@ -8,7 +8,10 @@ import { levelEnd, matches } from "./filter.ts";
 const TAIL = "$#";
 const PLACEHOLDER = /\$(\d+|[$#])/;
 
-/** Matches the topics that belong to a broker itself. No bridge rule may publish to them. */
+/**
+ * Matches the topics that brokers reserve for their own use. A bridge rule must not publish to
+ * these topics.
+ */
 const BROKERS_OWN = /^\$(SYS|saguin|share)(\/|$)/;
 
 /**
@@ -68,8 +71,9 @@ export class TopicMapping {
   readonly #namesDollar: boolean;
 
   /**
-   * `template` says how to rewrite the topics that match `filter`, and must already be validated.
-   * If `template` is undefined, topics are not changed.
+   * Creates a rule that rewrites the topics which match `filter`.
+   * @param template the pattern for the new topic, already validated. If it is undefined, topics
+   *   are not changed.
    */
   constructor(readonly filter: string, readonly template: string | undefined) {
     const captures = captureLevels(filter);
@@ -98,7 +102,7 @@ export class TopicMapping {
     return this.#namesDollar && !BROKERS_OWN.test(made) ? made : undefined;
   }
 
-  /** The most specific topic filter that matches all topics that this mapping can produce. */
+  /** The most specific topic filter that matches every topic that this rewrite rule can produce. */
   get image(): string {
     return this.#fill(this.filter).replace(/[^/]*\+[^/]*/g, "+");
   }

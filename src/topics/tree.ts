@@ -17,8 +17,9 @@ import {
  */
 const LEAVES_FROM = 1_024;
 /**
- * To save memory, the subscription tree stores small subtrees as flat arrays (see `leaf.ts`), but
- * only down to this depth. The limit bounds the work of splitting an array that is full.
+ * The maximum depth at which the subscription tree stores a small subtree as a flat array (see
+ * `leaf.ts`). Such arrays save memory. The depth is limited so that splitting a full array stays
+ * cheap.
  */
 const LEAF_LEVELS = 16;
 
@@ -91,14 +92,13 @@ class TreeNode<V, K> {
   here: Subscribers<V, K> | undefined;
   hash: Subscribers<V, K> | undefined;
   /**
-   * The children of this node that are stored as short lists of subscriptions (leaves) and not as
-   * full nodes. The key is the next topic level. A level has either a leaf or a child node, never
-   * both.
+   * The short lists of subscriptions (leaves) below this node, keyed by the next topic level. A
+   * leaf takes the place of a child node, so a level never has both.
    */
   leaves: Map<string, Leaf> | undefined;
   /**
-   * The prefix of all filters below this node, such as `a/b/`. It is empty until the first entry is
-   * added to `leaves`.
+   * The prefix of all filters below this node, such as `a/b/`. It is needed only for the
+   * subscription lists in the field `leaves`, and is empty until the first such list is added.
    */
   path = "";
   /**
@@ -132,22 +132,25 @@ class TreeNode<V, K> {
   }
 
   /**
-   * Returns the compact list of subscriptions (leaf) under this node in which `filter` belongs. The
-   * list is empty if there is none. `filter` must begin with this node's topic levels.
+   * Returns the list of subscriptions (leaf) below this node that would hold `filter`. Returns an
+   * empty list if that leaf does not exist. `filter` must begin with this node's topic levels.
    */
   leafOf(filter: string): Leaf {
     if (this.leaves === undefined || this.childrenAt > filter.length) return EMPTY_LEAF;
     return this.leaves.get(this.levelOf(filter)) ?? EMPTY_LEAF;
   }
 
-  /** Returns the level of `filter` that comes after this node's level. */
+  /**
+   * Returns the next topic level of `filter` below this node. For the node `a` and the filter
+   * `a/b/c`, this is `b`.
+   */
   levelOf(filter: string): string {
     return filter.slice(this.childrenAt, levelEnd(filter, this.childrenAt));
   }
 
   /**
-   * Returns the subscribers of `filter`, if they are stored in this node. For the node `a/b`, those
-   * are the filters `a/b` and `a/b/#`. Returns undefined for a longer filter.
+   * Returns the subscribers of `filter`, if this node stores that filter. For example, the node
+   * `a/b` stores the filters `a/b` and `a/b/#`. Returns undefined for a longer filter.
    */
   subscribersOf(filter: string): Subscribers<V, K> | undefined {
     if (this.childrenAt > filter.length) return this.here;
@@ -193,15 +196,16 @@ class TreeNode<V, K> {
 }
 
 /**
- * A compact list of subscriptions (leaf) that was found while matching a topic. `prefix` and `end`
- * are the arguments for `matchLeaf`, which tests each subscription in the list.
+ * A list of subscriptions that may match a topic, found in a search of the subscription tree. The
+ * three items are the arguments for the function `matchLeaf`, which tests each subscription.
  */
 type ReachedLeaf = readonly [leaf: Leaf, prefix: string, end: number];
 
 /**
- * A tree of subscriptions that finds those which match a topic. A subscription is identified by its
- * filter and a key, such as a client id, and holds a value. Filters must be valid. The caller
- * decides which matches get a delivery and how to handle a client with several matches.
+ * A tree for finding the subscriptions that match a topic. Each subscription has a filter, a key
+ * such as a client id, and a value. The filter and key identify the subscription. Filters must be
+ * valid. The caller decides which matches get a delivery, and how to handle a client with several
+ * matches.
  */
 export class SubscriptionTree<V, K = string> {
   readonly #root = new TreeNode<V, K>(undefined, "");
@@ -213,8 +217,8 @@ export class SubscriptionTree<V, K = string> {
   #next: TreeNode<V, K>[] = [];
   #hits: Subscribers<V, K>[] | undefined;
   /**
-   * The compact subscription lists (leaves) that the latest topic match found, or undefined if it
-   * found none. `#collect` sets this field.
+   * The lists of subscriptions (leaves) that may match the topic of the latest search. Undefined if
+   * the search found no such list. `#collect` sets this field.
    */
   #reached: ReachedLeaf[] | undefined;
 

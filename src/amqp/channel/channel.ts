@@ -182,7 +182,10 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.#publishes.flushConfirms();
   }
 
-  /** Whether the channel has neither publisher confirms nor unacknowledged deliveries. */
+  /**
+   * Whether the channel only publishes, without confirms: publisher confirms are off, and no
+   * delivery is unacknowledged.
+   */
   get onlyPublishes(): boolean {
     return !this.#publishes.confirming && this.deliveries.allSettled;
   }
@@ -304,8 +307,8 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   }
 
   /**
-   * Cancels the channel's consumers and requeues its unacknowledged messages. Messages that the
-   * client has already sent completely are still published.
+   * Cancels the channel's consumers and requeues its unacknowledged messages. Publishes that have
+   * fully arrived from the client are still carried out.
    */
   end(): void {
     this.#publishes.end();

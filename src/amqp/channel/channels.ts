@@ -99,7 +99,7 @@ export class AmqpChannels {
     this.link.host.removeQueuesOf(this.link);
   }
 
-  /** Ends the channels that are still open because the connection was lost without a close. */
+  /** Ends all open channels. Called when the connection is lost without a close handshake. */
   lost(): void {
     blameOldestJob([...this.#open.values()].flatMap(({ deliveries }) => deliveries.unsettled()));
     this.end();

@@ -19,7 +19,7 @@ export interface TimedDelivery {
   readonly sentAt: number | undefined;
 }
 
-/** The parts of an AMQP connection that the consumer timeout uses. */
+/** The interface through which the consumer timeout uses an AMQP connection. */
 export interface TimeoutLink {
   readonly host: { readonly clock: Clock; readonly timers: Timers };
   /** The setting `broker.amqp.consumer_timeout`, or undefined if the timeout is off. */
@@ -28,7 +28,7 @@ export interface TimeoutLink {
   readonly blocked: boolean;
 }
 
-/** The parts of an AMQP channel that the consumer timeout uses. */
+/** The interface through which the consumer timeout uses an AMQP channel. */
 export interface TimedChannel {
   readonly link: TimeoutLink;
   /**
@@ -44,7 +44,7 @@ export interface TimedChannel {
 
 /**
  * Closes an AMQP channel whose client does not acknowledge a delivery in time. One timer serves all
- * deliveries of the channel. A delay that the broker itself causes does not close the channel.
+ * deliveries of the channel. The channel stays open if the broker itself caused the delay.
  */
 export class ConsumerTimeout {
   #timer: Timer | undefined;
@@ -117,7 +117,10 @@ export class ConsumerTimeout {
     this.#closeIfLate(this.channel.link.host.clock.monotonic());
   }
 
-  /** Closes the channel if a delivery was overdue at the time `at`. Otherwise sets the timer. */
+  /**
+   * Closes the channel if an acknowledgement was overdue at the time `at`. If none was, schedules
+   * the next check.
+   */
   #closeIfLate(at: number): void {
     this.#timer?.cancel();
     this.#checkAt = Infinity;

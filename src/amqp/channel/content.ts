@@ -12,8 +12,8 @@ import { LARGE_MESSAGE_BYTES } from "../../broker/memory_use.ts";
 const BASIC = 60;
 
 /**
- * The largest message body for which the whole buffer is allocated as soon as the content header
- * announces its size. For a larger body, the buffer grows as the bytes arrive.
+ * If a message body is at most this large, its whole buffer is allocated when the content header
+ * arrives. For a larger body, the buffer grows as the bytes arrive.
  */
 const TRUSTED_BYTES = 16 * 1024;
 

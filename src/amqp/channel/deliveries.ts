@@ -337,8 +337,9 @@ export class Deliveries {
   }
 
   /**
-   * Marks deliveries as acknowledged or rejected by an uncommitted transaction. With `promised`
-   * false it removes the mark, as for a rollback.
+   * Sets or clears a mark on deliveries that an uncommitted transaction has acknowledged or
+   * rejected.
+   * @param promised true to set the mark, and false to clear it, as in a rollback
    */
   promise(tags: readonly number[], promised: boolean): void {
     for (const tag of tags) this.#unacked.get(tag)!.promised = promised;

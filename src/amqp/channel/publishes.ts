@@ -124,9 +124,9 @@ export class Publishes implements AmqpPublisher {
   }
 
   /**
-   * Returns true if a publish that needs no storage write must fail, because this broker's
-   * exclusive lock (lease) on the database has ended. Another broker may have taken over the
-   * queues. Other publishes need no such check, because their storage write fails.
+   * Returns true if a publish must fail because this broker has lost its lease, the exclusive lock
+   * on the database. Another broker may have taken over the queues. Only publishes that write
+   * nothing to storage need this check. For other publishes, the write itself fails.
    */
   #lacksLease({ rows, handOver, notes }: Publication): boolean {
     return rows.length === 0 && (handOver === undefined || !notes.persistent) &&

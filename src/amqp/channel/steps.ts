@@ -54,8 +54,8 @@ export class ChannelSteps {
   }
 
   /**
-   * Adds a publish that the caller has already started to the channel's work queue, so that later
-   * requests finish after it. Call it only when the work queue is empty.
+   * Adds an already started publish to the channel's work queue, so that later requests finish
+   * after it. Call this method only when the work queue is empty.
    */
   addStarted(step: PublishStep): void {
     this.#waiting.push(step);

@@ -77,8 +77,8 @@ export class Transaction {
   }
 
   /**
-   * Keeps the jobs that this transaction has acknowledged from timing out (`visibility_timeout`)
-   * until the transaction ends. Returns a refusal if one of them has already timed out.
+   * Suspends the `visibility_timeout` of the jobs that this transaction has acknowledged, until the
+   * transaction ends. Returns a refusal if one of these jobs has already timed out.
    */
   pinJobs(): AmqpRefusal | undefined {
     for (

@@ -5,7 +5,9 @@ import type { ConsumerSource } from "../queues/source.ts";
 /** The longest time that other queues wait while a job queue reads a job from storage. */
 const LONGEST_TURN_MS = 250;
 
-/** A consumer, as seen by the scheduler that lets the queues of one connection deliver in turns. */
+/**
+ * The fields of a consumer that `QueueTurns` uses to let a connection's queues deliver in turns.
+ */
 export interface RotatingConsumer {
   readonly source: ConsumerSource;
   readonly hasCapacity: boolean;
@@ -34,8 +36,8 @@ export class QueueTurns {
   /** The queue whose turn it is to deliver messages to this connection. */
   #current: ConsumerSource | undefined;
   /**
-   * Queues take turns to deliver to a connection. This timer limits the length of a job queue's
-   * turn. It is undefined at all other times.
+   * The timer that ends a job queue's turn to deliver, so that the connection's other queues can
+   * deliver. It is set only during such a turn.
    */
   #timer: Timer | undefined;
   #deliveries = 0;
@@ -45,16 +47,16 @@ export class QueueTurns {
   ) {}
 
   /**
-   * Queues take turns to deliver to a connection. Returns true if the queue `source` must wait for
-   * its turn.
+   * Returns true if the queue `source` must wait before it delivers to this connection. The
+   * connection's queues deliver in turns.
    */
   holdsBack(source: ConsumerSource): boolean {
     return this.#waiting.size > 0 && source !== this.#current && this.#waiting.has(source);
   }
 
   /**
-   * Records a delivery to the consumer `consumer`. Queues deliver to a connection in turns, and a job
-   * queue's turn ends with its first delivery.
+   * Records that `consumer` has received a message. If the message came from a job queue, that
+   * queue's turn to deliver ends, and the connection's next queue may deliver.
    */
   served(consumer: RotatingConsumer): void {
     consumer.servedAt = ++this.#deliveries;

@@ -21,7 +21,7 @@ const CLOSE_OK_MS = 5_000;
  */
 const LONGEST_LINGER_MS = 30_000;
 
-/** The part of a connection that the close handshake uses. */
+/** The interface through which the close handshake uses an AMQP connection. */
 export interface Closable {
   readonly host: VirtualHost;
   readonly user: string;

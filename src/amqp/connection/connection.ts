@@ -211,11 +211,11 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   }
 
   /**
-   * Whether the broker may stop reading from this connection while memory is short. That is allowed
-   * only if the client does nothing but publish, without confirms.
+   * Whether the broker may stop reading from this connection while memory is short. It may do so
+   * only if the client only publishes and uses no confirms.
    *
-   * The broker keeps reading from all other clients, and refuses their publishes instead. They can
-   * be told with a nack, or may send acknowledgements or a commit that free memory.
+   * For other clients, the broker keeps reading and refuses their publishes. Those clients can
+   * receive a nack, or may free memory by sending acknowledgements or a commit.
    */
   get #mayWaitForMemory(): boolean {
     return this.consumers.count === 0 && this.partial.bytes === 0 && this.channels.onlyPublish;

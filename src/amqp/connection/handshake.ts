@@ -22,7 +22,7 @@ import { EMPTY_TABLE } from "../wire/table.ts";
  */
 const WRONG_PASSWORD_MS = 1_000;
 
-/** The part of a connection that the handshake uses. */
+/** The interface through which the handshake uses an AMQP connection. */
 export interface HandshakeEvents {
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
   raise(refusal: AmqpRefusal, method: MethodName): void;
@@ -79,7 +79,7 @@ export class Handshake {
     private readonly events: HandshakeEvents,
   ) {}
 
-  /** Whether the client's certificate names its user. */
+  /** Whether the client's user name is taken from its TLS certificate. */
   get #certified(): boolean {
     return this.options.proved !== undefined && !this.options.access.ignoresProvedName;
   }

@@ -1,9 +1,8 @@
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * Limits how many requests of one connection can wait for storage. The limit is this number
- * multiplied by the setting `publish_batch`. At the limit, the broker stops reading from the
- * connection.
+ * How many batches of requests from one connection may wait for storage. A batch has
+ * `publish_batch` requests. At this limit, the broker stops reading from the connection.
  */
 const WAITING_BATCHES = 4;
 const WAITING_BYTES = 8 * 1024 * 1024;

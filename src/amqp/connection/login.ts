@@ -7,7 +7,7 @@ import { decodeText } from "../wire/text.ts";
 
 /**
  * Returns the SASL mechanisms that the broker offers to a client.
- * @param certified true if the client's certificate names its user
+ * @param certified true if the client's user name is taken from its TLS certificate
  */
 export function mechanismsFor(certified: boolean): string[] {
   return ["PLAIN", "AMQPLAIN", ...certified ? ["EXTERNAL"] : []];
@@ -53,7 +53,7 @@ export interface Access {
 /**
  * Extracts the credentials from connection.start-ok. Returns a refusal if the mechanism is
  * unsupported or the response is malformed.
- * @param certified true if the client's certificate names its user
+ * @param certified true if the client's user name is taken from its TLS certificate
  */
 export function credentialsOf(
   { mechanism, response }: MethodOf<"connection.start-ok">,

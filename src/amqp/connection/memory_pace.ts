@@ -8,9 +8,9 @@ import type { Provider } from "../../storage/contract.ts";
 const CHECK_MS = 100;
 
 /**
- * How long a large message may wait for memory before it is refused, as a number of `CHECK_MS`
- * intervals. The longer limit applies while other large messages are in progress, because they will
- * free their memory.
+ * How long a large message may wait for memory before it is refused, in units of `CHECK_MS`. The
+ * limit `behindOthers` applies while other large messages are in progress. It is longer than
+ * `alone`, because those messages will free their memory.
  */
 const MOST_CHECKS = { alone: 30, behindOthers: 600 };
 
@@ -25,10 +25,13 @@ export interface LargeContent {
   reservation: Reservation | undefined;
 }
 
-/** The parts of an AMQP connection that the memory limit acts on. */
+/**
+ * The fields and methods of an AMQP connection that are needed to slow it down when memory is
+ * short.
+ */
 export interface PacedConnection {
   readonly name: string;
-  /** The storage backend that stores the connection's messages. */
+  /** The storage backend for the connection's messages. */
   readonly provider: Provider;
   /**
    * Sends connection.blocked with `reason`. If `reason` is undefined, sends connection.unblocked.
@@ -55,9 +58,9 @@ export class MemoryPace {
   #rest: { readonly timer: Timer; end(): void } | undefined;
   #checkTimer: Timer | undefined;
   /**
-   * Set if this connection's publishes add to a memory shortage. It is the name of a queue that
-   * uses much memory and that the connection has published to. It is "" if the broker's memory as a
-   * whole is full.
+   * The reason why this connection is blocked for lack of memory, or undefined if there is none. It
+   * is the name of a large queue that the connection has published to, or "" if the broker's whole
+   * memory is full.
    */
   #feeds: string | undefined;
   /** The large incoming messages that are waiting until memory can be reserved for them. */
@@ -84,15 +87,16 @@ export class MemoryPace {
   }
 
   /**
-   * Whether the connection is blocked because memory is short and the connection publishes to a
-   * queue that uses much of it.
+   * Whether the connection is blocked because the broker is short of memory. Normally, only
+   * connections that publish to a queue with high memory use are blocked. When memory is full, any
+   * connection can be blocked.
    */
   get blocked(): boolean {
     if (memory.full) this.feeds("");
     return this.#feeds !== undefined;
   }
 
-  /** Records that the connection has published to a queue that is a large user of memory. */
+  /** Records that the connection has published to a queue that uses much memory. */
   feeds(queue: string): void {
     this.#feeds = queue || (this.#feeds ?? "");
     this.#block();
@@ -155,7 +159,10 @@ export class MemoryPace {
     };
   }
 
-  /** Whether memory is reserved for a large message or a commit of this connection. */
+  /**
+   * Whether this connection has reserved memory, either for a large message or for a transaction
+   * commit.
+   */
   get reserving(): boolean {
     return this.#reservations.size > 0;
   }

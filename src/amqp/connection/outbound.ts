@@ -29,7 +29,8 @@ export interface OutboundEvents {
 const FULL_AT = 2;
 
 /**
- * The minimum size of unsent replies, in bytes, at which the broker may stop reading from a client.
+ * The broker may stop reading from a client that does not read its replies. It does so only if at
+ * least this many bytes of replies are unsent.
  */
 const LEAST_REPLY_BYTES = 64 * 1024;
 

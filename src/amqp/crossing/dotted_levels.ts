@@ -13,14 +13,12 @@ export class DottedLevels {
   readonly #known = new Map<string, readonly boolean[] | null>();
 
   /**
-   * Detects an accidental match between an AMQP binding and an MQTT topic that contains a dot. For
-   * example, the binding key `a.b.*` matches the topic `a.b/c` only because AMQP splits `a.b` into
-   * two words.
-   *
-   * Returns undefined for a normal match. For an accidental match, returns one flag per topic
-   * level, which is true if the binding key contains that level literally. The example gives
-   * `[true, false]`.
+   * Detects a binding that matches an MQTT topic only because AMQP splits the topic at its dots.
+   * For example, the binding key `a.b.*` matches the topic `a.b/c` in this way.
    * @param bindingKey must match the routing key of `topic`
+   * @returns undefined for a normal match. For a match caused by dots, one flag for each topic
+   *   level: true if the binding key contains that level literally. The example gives `[true,
+   *   false]`.
    */
   spelledOut(bindingKey: string, topic: string): readonly boolean[] | undefined {
     const pair = `${topic}\0${bindingKey}`;

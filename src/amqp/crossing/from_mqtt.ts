@@ -85,10 +85,11 @@ export class FromMqtt implements Copying {
   }
 
   /**
-   * Returns the full AMQP queues that an MQTT publish may skip instead of failing. These are queues
-   * whose user may only read the topic. Such a user must not be able to block publishers.
+   * Returns the full AMQP queues that an MQTT publish skips, so that the publish does not fail. A
+   * queue is skipped if its user has only read permission on the topic, because a reader must not
+   * be able to block publishers.
    *
-   * Returns undefined if no queue is full, or if full queues are the message's only receivers.
+   * Returns undefined if no queue is full, or if the message has no other receiver.
    */
   #fullReadersQueues(
     { topic, payload, retain }: Pick<OfferedMessage, "topic" | "payload" | "retain">,

@@ -35,8 +35,9 @@ const KEPT: readonly PropertyName[] = [
 const MOST_TABLE_BYTES = 44 * 1024;
 
 /**
- * Encodes the properties of `message` that MQTT cannot carry. Returns undefined if there are none.
- * @param converted the number of User Properties that the message's headers were converted to
+ * Encodes the AMQP properties of `message` that MQTT cannot carry. Returns undefined if there are
+ * none.
+ * @param converted how many of the message's headers were converted to MQTT User Properties
  */
 export function encodeJobProperties(message: AmqpMessage, converted: number): string | undefined {
   // Most publishers send only the property flags and a delivery mode.

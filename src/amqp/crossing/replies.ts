@@ -18,9 +18,9 @@ export class Replies {
   /**
    * For each AMQP queue, the users who have published to it through the default exchange.
    *
-   * An MQTT client could steal a queue's messages by using the queue's name as its Response Topic.
-   * The messages would then look like replies to that client. To prevent this, a message from one
-   * of these users counts as a reply only if it has the correlation id of an MQTT request.
+   * A message from one of these users counts as a reply to an MQTT request only if it has the
+   * request's correlation id. Without this rule, an MQTT client could steal the queue's messages by
+   * using the queue's name as its Response Topic.
    */
   readonly #senders = new WeakMap<AmqpQueue, Set<string | null>>();
 
@@ -63,11 +63,11 @@ export class Replies {
   }
 
   /**
-   * Handles a publish to the default exchange that was not forwarded to MQTT.
+   * Handles an AMQP publish to the default exchange that was not forwarded to MQTT.
    *
-   * - If it is a normal message for a queue, the sender is remembered. This stops an MQTT client
-   *   from stealing that sender's messages by using the queue's name as its Response Topic.
-   * - If it is a reply to an MQTT request and the ACL blocked it, this is counted and logged.
+   * - For a normal message to a queue, it records the sender. An MQTT client then cannot steal that
+   *   sender's messages by using the queue's name as its Response Topic.
+   * - For a reply to an MQTT request that the ACL blocked, it counts and logs the refusal.
    */
   stayedInAmqp({ message, user }: Sent): void {
     const { host } = this;

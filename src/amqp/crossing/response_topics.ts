@@ -34,16 +34,15 @@ export interface ResponseTopic {
    */
   readonly receivers: Set<string | null>;
   /**
-   * The routing key of the MQTT request that named this Response Topic. It is set only if the
-   * request was restored from storage, which does not record the sender. The broker uses the key to
-   * work out which users could have sent the request.
+   * The routing key of the MQTT request, if that request was restored from storage. Storage does
+   * not record who sent a request, so the broker uses this key to find the possible senders.
    */
   readonly restoredKey: string | undefined;
 }
 
 /**
- * The placeholder for the sender of a request that was restored from storage. A stored message does
- * not record who published it.
+ * Stands for the unknown sender of an MQTT request that was restored from storage. A stored message
+ * does not record who published it.
  */
 const UNKNOWN_REQUESTER: RequestingUser = { name: "", reads: undefined };
 
@@ -53,7 +52,7 @@ const UNKNOWN_REQUESTER: RequestingUser = { name: "", reads: undefined };
  * that key back to the MQTT topic.
  *
  * The mapping applies only to AMQP users who have seen the request. Without this rule, an MQTT
- * client could capture other messages by naming their key as its Response Topic.
+ * client could steal unrelated messages by using their routing key as its Response Topic.
  */
 export class ResponseTopics {
   /** The Response Topics by routing key, oldest first. */
@@ -100,10 +99,10 @@ export class ResponseTopics {
   }
 
   /**
-   * Records that an AMQP user has received a message. If it is an MQTT request, the user's replies
-   * are then forwarded to its MQTT Response Topic.
-   * @param restored true if the message was stored before a restart. Its Response Topic is then
-   *   registered again.
+   * Records that an AMQP user has received a message. If the message is an MQTT request, that
+   * user's replies will be forwarded to the request's Response Topic.
+   * @param restored true if the message was stored before a restart, so that its Response Topic
+   *   must be registered again
    */
   delivered(user: string | null, message: AmqpMessage, restored = false): void {
     if (this.#byKey.size === 0 && !restored || !hasProperty(message, "reply_to")) return;
@@ -143,12 +142,12 @@ export class ResponseTopics {
 }
 
 /**
- * Decides which of two MQTT Response Topics gets the AMQP answers when both have the same routing
- * key, as `a/b` and `a.b` do. Returns true to keep the earlier topic (`known`), and false to use
- * the new one (`named`).
+ * Chooses between two MQTT Response Topics with the same AMQP routing key, such as `a/b` and `a.b`.
+ * The chosen topic gets the AMQP answers. Returns true for the earlier topic (`known`), and false
+ * for the new one (`named`).
  *
- * A topic is preferred if the client that asked for answers on it has permission to read it. In a
- * tie, the topic with fewer dots is preferred.
+ * A topic is preferred if its requesting client has permission to read it. In a tie, the topic with
+ * fewer dots is preferred.
  */
 function outranks(known: ResponseTopic, named: ResponseTopic): boolean {
   // A restored request ranks below a job, because it has lost the dots within the levels of its topic.

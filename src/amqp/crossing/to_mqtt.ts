@@ -23,8 +23,8 @@ import { Replies } from "./replies.ts";
 import { encodeJobProperties } from "./job_properties.ts";
 
 /**
- * Each routing key in a `CC` or `BCC` header creates one more MQTT copy of a message. This is the
- * size limit for all such copies of one message.
+ * The maximum total size of the extra MQTT copies of one AMQP message. Each routing key in a `CC`
+ * or `BCC` header creates one such copy.
  */
 const MOST_COPIED_BYTES = 64 * 1024 * 1024;
 
@@ -152,8 +152,7 @@ export class ToMqtt implements Elsewhere {
 
   /**
    * Publishes an AMQP message to several MQTT topics. All topics are checked before anything is
-   * stored. If the message also goes to AMQP queues, it is stored in them together with the publish
-   * to the first topic.
+   * stored. Any copies for AMQP queues are stored together with the publish to the first topic.
    */
   #publishAll(
     requests: readonly PublishRequest[],
@@ -190,8 +189,8 @@ export class ToMqtt implements Elsewhere {
   }
 
   /**
-   * Returns a refusal if forwarding a message to MQTT would copy too many bytes. Each routing key
-   * in its `CC` and `BCC` headers adds one copy.
+   * Returns a refusal if the MQTT copies of an AMQP message would be too large in total. Each
+   * routing key in the message's `CC` and `BCC` headers adds one copy.
    */
   #copiesRefusal(publish: AcceptedPublish): AmqpRefusal | undefined {
     const bytes = publish.message.propertyBytes + bodyBytes(publish.message);

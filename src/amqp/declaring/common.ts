@@ -95,7 +95,7 @@ export function comparedArgument(
   return [name, valueIn(received), valueIn(current)];
 }
 
-/** Returns a refusal if there is no room for one more queue, exchange or binding. */
+/** Returns a refusal if the broker's limits do not allow one more queue, exchange or binding. */
 export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
   const { maxObjects } = host.settings;
   if (host.deleted) return refuse(Reply.NotFound, `vhost '${host.name}' was deleted`);
@@ -111,8 +111,9 @@ export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
 }
 
 /**
- * Runs, in order, the storage writes for a change to durable queues, exchanges or bindings. Returns
- * a refusal if a write fails. The caller replies to the client only afterwards.
+ * Stores a change to durable queues, exchanges or bindings by running the writes in `parts` in
+ * order. Returns a refusal if a write fails. The caller waits for this before it replies to the
+ * client.
  */
 export async function store(parts: readonly StoredPart[]): Promise<AmqpRefusal | undefined> {
   try {

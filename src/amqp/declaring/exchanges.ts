@@ -68,9 +68,9 @@ export function declareExchange(
 }
 
 /**
- * Makes `user`, who is redeclaring an exchange, its new owner if the current owner has lost write
- * permission on its alternate exchange. Unroutable messages go to the alternate exchange with the
- * owner's permissions, so this lets them flow again.
+ * Changes an exchange's owner to `user`, who is declaring it again. This happens only if the old
+ * owner may no longer write to the alternate exchange. Forwarding to the alternate exchange uses
+ * the owner's permissions, so it can work again after the change.
  */
 async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
   const { name, type, durable, autoDelete, internal, args, declaredBy } = found;

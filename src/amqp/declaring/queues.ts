@@ -70,8 +70,8 @@ export function declareQueue(
 }
 
 /**
- * Makes a declaration without `x-queue-type` ask for a quorum queue, if that is the default type of
- * the virtual host. An existing queue keeps its type.
+ * Adds `x-queue-type: quorum` to a queue.declare that names no type, if the virtual host's default
+ * queue type is quorum. An existing queue keeps its type.
  */
 function withDefaultType(host: VirtualHost, request: Declare): Declare {
   if (host.definitions.settings.default_queue_type !== "quorum") return request;
@@ -159,9 +159,9 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
 }
 
 /**
- * Makes the user who is redeclaring a queue its new owner, if the current owner has lost the
- * permission to publish its dead letters. Dead letters are published with the owner's permissions,
- * so this lets them flow again.
+ * Changes a queue's owner to the user who is declaring it again. This happens only if the old owner
+ * may no longer publish the queue's dead letters. Dead-lettering uses the owner's permissions, so
+ * it can work again after the change.
  */
 async function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: Asker) {
   const found = host.queues.get(name);
@@ -181,8 +181,8 @@ async function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: 
 }
 
 /**
- * Returns true if the queue's dead letters go to `amq.topic` and the ACL would block all of them
- * when published as `user`.
+ * Returns true if the queue dead-letters to `amq.topic`, but the ACL does not let `user` publish
+ * any of those dead letters there.
  */
 function deadLettersLackTopic(host: VirtualHost, queue: AmqpQueue, user: string | null): boolean {
   const { deadLetterExchange: exchange, deadLetterKey: key } = policyOf(queue.args);

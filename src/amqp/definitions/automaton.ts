@@ -33,8 +33,8 @@ interface State {
   readonly holds?: PositionTest;
   readonly next: State[];
   /**
-   * The number of the last matching step that visited this automaton state. It prevents a second
-   * visit in the same step.
+   * Marks this automaton state as visited, so that one step of a match does not visit it twice. The
+   * value is the number of that step.
    */
   reachedIn: number;
 }

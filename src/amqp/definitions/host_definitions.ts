@@ -132,9 +132,9 @@ function permissionFrom(json: Json): Parsed<Permission> {
 }
 
 /**
- * Reads a RabbitMQ topic permission. Returns the actions (`write`, `read`) that it allows only for
- * some routing keys. The broker cannot enforce such a limit by key, so it denies these actions
- * completely.
+ * Parses a RabbitMQ topic permission, and returns the actions (`write`, `read`) that must be
+ * denied. This broker cannot limit an action to some routing keys. If the permission has such a
+ * limit, the action is denied for all keys.
  */
 function topicPermissionFrom({ write, read }: Json): Parsed<readonly AmqpVerb[]> {
   if (typeof write !== "string" || typeof read !== "string") {

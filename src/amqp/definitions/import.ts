@@ -78,7 +78,7 @@ class Import {
    * use such a host.
    */
   readonly #restricted = new Set<unknown>();
-  /** The topic permissions of the file that could not be stored. */
+  /** The topic permissions that were in the definitions file but could not be stored. */
   readonly #lostTopicPermissions = new Set<Json>();
 
   constructor(
@@ -327,9 +327,9 @@ class Import {
 }
 
 /**
- * Returns the user in whose name an imported queue, exchange or binding is declared. This is the
- * `owner` field, which saguin adds to its exports. Without that field the user is null, which means
- * the operator.
+ * Returns the owner of an imported queue, exchange or binding. The user name comes from the `owner`
+ * field, which saguin adds to its exports. If the field is missing, the user is null, which stands
+ * for the operator.
  */
 function askerOf({ owner }: Json): Asker {
   return { user: owner === undefined ? null : shortFrom(owner, "owner"), keepsOwners: true };

@@ -62,7 +62,8 @@ export interface AppliedPolicies {
 }
 
 /**
- * Reads one policy. Keys without an effect are kept, so that an export returns them.
+ * Parses the JSON of one policy. Policy keys that this broker ignores are kept, so that an export
+ * includes them.
  * @throws ApiError if the policy is invalid
  */
 export function policyFrom(json: Json): Parsed<Policy> {
@@ -154,9 +155,9 @@ export function effectiveArguments(args: FieldTable, applied: AppliedPolicies): 
 }
 
 /**
- * Decides between two values for the same key, such as a policy's value (`field`) and a queue
- * argument (`stronger`). Returns true if `field` wins: either `stronger` is not set, or the key is
- * a limit and `field` is lower.
+ * Returns true if the value `field` overrides the value `stronger` for the policy key `key`.
+ * Normally `stronger` wins, as a queue argument wins over a policy. `field` wins only if `stronger`
+ * is not set, or if the key is a limit and `field` is lower.
  */
 function replaces(key: string, field: FieldValue, stronger: FieldValue | undefined): boolean {
   return stronger === undefined || LIMIT_KEYS.includes(key) && limitOf(field) < limitOf(stronger);

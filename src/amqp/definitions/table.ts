@@ -3,7 +3,10 @@ import { ApiError, type Json } from "../management/json.ts";
 /** The size limit of one stored definition, in characters of JSON. */
 const LONGEST_DEFINITION = 16_384;
 
-/** A checked definition in two forms: as normalized JSON, and as the value that the broker uses. */
+/**
+ * A validated definition, such as a policy or a permission. It holds both the normalized JSON and
+ * the parsed value.
+ */
 export interface Parsed<T> {
   readonly json: Json;
   readonly value: T;

@@ -10,7 +10,7 @@ const ALGORITHMS = ["sha256", "sha512", "md5"].map((name) => ALGORITHM_PREFIX + 
 /** The length of the salt that begins each of RabbitMQ's password hashes. */
 const SALT_BYTES = 4;
 
-/** Returns true if a password is the user's password. */
+/** A function that returns true if `password` is correct for one user. */
 export type PasswordTest = (password: Uint8Array) => boolean;
 
 /**

@@ -33,8 +33,8 @@ export interface DeadLetterOrigin {
    */
   readonly topic: string | undefined;
   /**
-   * Returns true if this dead letter was earlier routed through `amq.topic` with a routing key for
-   * which `matches` returns true.
+   * Returns true if this dead letter passed through `amq.topic` earlier, with a routing key that
+   * `matches` accepts.
    */
   crossedUnder(matches: (key: string) => boolean): boolean;
 }
@@ -81,8 +81,8 @@ export class RouteGuard {
   }
 
   /**
-   * Returns an ACL guard for routing a dead letter. That guard also checks the permissions for the
-   * topic on which the message was first published.
+   * Returns a copy of this ACL guard for routing a dead letter. The copy also checks permissions on
+   * the topic where the message was first published.
    */
   withOrigin(origin: DeadLetterOrigin): RouteGuard {
     return new RouteGuard(this.permissions, this.author, this.empty, origin);
@@ -124,8 +124,8 @@ export class RouteGuard {
   }
 
   /**
-   * Whether an ACL deny rule forbids the user who created this binding to read the message's MQTT
-   * topic. It is checked on exchanges downstream of `amq.topic`, so that a chain of exchanges
+   * Whether an ACL deny rule forbids the binding's creator to read the message's MQTT topic. The
+   * check applies to exchanges that receive messages from `amq.topic`, so that a chain of exchanges
    * cannot bypass the rule.
    */
   deniesReading({ boundBy }: Binding, key: string): boolean {
@@ -146,12 +146,12 @@ export class RouteGuard {
   }
 
   /**
-   * Stops a dead letter from following a binding that matches its original MQTT topic only by
-   * accident. Returns true if it may follow the binding.
+   * Returns true if a dead letter may follow a binding. The check stops accidental matches that
+   * dots in the original MQTT topic can cause.
    *
-   * The topics `a.b/c` and `a/b/c` have the same routing key, so a binding for one also matches the
-   * other. A dead letter's publisher is unknown, so the ACL cannot decide. Instead, the binding key
-   * must contain each dotted level, here `a.b`, literally.
+   * For example, `a.b/c` and `a/b/c` have the same routing key, so a binding for one also matches
+   * the other. The ACL cannot decide such a case, because a dead letter's publisher is unknown.
+   * Instead, the binding key must literally contain each level with a dot, here `a.b`.
    */
   #deadLetterPassesDots({ exchange, routingKey, destination }: Binding, key: string): boolean {
     const topic = this.origin?.topic;
@@ -163,12 +163,11 @@ export class RouteGuard {
   }
 
   /**
-   * Stops a publisher from using dots in an MQTT topic to bypass the ACL. Returns true if the
-   * message may follow the binding.
+   * Returns true if a message may follow a binding. The check stops a publisher from bypassing the
+   * ACL with dots in an MQTT topic.
    *
-   * For example, `a.b/c` and `a/b/c` both become the routing key `a.b.c`. A message on `a.b/c`
-   * could thus reach a binding meant for `a/b/c`. It does so only if the ACL also lets the
-   * publisher use that routing key.
+   * For example, `a.b/c` and `a/b/c` both become the routing key `a.b.c`. A message on `a.b/c` may
+   * follow a binding for `a/b/c` only if its publisher also has permission for that routing key.
    */
   passesDots(binding: Binding, key: string): boolean {
     const { topic } = this.author;
@@ -184,12 +183,12 @@ export class RouteGuard {
   }
 
   /**
-   * Whether the ACL lets a message follow a route that matches its routing key exactly, as in a
+   * Whether the ACL lets a message use a binding that matches its routing key exactly, as in a
    * direct exchange.
    *
-   * Only a message whose MQTT topic contains a dot can be refused. The topics `a.b/c` and `a/b/c`
-   * both become the key `a.b.c`, so a message on `a.b/c` could reach a queue meant for `a/b/c`. Its
-   * publisher therefore needs permission for the key as well as for the topic.
+   * If the message's MQTT topic contains a dot, the publisher needs permission for the routing key
+   * as well as for the topic. The reason is that `a.b/c` and `a/b/c` both become the key `a.b.c`. A
+   * message on one topic could thus reach a queue meant for the other. Other messages always pass.
    */
   passesByName(key: string, destination: string): boolean {
     const { topic } = this.author;

@@ -15,7 +15,10 @@ export interface Topology {
   readonly permissions: Pick<AmqpPermissions, "passesOn">;
 }
 
-/** Records whether routing skipped a route of a message for lack of permission. */
+/**
+ * Records whether routing skipped a binding or an alternate exchange because of a missing
+ * permission.
+ */
 export class RouteTrace {
   /**
    * True if routing skipped a binding or an alternate exchange, because the user who set it up no
@@ -67,9 +70,9 @@ export function routeDeadLetter(
 }
 
 /**
- * Whether an MQTT message must keep its original topic in a header while it is in AMQP queues. It
- * must if it could later be dead-lettered to a user whom the ACL forbids to read that topic. The
- * routing key is not enough for that check, because `a.b/c` and `a/b/c` have the same key.
+ * Whether an MQTT message needs a header with its original topic while it is in AMQP queues. The
+ * header is needed if dead-lettering could bring the message to a user who may not read that topic.
+ * The ACL check cannot use the routing key instead, because `a.b/c` and `a/b/c` have the same key.
  */
 export function deadLettersNeedTopic(
   topology: Topology,
@@ -121,10 +124,10 @@ function deadLettersKeepKeys({ policy }: AmqpQueue): boolean {
 }
 
 /**
- * Checks in advance that dead-lettering cannot bypass the publisher's ACL rules. Returns false if a
- * dead letter from the queue `first` would go to a forbidden topic.
+ * Returns false if dead-lettering from the queue `first` could send the message to a topic that its
+ * publisher may not write.
  *
- * The check runs at publish time, because a queue does not record who published a message.
+ * This ACL check runs at publish time, because a queue does not record who published a message.
  */
 function staysPermitted(
   topology: Topology,

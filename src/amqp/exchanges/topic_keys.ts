@@ -16,8 +16,8 @@ interface KeyNode<T> {
   readonly stays: boolean;
   readonly values: Map<T, number>;
   /**
-   * The number of the last matching step that visited this tree node. Each word of a routing key is
-   * one step. The number prevents a second visit in the same step.
+   * Marks this tree node as visited, so that one word of a routing key does not visit it twice. The
+   * value is a counter that increases with each word that is matched.
    */
   reached: number;
 }

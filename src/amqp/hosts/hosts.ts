@@ -120,8 +120,8 @@ export class VirtualHosts {
   }
 
   /**
-   * Creates a virtual host if it is missing, and changes its settings.
-   * @param changed returns the settings that change. It gets the current settings.
+   * Updates the settings of a virtual host, and creates the host if it does not exist.
+   * @param changed a function that receives the current settings and returns the ones to change
    */
   put(name: string, changed: (current: Json) => Json): Promise<VirtualHost> {
     return this.#changes.run(async () => {
@@ -133,7 +133,7 @@ export class VirtualHosts {
     });
   }
 
-  /** Stores one definition of a host, such as a policy, and puts it in force. */
+  /** Stores one definition of a virtual host, such as a policy, and applies it. */
   define(host: VirtualHost, table: DefinitionTable<unknown>, name: string, json: Json) {
     return this.#changes.run(() => this.#define(host, table, definedName(name), json));
   }
@@ -190,7 +190,10 @@ export class VirtualHosts {
   }
 }
 
-/** Checks the name of a virtual host, a policy or a user. */
+/**
+ * Returns `name` if it is a valid name for a virtual host, a policy or a user.
+ * @throws ApiError if it is empty or contains U+0000
+ */
 function definedName(name: string): string {
   if (name !== "" && !name.includes("\0")) return name;
   throw new ApiError(400, "a name must not be empty or contain the character U+0000");

@@ -15,7 +15,7 @@ export interface ApiResponse {
   readonly status?: number;
   readonly json?: object;
   readonly rows?: Iterable<Json>;
-  /** The address of a new object, for the `Location` header. */
+  /** The URL of the object that the request created, for the HTTP `Location` header. */
   readonly location?: string;
 }
 

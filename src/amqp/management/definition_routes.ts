@@ -130,7 +130,10 @@ function permissionRoutes(hosts: VirtualHosts): Handlers {
   };
 }
 
-/** Lists, stores and deletes RabbitMQ's users. The answers contain no password hashes. */
+/**
+ * Creates the management API routes that list, store and delete users. The responses contain no
+ * password hashes.
+ */
 function userRoutes(hosts: VirtualHosts, loginsByFile: () => boolean): Handlers {
   const rows = () => hosts.users.all().map(({ name }) => ({ name, tags: [] }));
   return {

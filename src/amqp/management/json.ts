@@ -126,8 +126,8 @@ export function flagFrom(value: unknown, what: string): boolean {
 }
 
 /**
- * Validates a field of an API request that must be one of the strings in `words`, and returns it.
- * If the field is missing, returns the first of `words`.
+ * Returns the value of an API request's field, after checking that it is one of `words`. A missing
+ * field defaults to the first of `words`.
  */
 export function wordFrom(value: unknown, what: string, words: readonly string[]): string {
   const word = words.find((each) => each === (value ?? words[0]));

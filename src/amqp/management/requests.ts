@@ -1,4 +1,7 @@
-/** Converts the JSON of the management API and of definitions files to declarations. */
+/**
+ * Converts JSON to declarations of queues, exchanges and bindings. The JSON comes from the
+ * management API or from a definitions file.
+ */
 import { flagFrom, type Json, shortFrom, tableFrom } from "./json.ts";
 
 /** Reads the fields that the declarations of queues and exchanges have in common. */

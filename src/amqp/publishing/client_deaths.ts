@@ -10,7 +10,10 @@ import type { AmqpMessage } from "../message.ts";
 import { headersOf, withHeader } from "../wire/headers.ts";
 import { type FieldTable, type FieldValue, integerField, integerOf } from "../wire/table.ts";
 
-/** The header that holds the number of `x-death` entries that a client published. */
+/**
+ * The name of the header that counts the `x-death` entries written by a client rather than by the
+ * broker.
+ */
 export const CLIENT_DEATHS_HEADER = "x-death-from-client";
 
 const DEATH_NAME = Buffer.from("x-death");

@@ -69,8 +69,9 @@ export class DeadLetters {
   }
 
   /**
-   * Returns promises that resolve once the broker has tried to route the pending dead letters that
-   * clients caused, for example by basic.reject. Messages that merely expired are not waited for.
+   * Returns promises for the pending dead letters that clients caused, for example with
+   * basic.reject. They resolve when the broker has tried to route those dead letters. Expired
+   * messages are not included.
    */
   caused(): Promise<void>[] {
     return [...this.#lines.values()].flatMap((line) => line.tried(line.caused) ?? []);
@@ -119,8 +120,8 @@ class DeadLetterBacklog {
   #most = Infinity;
   #sinceTurn = 0;
   /**
-   * Caches the last result of `#diedIn`, which lists the queues that have dead-lettered a message.
-   * To save memory, messages that passed through the same queues share one list.
+   * The cached result of the last `#diedIn` call: a list of the queues that have dead-lettered a
+   * message. The cache saves memory, because messages from the same queues can share one list.
    */
   #path: { before: QueueEntry["diedIn"]; after: readonly string[] } | undefined;
   #stopped = false;
@@ -139,9 +140,9 @@ class DeadLetterBacklog {
   }
 
   /**
-   * Waits until the broker has tried to route a queue's dead letters up to a given point. Returns
-   * undefined instead of a promise if there is nothing to wait for.
-   * @param mark the value that the counter `added` had at that point
+   * Waits until the broker has tried to route the first `mark` dead letters of this queue. Returns
+   * undefined if there is nothing to wait for.
+   * @param mark an earlier or current value of the counter `added`
    */
   tried(mark: number): Promise<void> | undefined {
     return this.#tried >= mark ? undefined : this.#batch?.then(() => this.tried(mark));

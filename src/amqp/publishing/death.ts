@@ -73,9 +73,9 @@ export function deadLetterOf(
 }
 
 /**
- * Adds the entry `death` to a message's `x-death` history. If an entry with the same queue and
- * reason exists, its count is increased instead. If a client wrote that entry, `death` replaces all
- * its fields except the count.
+ * Adds the entry `death` to a message's `x-death` history. An existing entry with the same queue
+ * and reason is reused, and its count is increased. If the existing entry came from a client, its
+ * other fields are replaced with those of `death`.
  */
 function history({ byBroker, byClient }: Deaths, death: FieldTable): Deaths {
   const same = [...byBroker, ...byClient].find((each) =>

@@ -11,8 +11,8 @@ import type { AmqpPermissions } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 
 /**
- * The inputs for routing one message. They are kept so that the broker can simulate the routing
- * again without delivering anything.
+ * The inputs that were used to route one message. The broker keeps them to repeat the routing as a
+ * trial, which finds the queues that missed the message.
  */
 export interface Routing {
   readonly message: AmqpMessage;
@@ -35,8 +35,8 @@ function routeAlong(
 }
 
 /**
- * Returns the queues that a message failed to reach because a user has lost an ACL permission. That
- * user created a binding, or set an alternate exchange, on the way to the queue.
+ * Returns the queues that a message did not reach because a binding or alternate exchange was
+ * skipped. These are skipped when the user who set them up has lost the ACL permission.
  * @param routed the queues that the message did reach
  */
 export function behindSuspendedBindings(
@@ -54,14 +54,14 @@ export function behindSuspendedBindings(
 }
 
 /**
- * Whether `queue` could let a read-only user block publishers. This is true if both conditions
- * hold:
+ * Whether `queue` could let a user with only read permission block publishers. This is true if both
+ * conditions hold:
  *
  * - The queue rejects publishes when it is full.
- * - A user who may not publish to the message's topic declared the queue, or created a binding that
- *   the message needs to reach it.
+ * - The queue, or a binding that is needed to reach it, was created by a user without publish
+ *   permission on the message's topic.
  *
- * The caller skips such a queue when it is full, provided that the message has another receiver.
+ * The caller skips such a queue when it is full, if the message has another receiver.
  */
 export function isReadersBoundedQueue(
   host: Topology & {

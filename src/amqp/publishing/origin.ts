@@ -23,9 +23,8 @@ export function withTopic(message: AmqpMessage, topic: string): AmqpMessage {
 }
 
 /**
- * Reads from a dead letter's headers how the message was first published, for ACL checks. The
- * `x-death` header gives the exchange and routing keys for each queue that has dead-lettered the
- * message. The entries that a client published are ignored.
+ * Returns how a dead letter was first published, for ACL checks. It reads the original exchanges
+ * and routing keys from the `x-death` header. Header entries that a client wrote are ignored.
  */
 export function originOf(topology: Topology, deadLetter: AmqpMessage): DeadLetterOrigin {
   const headers = headersOf(deadLetter);

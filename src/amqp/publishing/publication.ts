@@ -93,8 +93,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
    */
   diedIn: QueueEntry["diedIn"];
   /**
-   * An AMQP message can also be published to MQTT topics. This counts those MQTT publishes that are
-   * not yet accepted or refused.
+   * The number of MQTT publishes for this AMQP message that have no result yet. There is one MQTT
+   * publish for each topic that the message is forwarded to.
    */
   unanswered = 1;
   #refusal: MqttRefusal | undefined;
@@ -140,11 +140,11 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * The full queue to name in the error for the publisher, or undefined if no full queue refused
-   * the message. The other destination queues still receive the message.
+   * A destination queue that refused the message because it was full, or undefined if there is
+   * none. The error for the publisher names this queue. The other queues still receive the message.
    *
-   * If several queues are full, a queue at a broker-wide limit is named before one at its own
-   * `x-max-length`.
+   * If several queues are full, one that reached a broker-wide limit is preferred over one that
+   * reached its own `x-max-length`.
    */
   get full(): Full | undefined {
     return this.#full?.findLast(({ bound }) => bound !== "x-max-length") ?? this.#full?.[0];
@@ -218,7 +218,10 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     this.bytes += content.length + ROW_BYTES;
   }
 
-  /** Returns the properties and the body of a message in one buffer. They are joined only once. */
+  /**
+   * Returns the properties and the body of a message in one buffer. The buffer is cached, so that
+   * each message is copied only once.
+   */
   #wholeContent(message: AmqpMessage): Uint8Array {
     if (message.body === undefined) return message.content;
     const joined = this.#joined ??= new Map();
@@ -227,11 +230,11 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * Decides whether the destination queues share one stored copy of the message body. Each queue
-   * has its own database row. Call this before adding another row.
+   * Makes the destination queues share one stored copy of the message body, if that saves enough
+   * space. Each queue has its own database row. Call this before adding another row.
    *
-   * If sharing saves enough space, the body is removed from the earlier rows and its id is
-   * returned. The caller must then put the body in the new row.
+   * If the body is shared, this method removes it from the earlier rows and returns its id. The
+   * caller must then put the body in the new row.
    */
   #shareBody(bytes: number): number | undefined {
     const rows = this.rows as AmqpCopyRow[];

@@ -53,8 +53,8 @@ export interface Elsewhere {
    */
   objection(publish: AcceptedPublish): AmqpRefusal | undefined;
   /**
-   * Whether a publish to the default exchange goes to an MQTT topic instead of the AMQP queue that
-   * its routing key names.
+   * Whether a publish to the default exchange goes to an MQTT topic. If false, it goes to the AMQP
+   * queue named by its routing key.
    */
   takes(publish: AcceptedPublish): boolean;
   /**
@@ -132,8 +132,8 @@ export class Publishing {
   }
 
   /**
-   * Returns the routing keys with which a publish is routed to AMQP queues. A key that sends the
-   * message to MQTT instead is left out.
+   * Returns the routing keys that select AMQP queues for a publish. The main routing key is left
+   * out if it addresses an MQTT topic instead.
    */
   #queueKeys(publish: AcceptedPublish): readonly string[] {
     return this.elsewhere.takes(publish) ? publish.keys.slice(1) : publish.keys;

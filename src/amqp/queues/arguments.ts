@@ -66,8 +66,9 @@ const FORMS: Readonly<Record<string, Form>> = {
 export const QUEUE_ARGUMENTS = Object.keys(FORMS);
 
 /**
- * The supported arguments that queue.declare checks. As with RabbitMQ, a declaration never fails
- * because of `x-consumer-timeout`, and an invalid value of that argument has no effect.
+ * The queue arguments that queue.declare validates: all supported arguments except
+ * `x-consumer-timeout`. As in RabbitMQ, an invalid `x-consumer-timeout` is ignored and causes no
+ * error.
  */
 export const CHECKED_ARGUMENTS = QUEUE_ARGUMENTS.filter((name) => name !== "x-consumer-timeout");
 

@@ -100,8 +100,9 @@ export class Contents {
   }
 
   /**
-   * Whether a message's content should be evicted from memory. This is true if the message is also
-   * in storage, and memory is short or the cache of this queue or of all queues is too large.
+   * Whether a message's content should be removed from memory. Only a message that is also in
+   * storage can be removed. It is removed if memory is short, or if this queue's cache or the total
+   * cache is too large.
    */
   isSpare({ durable }: QueueEntry): boolean {
     return durable &&

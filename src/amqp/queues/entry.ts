@@ -32,9 +32,9 @@ export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implement
    */
   bodyId: number | undefined = undefined;
   /**
-   * The queues that have dead-lettered the message since a client last published or rejected it.
-   * The message must not enter these queues again, or it would loop forever. The `x-death` header
-   * cannot replace this list, because any client can write that header. The list is not stored.
+   * The queues that have dead-lettered this message since a client last published or rejected it.
+   * To prevent a loop, the message may not enter these queues again. The list is kept only in
+   * memory. The `x-death` header cannot be used instead, because any client can write it.
    */
   diedIn: readonly string[] | undefined = undefined;
   heapIndex = -1;

@@ -15,13 +15,16 @@ import { encodeText } from "../wire/text.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 
 /**
- * Represents an AMQP consumer as a worker of a job queue. Without a consumer, the worker takes a
- * single job for a basic.get.
+ * Adapts an AMQP consumer to the worker interface of a job queue. For a basic.get, there is no
+ * consumer, and the worker takes a single job.
  */
 class AmqpWorker implements Worker {
   readonly acknowledges = false;
   readonly prefetches = true;
-  /** Always false, because the AMQP channel applies the prefetch limit through `hasRoom`. */
+  /**
+   * Always false. A worker for an AMQP consumer is limited by its prefetch count instead, which
+   * `hasRoom` checks.
+   */
   readonly full = false;
   state: WorkerState = "away";
   subscribed = true;

@@ -99,8 +99,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   /** The number of messages that the queue's length limit has dropped. */
   dropped = 0;
   /**
-   * The number of messages since the broker started that were meant for this queue but were not
-   * added to it. This happens if the queue is full, or if the ACL no longer allows its binding.
+   * The number of messages that this queue has missed since the broker started. A queue misses a
+   * message if it is full, or if the ACL no longer allows its binding.
    */
   missed = 0;
   unackedCount = 0;
@@ -139,11 +139,12 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Returns the user whose permissions apply when this queue dead-letters a message. This is the
-   * user who declared the queue, or null if an operator's policy sets the destination.
+   * Returns the user whose permissions are checked when this queue dead-letters a message. This is
+   * the user who declared the queue. The result is null if an operator's policy chooses the
+   * destination.
    *
-   * A policy that names only the default exchange, without a routing key, does not count as setting
-   * the destination. The reason is that the message's own routing keys still select the queues.
+   * A policy with the default exchange and no routing key chooses no destination, because the
+   * message's own routing keys select the queues.
    */
   deadLettersSetBy({ deadLetterExchange, deadLetterKey }: QueuePolicy): string | null {
     const open = deadLetterExchange === "" && deadLetterKey === undefined;
@@ -248,7 +249,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
       : "broker.limits.memory";
   }
 
-  /** Whether a consumer would take a new message at once, so that the message needs no memory. */
+  /**
+   * Whether the queue may accept a message although memory is short. It may if it uses little
+   * memory and a consumer would take the message at once.
+   */
   get #passesOn(): boolean {
     return memory.short && !memory.full && this.#ready.count === 0 &&
       this.#ring.someCapacity() &&

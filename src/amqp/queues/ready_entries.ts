@@ -8,9 +8,8 @@ import type { QueueEntry } from "./entry.ts";
 const COMPACT_AT = 1024;
 
 /**
- * Selects how requeued messages are put back in order. Up to this many are inserted one by one,
- * which is faster than sorting. More than this many are appended, and the whole list is then
- * sorted.
+ * The maximum number of requeued messages that are inserted into the queue one by one, which is
+ * faster than sorting. A larger number is appended, and the whole list is then sorted.
  */
 const FEW = 8;
 
@@ -51,8 +50,8 @@ export class ReadyEntries {
   #turn = 0;
 
   /**
-   * @param quorum true for a quorum queue. Such a queue also delivers some normal messages while
-   *   high-priority messages are waiting.
+   * @param quorum true for a quorum queue. A quorum queue does not follow priorities strictly, so
+   *   that messages of normal priority are not starved.
    */
   constructor(private readonly quorum: boolean) {}
 
@@ -92,8 +91,8 @@ export class ReadyEntries {
   }
 
   /**
-   * Returns the first ready message in the list of one priority. Entries before it belong to
-   * messages that were already removed, and are discarded.
+   * Returns the first ready message of one priority level. Discards any entries of removed messages
+   * that come before it.
    */
   #firstOf(lane: PriorityLevel | undefined): QueueEntry | undefined {
     for (;;) {

@@ -27,8 +27,8 @@ export class Removals implements Flushable {
   #writing: Promise<void> | undefined;
 
   /**
-   * @param freed called each time a batch of message deletions has been committed, to signal that
-   *   storage may have free space again
+   * @param freed called after each batch of message deletions is committed. It signals that storage
+   *   may have free space again.
    */
   constructor(
     private readonly store: AmqpStore,
@@ -51,9 +51,9 @@ export class Removals implements Flushable {
   }
 
   /**
-   * Waits until the message deletions and updates that were queued up to a given moment are in
-   * storage. Returns undefined instead of a promise if they already are.
-   * @param mark the value that the counter `added` had at that moment
+   * Waits until the first `mark` message deletions and updates are in storage. Returns undefined if
+   * they already are.
+   * @param mark an earlier or current value of the counter `added`
    * @throws StorageFailure
    */
   gone(mark: number): Promise<void> | undefined {

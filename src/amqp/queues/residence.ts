@@ -5,8 +5,9 @@ import { type AmqpMessage, WORTH_SHARING_BYTES } from "../message.ts";
 const RESIDENT_BYTES = 64 * 1024 * 1024;
 
 /**
- * The memory limit for loading messages from storage before consumers need them. It covers the
- * message cache and the reads in progress. Above it, queues read only small batches.
+ * The memory limit for read-ahead, which loads messages from storage before consumers need them.
+ * The message cache and the reads in progress count towards the limit. Above the limit, queues read
+ * only small batches.
  */
 const READ_AHEAD_UP_TO_BYTES = RESIDENT_BYTES + 16 * 1024 * 1024;
 
@@ -25,15 +26,15 @@ export class Residence {
   /** The size of the messages that are being read from storage. */
   readingBytes = 0;
   /**
-   * Several messages can share the buffer of one large body. For each such buffer, this counts the
-   * messages that use it and are also saved in storage.
+   * Counts the stored messages that use each shared buffer. Messages with the same large body share
+   * one buffer in memory.
    */
   readonly #storedUsers = new Map<ArrayBufferLike, number>();
   readonly #unstoredUsers = new Map<ArrayBufferLike, number>();
 
   /**
-   * Whether the message cache is too large or the broker is short of memory. Messages that are also
-   * in storage are then evicted until a consumer needs them.
+   * Whether the message cache is too large or the broker is short of memory. While this is true,
+   * stored messages are removed from memory and read again when a consumer needs them.
    */
   get full(): boolean {
     return this.bytes > RESIDENT_BYTES || memory.short;
@@ -59,8 +60,9 @@ export class Residence {
   }
 
   /**
-   * Returns how much memory is added or freed when one more or one fewer message refers to the
-   * buffer `bytes`. A large shared buffer counts only once.
+   * Adds (`sign` is 1) or removes (`sign` is -1) one message's reference to the buffer `bytes`.
+   * Returns the number of bytes of memory that this adds or frees. A large shared buffer counts
+   * only once.
    */
   #changeOf(bytes: Uint8Array, stored: boolean, sign: 1 | -1): number {
     if (bytes.length < WORTH_SHARING_BYTES) return bytes.length;

@@ -28,14 +28,13 @@ export interface ConsumerSource {
   /** A copy of the list of the queue's AMQP consumers. */
   readonly consumerList: readonly QueueConsumer[];
   /**
-   * The error to return if a client asks to be this queue's exclusive consumer. It is set for
-   * queues that must stay shared between consumers, and is undefined for all others.
+   * The refusal for a client that asks to be this queue's exclusive consumer. It is undefined if
+   * the queue allows an exclusive consumer.
    */
   readonly shared: AmqpRefusal | undefined;
   /**
-   * A promise that resolves when the acknowledgements that this job queue has received are in
-   * storage. It is undefined if none is waiting to be stored, and is always undefined for an
-   * ordinary AMQP queue.
+   * A promise that resolves when a job queue has stored its pending acknowledgements. It is
+   * undefined if none is pending, and always undefined for an ordinary AMQP queue.
    */
   readonly settling?: Promise<void> | undefined;
   /** True once the queue is deleted. A deleted queue accepts and delivers no messages. */
@@ -90,19 +89,19 @@ export interface QueueItem {
   /** True if the message is saved in storage, so that an acknowledgement must delete it there. */
   readonly durable: boolean;
   /**
-   * Set only if the message is a job from one of the broker's job queues. It holds the job, which
-   * is reserved for one consumer for a limited time, and its queue.
+   * The job and its job queue, if this message is a job. The job is leased, which means that it is
+   * reserved for one consumer for a limited time.
    */
   readonly lease?: { readonly job: LeasedJob; readonly channel: QueueChannel };
 }
 
-/** The parts of a consumer that a queue uses. */
+/** The interface through which a queue uses one of its consumers. */
 export interface QueueConsumer {
   /** The consumer's authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
   readonly exclusive: boolean;
   /**
-   * The jobs that the consumer's connection has received and not finished, from all of the broker's
+   * Records the order in which the consumer's connection received its unfinished jobs, across all
    * job queues.
    */
   readonly jobOrder: JobOrder;

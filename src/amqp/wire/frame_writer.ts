@@ -174,7 +174,7 @@ export class FrameWriter {
     this.#content(channel, message);
   }
 
-  /** Writes basic.get-ok followed by the message. */
+  /** Writes the frames of a basic.get-ok reply: the method, then the message's header and body. */
   getOk(
     channel: number,
     deliveryTag: number,

@@ -36,8 +36,8 @@ export class AccessControl {
   }
 
   /**
-   * Rebuilds the permissions that clients have if there is no ACL file. Call it after a
-   * configuration reload, which can add channels (groups of stored topics).
+   * Rebuilds the "allow everything" permissions, which apply when there is no ACL file. Call it
+   * after a configuration reload, so that they cover newly configured groups of topics (channels).
    */
   setChannels(aclContext: AclContext): void {
     this.#open = everythingAllowed(aclContext);

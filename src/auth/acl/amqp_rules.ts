@@ -66,9 +66,9 @@ export class AmqpRules {
    */
   #branches: ReadonlySet<string> | undefined;
   /**
-   * The queue and exchange name patterns from all `amqp:` rules in the ACL file. A user who has no
-   * `amqp:` rule may not declare a matching name. This stops that user from reading messages that
-   * are meant for others.
+   * The patterns of reserved queue and exchange names, collected from all `amqp:` rules in the ACL
+   * file. Users without an `amqp:` rule are not allowed to declare these names. This stops them
+   * from reading messages that are meant for other users.
    */
   readonly #claimed: readonly { readonly names: Pattern; readonly vhost: Pattern | undefined }[];
 
@@ -103,7 +103,8 @@ export class AmqpRules {
   }
 
   /**
-   * The roles that may use every queue and exchange only because the ACL file has no `amqp:` rule.
+   * The roles that get access to every queue and exchange by default. This happens only if the ACL
+   * file has no `amqp:` rule.
    */
   get grantedBySilence(): { readonly role: string; readonly everyTopic: boolean }[] {
     if (!this.#silent) return [];
@@ -118,8 +119,8 @@ export class AmqpRules {
   }
 
   /**
-   * The roles that get default AMQP permissions, although the ACL file has explicit rules for other
-   * AMQP users. This is probably a mistake, so the broker warns about these roles.
+   * The roles that rely on default AMQP permissions, while other AMQP users in the ACL file have
+   * explicit rules. This is probably a mistake, so the broker warns about these roles.
    */
   get implicitBesideRules(): string[] {
     if (!this.document.implicitAmqpRights) return [];
@@ -131,9 +132,9 @@ export class AmqpRules {
   }
 
   /**
-   * Returns the level of AMQP permissions that a user gets by default. The level depends on whether
-   * the user, and the ACL file as a whole, have `amqp:` rules and topic rules. The setting
-   * `implicit_amqp_rights`, which can turn these permissions off, is not checked here.
+   * Returns the level of a user's default AMQP permissions. It is highest if the ACL file has no
+   * `amqp:` rule and the user has no topic rule. It is lowest if the user has an `amqp:` rule. The
+   * setting `implicit_amqp_rights`, which can turn these permissions off, is not checked here.
    */
   implicitLevel({ roles }: UserEntry): Implicit {
     if (roles.some((role) => this.#byRole.get(role)?.length)) return Implicit.Nothing;
@@ -144,9 +145,9 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the users of an ACL entry would get a higher level of default AMQP permissions than
-   * `limit`. Default permissions are those that a user gets where the ACL file has no rule. Returns
-   * false if the entry does not allow AMQP logins.
+   * Whether the default AMQP permissions of an ACL entry's users are above the level `limit`. Users
+   * get default permissions where the ACL file has no rule. Returns false if these users may not
+   * log in to AMQP.
    */
   exceeds(entry: UserEntry, limit: Implicit): boolean {
     return this.implicitLevel(entry) > limit && entry.roles.some(connects);
@@ -164,9 +165,9 @@ export class AmqpRules {
   }
 
   /**
-   * Whether an allow rule in the ACL file has the same first topic level as `topic`. The broker
-   * uses this to guess that a name is an MQTT topic and not an AMQP queue name. For example, a rule
-   * for `replies/%u` gives true for `replies/d1`.
+   * Guesses whether `topic` is an MQTT topic rather than an AMQP queue name. Returns true if an
+   * allow rule in the ACL file has the same first topic level. For example, a rule for `replies/%u`
+   * gives true for `replies/d1`.
    *
    * If a rule's first level contains `%u` (user name) or `%c` (client id), the second levels are
    * compared instead. A name without `/` always gives false.
@@ -182,8 +183,8 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the queue or exchange `name` is reserved, because it matches an `amqp:` rule of some
-   * user in the ACL file. The pattern `*` alone reserves no names.
+   * Whether the queue or exchange name `name` is reserved. A name is reserved if it matches any
+   * user's `amqp:` rule in the ACL file, other than the pattern `*`.
    * @param defaultHost the name of the default virtual host, which holds the queue or exchange
    */
   claims(name: string, defaultHost: string): boolean {
@@ -252,8 +253,8 @@ export function rolesWithEveryAmqpName(
 }
 
 /**
- * The advice that is added to warnings about users who get AMQP permissions only because the ACL
- * file lacks rules.
+ * The advice at the end of a warning about default AMQP permissions. Users get those permissions
+ * where the ACL file has no rule.
  */
 export const IMPLICIT_RIGHTS_HINT =
   "write the rules that these users need, and set implicit_amqp_rights: refuse in the ACL file";
@@ -267,9 +268,9 @@ export function isTopicGrant(rule: Rule): rule is ChannelRule | TopicRule {
 }
 
 /**
- * Returns the fixed topic level by which an ACL filter is recognised. This is normally the first
- * level: `replies/#` gives `replies`. If the first level contains `%u` (user name) or `%c` (client
- * id), the result is `%/` and the second level: `%u/replies` gives `%/replies`.
+ * Returns the first level of an ACL topic filter: `replies/#` gives `replies`. A first level with
+ * `%u` or `%c` differs for each client. In that case, the result is `%/` plus the second level:
+ * `%u/replies` gives `%/replies`.
  */
 function branchOf(filter: string): string {
   const [first, second] = filter.split("/");
@@ -281,7 +282,7 @@ export function connects({ rules }: Role): boolean {
   return rules.some((rule) => rule.kind === "broker" && rule.subject === "amqp");
 }
 
-/** Returns the rule's pattern with `%u` replaced by `user`. */
+/** Returns the name pattern of an `amqp:` ACL rule, with `%u` replaced by `user`. */
 export function amqpNames({ written }: AmqpRule, user: string): string {
   return written.replaceAll("%u", () => user);
 }

@@ -11,15 +11,15 @@ import { Pattern } from "./pattern.ts";
 type GrantingRule = ChannelRule | TopicRule;
 
 /**
- * Returns warnings about roles that probably need to bind queues to `amq.topic`, but lack the
- * required `read` permission on the topics. Each warning lists the ACL rules to add.
+ * Warns about roles that probably lack the topic `read` permission that is needed to bind a queue
+ * to `amq.topic`. Each returned warning lists the ACL rules to add.
  *
- * The broker cannot know which bindings clients will create, so it guesses from each user's rules:
+ * The broker cannot know which bindings clients will create, so it guesses:
  *
- * - If the ACL file has no `amqp:` rule, it warns when the user can read no topic, or can write a
- *   topic but not read it.
- * - Otherwise it warns when the user can read AMQP queues or exchanges but no topic, and either can
- *   write topics or has a rule for `amq.topic`.
+ * - In an ACL file without `amqp:` rules, it warns if a user can read no topic. It also warns if a
+ *   user can write a topic but not read it.
+ * - In a file with `amqp:` rules, it warns if a user can read queues or exchanges but no topic. The
+ *   user must also be able to write topics, or have a rule for `amq.topic`.
  */
 export function bindingWarnings(
   { amqp, channels }: Configuration,

@@ -14,9 +14,8 @@ import { QUEUE_FORM, queueNameIn } from "../../topics/queue_filter.ts";
 const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
 
 /**
- * The permissions of one client. A channel is a configured set of topics whose messages the broker
- * stores. In these methods, `channel` names the channel that the topic belongs to, or is undefined
- * if there is none.
+ * The permissions of one client. In these methods, the parameter `channel` names the configured
+ * group of stored topics that a topic belongs to. It is undefined if the topic is in no such group.
  */
 export interface ClientRules {
   /**
@@ -26,11 +25,10 @@ export interface ClientRules {
    */
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
   /**
-   * Whether the client may publish to `topic` when it is converted to an AMQP routing key. This
-   * check is needed because different topics can share a key: `a.b/c` and `a/b/c` both become
-   * `a.b.c`.
-   * @param whole tells for each topic level whether one `+` in an ACL rule may match all of it,
-   *   even if it contains dots
+   * Whether the client may publish with the AMQP routing key of `topic`. This check is needed
+   * because different topics can share a key: `a.b/c` and `a/b/c` both become `a.b.c`.
+   * @param whole returns true for a topic level that one `+` in an ACL rule may match even if the
+   *   level contains dots
    */
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean;
   /**
@@ -84,9 +82,9 @@ export interface ClientRules {
   readonly mayConnectAmqp: boolean;
   readonly rates: PublishRates;
   /**
-   * The ACL rules that are ignored for this client. A rule is ignored if it has a placeholder for
-   * the user name (`%u`) or client id (`%c`) that cannot be filled in safely. An example is a name
-   * that contains `#`. These rules are logged once.
+   * The ACL rules that are ignored for this client, because its user name or client id cannot
+   * safely replace `%u` or `%c`. For example, a name that contains `#` is unsafe. These rules are
+   * logged once.
    */
   readonly withheld: readonly WithheldRule[];
 }

@@ -142,9 +142,8 @@ export interface AclDocument extends Assignments {
   readonly file: string;
   readonly roles: ReadonlyMap<string, Role>;
   /**
-   * An MQTT listener can assign roles to users differently from the rest of the ACL file. This
-   * holds those assignments, by listener name. They replace the file's default assignments on that
-   * listener.
+   * The role assignments of individual MQTT listeners, by listener name. On such a listener, they
+   * replace the ACL file's top-level assignments of roles to users.
    */
   readonly listeners: ReadonlyMap<string, Assignments>;
   /**

@@ -32,9 +32,8 @@ export interface GrantRow {
 }
 
 /**
- * A row in the permission report for an ACL rule that is ignored for this client. A rule is ignored
- * if its placeholder for the user name (`%u`) or client id (`%c`) cannot be filled in safely. The
- * row shows the rule as written in the file.
+ * A row of the permission report that shows an ignored ACL rule, as it is written in the file. A
+ * rule is ignored if the client's user name or client id cannot safely replace `%u` or `%c`.
  */
 export interface WithheldRow extends GrantRow {
   readonly because: WithheldValue;
@@ -166,5 +165,5 @@ export function explanationBody(explanation: AclExplanation) {
   };
 }
 
-/** The JSON explanation for a broker without an `acl_file`. */
+/** The JSON report of a user's permissions when the broker has no `acl_file`. */
 export const EVERYTHING_ALLOWED_BODY = { acl_file: null, everything_allowed: true } as const;

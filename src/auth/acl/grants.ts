@@ -87,8 +87,8 @@ export class RoleGrants {
 }
 
 /**
- * One topic filter of an ACL rule, made specific to one client by filling in `%u` (user name) and
- * `%c` (client id). It is kept together with that rule.
+ * An ACL rule and one of its topic filters, with `%u` and `%c` replaced by one client's user name
+ * and client id.
  */
 interface OwnGrant {
   readonly rule: NarrowedRule;
@@ -176,10 +176,10 @@ export class Grants {
   }
 
   /**
-   * Whether an ACL rule allows the action `verb` on `topic` when it is converted to an AMQP routing
-   * key. For example, a rule for `a/b` also matches `a.b`, because both have the key `a.b`.
-   * @param channel selects the rules to check: those for this configured group of topics, or the
-   *   `topic:` rules if it is undefined
+   * Whether an ACL rule allows the action `verb` on the AMQP routing key of `topic`. For example, a
+   * rule for `a/b` also matches `a.b`, because both have the key `a.b`.
+   * @param channel the name of a configured group of topics whose rules are checked, or undefined
+   *   to check the `topic:` rules
    */
   includesKey(
     verb: Verb,

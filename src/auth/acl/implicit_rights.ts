@@ -15,13 +15,13 @@ export const Implicit = {
   /** No default permissions. The user has `amqp:` rules, and may do only what they allow. */
   Nothing: 0,
   /**
-   * A level of default AMQP permissions at which the user may use the queues and exchanges that it
-   * declares. It applies if the ACL file has `amqp:` rules, but none for this user.
+   * By default, the user may use only the queues and exchanges that it declares. This level applies
+   * if the ACL file has `amqp:` rules, but none for this user.
    */
   OwnNames: 1,
   /**
-   * A level of default AMQP permissions at which the user may use every queue and exchange. It
-   * applies if the ACL file has no `amqp:` rule.
+   * By default, the user may use every queue and exchange. This level applies if the ACL file has
+   * no `amqp:` rule.
    */
   EveryName: 2,
   /**
@@ -40,22 +40,21 @@ interface CompiledAcl {
 }
 
 /**
- * Remembers the lowest level of default (implicit) AMQP permissions that each user has had since
- * the broker started. That level is the user's limit, so that reloading the ACL file cannot raise
- * these permissions.
+ * Prevents a reload of the ACL file from raising any user's default AMQP permissions. It remembers
+ * each user's lowest level since the broker started, and uses that level as an upper limit.
  */
 export class ImplicitLimits {
   /**
-   * The highest allowed level of default AMQP permissions, by user name or pattern as written under
-   * `users:` in the ACL file.
+   * The upper limit for each user's default AMQP permissions. The key is a user name or a pattern
+   * from the `users:` section of the ACL file.
    */
   readonly #byName = new Map<string, Implicit>();
   readonly #patterns = new PatternIndex<Pattern>();
 
   /**
-   * Returns the highest level of default AMQP permissions that `user` may have. The limit comes
-   * from the ACL files that were loaded earlier, so that a reload cannot raise these permissions. A
-   * user who was in none of those files has no limit, and gets the top level.
+   * Returns the upper limit for the default AMQP permissions of `user`. A reload of the ACL file
+   * must not raise these permissions, so the limit comes from earlier versions of the file. A user
+   * who was in no earlier version gets the highest level.
    */
   of(user: string): Implicit {
     const exact = this.#byName.get(user);
@@ -90,8 +89,8 @@ export class ImplicitLimits {
 
   /**
    * Returns the user names and patterns that will gain AMQP permissions at the next restart. The
-   * ACL file `acl` gives them more default permissions than an earlier file did, and a reload never
-   * applies such an increase.
+   * reloaded ACL file `acl` gives them more default permissions than before, but such an increase
+   * takes effect only after a restart.
    */
   limitedIn(acl: CompiledAcl): string[] {
     if (!acl.document.implicitAmqpRights) return [];

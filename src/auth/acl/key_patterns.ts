@@ -5,8 +5,8 @@
  */
 
 /**
- * Tells whether one `+` in an ACL filter may match the whole topic level at index `level`, even if
- * that level contains dots. In an AMQP routing key, a level such as `a.b` is two words, and `+`
+ * A function that returns true if one `+` in an ACL filter may match the whole topic level at index
+ * `level`. This matters for a level with dots: in an AMQP routing key, `a.b` is two words, and `+`
  * normally matches only one.
  */
 export type WholeLevels = (level: number) => boolean;
@@ -19,17 +19,17 @@ export function splitAtDots(topicOrFilter: string): string {
 }
 
 /**
- * Whether an ACL topic filter matches `topic` when both are split into words at every `/` and `.`,
- * as for an AMQP routing key. A `+` normally matches one word.
- * @param whole tells for each topic level whether one `+` may also match all its words, such as
- *   both words of `a.b`
+ * Whether an ACL topic filter matches `topic` in its form as an AMQP routing key. Both are split
+ * into words at every `/` and `.`, and a `+` matches one word.
+ * @param whole returns true for a topic level that one `+` may match even if it has several words,
+ *   such as `a.b`
  */
 export function matchesKey(filter: string, topic: string, whole: WholeLevels): boolean {
   const words: string[] = [];
   /**
-   * The word ranges of the topic levels that one `+` may match as a whole. For example, the level
-   * `a.b` is two words. The key is the index of the first word, and the value is the index after
-   * the last word.
+   * Maps the index of a topic level's first word to the index after its last word. It lets one `+`
+   * match a level of several words, such as `a.b`. It has only the levels for which `whole` returns
+   * true.
    */
   const ends = new Map<number, number>();
   topic.split("/").forEach((level, index) => {

@@ -73,7 +73,7 @@ export function fieldsOf(
   return fields;
 }
 
-/** Returns a scalar node. For any other node it reports an error and returns undefined. */
+/** Returns `node` if it is a YAML scalar. If not, reports an error and returns undefined. */
 export function textOf(
   node: DocumentNode,
   path: string,

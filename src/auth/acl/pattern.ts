@@ -67,8 +67,8 @@ export interface Tie {
 }
 
 /**
- * A map with string keys. Given a text, it finds the values of all keys that are a prefix of that
- * text, or of all keys that are a suffix of it.
+ * A map with string keys that supports prefix and suffix searches. It finds all keys with which a
+ * given text begins, or all keys with which it ends.
  */
 class Affixes<T> {
   readonly #values = new Map<string, T>();
@@ -101,11 +101,11 @@ export class PatternIndex<T> {
   }
 
   /**
-   * Looks up the wildcard patterns that might match a name, and yields the value stored with each.
-   * Pass the name as both arguments. Only the start and the end of each pattern are compared, so
-   * the caller must still test the full pattern.
-   * @param first the text to compare with the part of a pattern before its first `*`
-   * @param last the text to compare with the part of a pattern after its last `*`
+   * Yields the values of the wildcard patterns that might match a name. Only the start and the end
+   * of each pattern are compared, so the caller must still test the full pattern. To look up one
+   * name, pass it as both arguments.
+   * @param first is compared with the part of a pattern before its first `*`
+   * @param last is compared with the part of a pattern after its last `*`
    */
   *within(first: string, last: string): Generator<T> {
     for (const ends of this.#beginnings.of(first, "beginning")) {
@@ -115,9 +115,9 @@ export class PatternIndex<T> {
 }
 
 /**
- * Limits the search for ambiguous patterns in an ACL file, so that validation stays fast. One
- * lookup compares a pattern with at most this many others. A file that reaches the limit is invalid
- * anyway, so the only effect is a shorter list of errors.
+ * The maximum number of patterns that one pattern is compared with, when an ACL file is checked for
+ * ambiguous patterns. The limit keeps validation fast. Only an invalid file can reach it, so it
+ * only shortens the list of errors.
  */
 const MOST_RIVALS = 64;
 

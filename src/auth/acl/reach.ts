@@ -3,8 +3,8 @@ import { SubscriptionTree } from "../../topics/tree.ts";
 import { matchesKey, splitAtDots, type WholeLevels } from "./key_patterns.ts";
 
 /**
- * The minimum number of topic filters for which a set of ACL filters caches its match results by
- * topic. With fewer filters, matching is as fast as a cache lookup.
+ * A set of ACL filters caches its match results only if it has at least this many filters. With
+ * fewer filters, matching is as fast as a cache lookup.
  */
 const FILTERS_WORTH_REMEMBERING = 4;
 export const REMEMBERED_TOPICS = 1_024;
@@ -24,8 +24,8 @@ const SCANNED_FILTERS = 32;
  */
 export class Reach {
   /**
-   * True if an ACL rule names a channel (a configured group of topics) and gives no topic filter.
-   * This set of topics then includes every topic of that channel.
+   * True if the ACL rules cover every topic of a channel, which is a configured group of topics.
+   * This is the case if a rule names the channel without a topic filter.
    */
   whole = false;
   readonly #filters: string[] = [];

@@ -347,9 +347,10 @@ export class RuleReader {
   }
 
   /**
-   * Reads a list of keywords from an ACL rule, such as the actions in `allow: [read, write]`.
-   * `name` is the key of the list. Returns the keywords that are in `valid`, and reports an error
-   * for each other one. `special` can supply the text of that error.
+   * Reads a list of keywords from an ACL rule, such as `allow: [read, write]`. Returns the keywords
+   * that are in `valid`, and reports an error for each of the others.
+   * @param name the key of the list, such as `allow`
+   * @param special can return a custom error text for an invalid keyword
    */
   #words(
     fields: ReadonlyMap<string, MapEntry>,

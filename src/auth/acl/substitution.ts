@@ -35,8 +35,9 @@ export function usesClientId(filter: string): boolean {
 }
 
 /**
- * Checks whether the user name and client id in `subject` can safely replace `%u` and `%c` in a
- * rule's filters. Returns the reason if they cannot, and the rule is then ignored for that client.
+ * Returns the reason why the client's user name or client id cannot safely replace `%u` or `%c` in
+ * an ACL rule's filters. The rule is then ignored for that client. Returns undefined if the
+ * replacement is safe.
  */
 export function withheld(filters: readonly string[], subject: Subject): WithheldValue | undefined {
   const { user, clientId } = subject;

@@ -14,18 +14,19 @@ const SHORT_TOPIC = 3;
 export interface PeerAlias {
   readonly number: number;
   /**
-   * True once the peer is known to have stored the alias. A peer may refuse or ignore a publish
-   * before it stores the alias, so the topic is repeated until a publish is acknowledged.
+   * True once the remote broker has acknowledged a PUBLISH that set this Topic Alias. Until then,
+   * the bridge also sends the full topic, because the remote broker may have dropped that PUBLISH
+   * without storing the alias.
    */
   known: boolean;
-  /** The number of publishes on the connection when the alias was last used. */
+  /** The value of the connection's publish counter at the last use of this Topic Alias. */
   usedAt: number;
 }
 
 /**
- * Assigns MQTT 5 Topic Aliases (section 3.3.2.3.4) on a bridge's connection. A topic keeps its
- * alias as long as the topic is in use, even if other topics get none. Reassigning aliases all the
- * time would cost bytes and save none.
+ * Assigns MQTT 5 Topic Aliases (section 3.3.2.3.4) on a bridge's connection. When all aliases are
+ * taken, only an idle topic loses its alias. Taking aliases from active topics would add traffic
+ * instead of saving it.
  */
 export class PeerAliases {
   /** The alias of each topic, least recently used first. */

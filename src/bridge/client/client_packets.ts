@@ -61,8 +61,9 @@ export function connectPacket(
 
 /**
  * Builds a SUBSCRIBE packet.
- * @param again if set, asks for the retained messages even if the subscription already exists.
- *   `"with deletions"` also asks which values were deleted. Only a saguin broker supports that.
+ * @param again if set, asks for the retained messages even if the subscription already exists. The
+ *   value `"with deletions"` also asks for the topics whose message was deleted, which only a
+ *   saguin broker supports.
  */
 export function subscribePacket(
   level: 4 | 5,

@@ -86,7 +86,10 @@ const CONGESTED_BYTES = 256 * 1024;
  */
 const SLOWEST_BYTES_PER_MS = 0.5;
 
-/** The reason codes with which a peer may refuse a CONNECT because it has User Properties. */
+/**
+ * The CONNACK reason codes that may mean that the remote broker does not accept User Properties in
+ * a CONNECT.
+ */
 const MAY_MEAN_PROPERTIES: readonly number[] = [
   Reason.UnspecifiedError,
   Reason.MalformedPacket,
@@ -116,8 +119,8 @@ export class PeerConnection {
   #batch: BatchWriter | undefined;
   #aliases = new PeerAliases(0);
   /**
-   * The Topic Aliases that the remote broker has not confirmed yet. The key is the packet
-   * identifier of the PUBLISH that introduced the alias.
+   * The Topic Aliases that were set in a PUBLISH that is not acknowledged yet. The key is the
+   * packet identifier of that PUBLISH.
    */
   readonly #defining = new Map<number, PeerAlias>();
   /**
@@ -135,7 +138,10 @@ export class PeerConnection {
    * arrives from the peer.
    */
   #askedAt: number | undefined;
-  /** The oldest unacknowledged message. `pinged` is true once a PINGREQ was sent because of it. */
+  /**
+   * The oldest message that the remote broker has not acknowledged. `pinged` is true once the
+   * bridge has sent a PINGREQ because the acknowledgement is late.
+   */
   #owed: { readonly message: Message; readonly since: number; pinged: boolean } | undefined;
 
   constructor(

@@ -39,8 +39,9 @@ export async function openTunnel(
 }
 
 /**
- * Reads the status line and headers of the HTTP proxy's response. No data from the remote broker
- * can follow them yet, because the client sends first in MQTT, TLS and WebSocket.
+ * Reads the status line and headers of the HTTP proxy's response. This cannot consume any data from
+ * the remote broker, which sends nothing until the bridge has sent its first MQTT, TLS or WebSocket
+ * bytes.
  */
 function readHead(socket: Socket): Promise<string> {
   let bytes = Buffer.alloc(0);

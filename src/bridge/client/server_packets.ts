@@ -74,7 +74,10 @@ export class ServerPackets {
   #opened = false;
   /** The number of bytes of an oversized PUBLISH that have not arrived yet. They are discarded. */
   #discarding = 0;
-  /** The oversized PUBLISH, without its payload. It is returned when its last byte has arrived. */
+  /**
+   * The oversized PUBLISH that is being received, without its payload. The decoder returns it after
+   * its last byte has arrived.
+   */
   #oversized: Incoming | undefined;
 
   /** @param largest the value of `limits.max_message_size` */

@@ -29,8 +29,8 @@ interface LostChanges {
   /** The local name of the topic, which can differ from its name at the remote broker. */
   readonly topic: string;
   /**
-   * The bridge drops this topic's unsent messages up to this timestamp, because they lost a
-   * conflict with the remote broker's message.
+   * The timestamp of the newest local message that lost a conflict with the remote broker on this
+   * topic. The bridge drops the topic's unsent messages up to this time.
    */
   readonly upTo: Nanoseconds;
 }
@@ -42,14 +42,15 @@ interface LostChanges {
  */
 export class Conflicts {
   /**
-   * The topics on which both brokers have published conflicting messages. The bridge sends the
-   * winning message of each topic again, because the losing one may have reached the remote broker
-   * last. The set is used only if the remote broker cannot compare retained messages by checksum.
+   * The topics whose last message the bridge must send again after a conflict between the two
+   * brokers. Without the resend, the remote broker could keep the message that lost the conflict.
+   * The set is used only if the remote broker cannot compare retained messages by checksum.
    */
   readonly contested = new Set<string>();
   /**
-   * Maps each message from the remote broker to a test function. The function tells whether a local
-   * message was still waiting to be sent when the remote message arrived.
+   * Records which local messages were still unsent when each message from the remote broker
+   * arrived. The key is the remote message. The value is a function that returns true for such an
+   * unsent message.
    */
   readonly #pendingAtArrival = new WeakMap<PublishRequest, IsPending>();
   #peer: PeerQueries | undefined;
@@ -71,14 +72,14 @@ export class Conflicts {
    */
   readonly #lost = new Map<string, LostChanges>();
   /**
-   * True while the bridge's unsent messages may be outdated, because this broker may have been
-   * restored from a backup. It becomes false once the bridge has checked whether the remote broker
-   * has deleted the retained messages of those topics.
+   * True until the bridge has checked whether the remote broker has deleted the retained messages
+   * that the bridge is about to send. The check is needed because this broker may have been
+   * restored from a backup, which would make its unsent messages outdated.
    */
   #mayBeRestored = true;
   /**
-   * After a connect, the remote broker sends the messages that it queued for the bridge. This maps
-   * the topic of each such message to the hash of its payload.
+   * The payload hash of each message that the remote broker delivered from its queue after the
+   * bridge connected, by topic.
    */
   readonly #heard = new Map<string, string>();
   /**
@@ -89,9 +90,9 @@ export class Conflicts {
   readonly #both: boolean;
 
   /**
-   * @param doubt a callback that asks the bridge to compare retained messages with the remote
-   *   broker. It is called when both brokers may have published to one topic at the same time. Each
-   *   may then have kept the other's message.
+   * @param doubt asks the bridge to compare retained messages with the remote broker. It is called
+   *   when both brokers may have published to one topic at the same time, because they may now
+   *   retain different messages.
    */
   constructor(
     private readonly deps: BridgeContext,
@@ -120,14 +121,17 @@ export class Conflicts {
   }
 
   /**
-   * Clears the list of outbound messages that must be dropped because the remote broker has newer
-   * ones. Called when the bridge has nothing left to send.
+   * Called when the bridge has nothing left to send. Clears the list of outdated outbound messages,
+   * which the bridge keeps in order to drop them.
    */
   delivered(): void {
     this.#lost.clear();
   }
 
-  /** Called for each message that the bridge sends. */
+  /**
+   * Called for each message that the bridge sends. Records the current time if the message is the
+   * last value of a topic that is bridged in both directions.
+   */
   sent(message: Message): void {
     if (this.#both && this.#isValue(message) && this.#sourceOf(message.topic) !== undefined) {
       this.#sentAt = this.deps.context.clock.monotonic();
@@ -199,9 +203,9 @@ export class Conflicts {
   }
 
   /**
-   * Records which local messages are still unsent when a message arrives from the remote broker, to
-   * detect conflicts between them. Call it before handling any later acknowledgement from that
-   * broker.
+   * Called when a message arrives from the remote broker. Records which local messages of its topic
+   * are still unsent, so that a conflict can be detected. Call it before handling any later
+   * acknowledgement from that broker.
    */
   arrived(request: PublishRequest): void {
     const source = this.#both && this.#isValue(request) && this.#sourceOf(request.topic);
@@ -224,8 +228,8 @@ export class Conflicts {
   }
 
   /**
-   * Returns true if a topic keeps its local message (`mine`), so that the conflicting message from
-   * the remote broker (`request`) is dropped.
+   * Resolves a conflict between a topic's local message (`mine`) and a message from the remote
+   * broker (`request`). Returns true if the local message wins, so that `request` is dropped.
    */
   async keepsLocal(request: PublishRequest, mine: Message | undefined): Promise<boolean> {
     const { topic, payload } = request;
@@ -264,9 +268,10 @@ export class Conflicts {
   }
 
   /**
-   * Returns true if this broker must store again a retained message (`request`) that it once sent
-   * to the remote broker. That is the case if the topic's local message (`mine`) is missing or
-   * older, for example after a restore from a backup.
+   * Returns true if the remote broker sends back a retained message that this broker has lost, for
+   * example in a restore from a backup. The message must then be stored again.
+   * @param request the message that came back
+   * @param mine the topic's local message. If it is missing or older, `request` counts as lost.
    */
   hasForgotten(request: PublishRequest, mine: Message | undefined): boolean {
     const { topic } = request;
@@ -277,8 +282,9 @@ export class Conflicts {
   }
 
   /**
-   * If `doubts` is true, asks the bridge to synchronize the last message of `topic` with the remote
-   * broker, because the two may differ. Returns `doubts` unchanged.
+   * Requests that the last message of `topic` be synchronized with the remote broker, if `doubts`
+   * is true. Returns `doubts`.
+   * @param doubts true if the two brokers may have different last messages on `topic`
    */
   #doubted(topic: string, doubts: boolean): boolean {
     if (!doubts) return false;
@@ -289,8 +295,8 @@ export class Conflicts {
   }
 
   /**
-   * The bridge rules whose unsent messages may conflict with the remote broker's last messages on
-   * the same topics. The bridge compares them before it sends.
+   * The bridge rules with unsent messages that may conflict with messages at the remote broker. The
+   * bridge checks these rules for conflicts before it sends.
    */
   get #doubtfulRules(): OutboundRule[] {
     return this.rules.filter(({ settings, valueSources }) =>
@@ -300,8 +306,8 @@ export class Conflicts {
   }
 
   /**
-   * Returns the local source from which the bridge reads the messages of `topic` that it sends.
-   * Returns undefined if the topic is not bridged in both directions (`direction: both`).
+   * Returns the source from which the bridge reads the outbound messages of `topic`. Returns
+   * undefined unless the topic is bridged in both directions (`direction: both`).
    */
   #sourceOf(topic: string): BridgeSource | undefined {
     const rule = this.#both ? this.rules.find((each) => each.carries(topic)) : undefined;
@@ -318,9 +324,8 @@ export class Conflicts {
   }
 
   /**
-   * Returns true if an outbound message must be dropped, because it lost a conflict with the remote
-   * broker's message on the same topic. The message's topic must already be mapped to the remote
-   * topic.
+   * Returns true if an outbound message must be dropped, because the remote broker's message on the
+   * same topic won a conflict. `topic` must be the topic's name at the remote broker.
    */
   #hasLost({ topic, timestamp, retain }: Message): boolean {
     if (this.#lost.size === 0) return false;
@@ -331,9 +336,9 @@ export class Conflicts {
 }
 
 /**
- * For a message that arrives over the bridge, returns the Unix time in ms at which its original
- * broker received it. Returns undefined if that time is unknown. A saguin broker writes the time
- * into the message id, which every MQTT 5 broker forwards.
+ * Returns when an inbound message was first received by its original broker, in Unix ms, or
+ * undefined if that is unknown. A saguin broker writes this time into the message id, which every
+ * MQTT 5 broker forwards.
  */
 function timeOf({ arrival }: PublishRequest): number | undefined {
   if (arrival?.receivedMs !== undefined) return arrival.receivedMs;
@@ -341,9 +346,9 @@ function timeOf({ arrival }: PublishRequest): number | undefined {
 }
 
 /**
- * For a stored message that came over a bridge, returns the Unix time in ms at which its original
- * broker received it. Returns undefined if that time is unknown. The local arrival time cannot be
- * used, because it does not show the order at the remote broker.
+ * Returns when a bridged message was first received by its original broker, in Unix ms, or
+ * undefined if that is unknown. The local arrival time cannot replace this time, because it does
+ * not show the order at the remote broker.
  */
 function originMsOf({ headers, messageId, bridge: mark }: Message): number | undefined {
   // Without a trail in its mark, the message got its id from this broker.

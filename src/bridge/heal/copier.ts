@@ -44,8 +44,8 @@ export class ValueCopier {
   constructor(private readonly deps: BridgeContext, private readonly broker: Broker) {}
 
   /**
-   * True until the remote broker has acknowledged all retained messages that the bridge has queued
-   * to synchronize it.
+   * True while the bridge is synchronizing retained messages and the remote broker has not yet
+   * acknowledged all of them.
    */
   get sending(): boolean {
     return this.#values > 0;
@@ -61,8 +61,8 @@ export class ValueCopier {
   }
 
   /**
-   * Records that the bridge has sent or received a new message on `topic`. If the topic's previous
-   * message is being read or fetched right now, that result is outdated and is discarded.
+   * Records that the bridge has sent or received a new message on `topic`. Any read or fetch of the
+   * topic's previous message that is in progress is now outdated, so its result will be discarded.
    */
   changed(topic: string): void {
     if (this.#reading === topic) this.#reading = undefined;

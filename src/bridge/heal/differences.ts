@@ -9,8 +9,8 @@ import type { Message } from "../../storage/record.ts";
 import type { PeerQueries } from "./queries.ts";
 
 /**
- * Two bridged brokers compare their retained messages by checksums over groups of topics, called
- * buckets. This is the target number of topics in one bucket.
+ * The target number of topics in one bucket. A bucket is a group of topics with one checksum, which
+ * two bridged brokers use to compare their retained messages.
  */
 const VALUES_PER_BUCKET = 8;
 /**
@@ -19,14 +19,14 @@ const VALUES_PER_BUCKET = 8;
  */
 const TOPICS_AT_ONCE = 2_048;
 /**
- * Two bridged brokers compare checksums over groups of topics, called buckets. This is the size in
- * bytes of one bucket number in such a request.
+ * The size in bytes of one bucket number in a query to the remote broker. A bucket is a group of
+ * topics that the two brokers compare by one checksum.
  */
 const BUCKET_BYTES = 5;
 
 /**
- * Yields the last stored message of each local topic that a bridge rule covers. Each message is
- * paired with its topic's name at the destination broker.
+ * Yields the last stored message of each local topic that matches a bridge rule. Each item is a
+ * pair: the topic's name at the destination broker, and the message.
  */
 export type LocalValues = (deletions: boolean) => AsyncIterable<readonly [string, Message]>;
 
@@ -50,15 +50,16 @@ export interface Difference {
  */
 export class Differences {
   /**
-   * Caches the groups of topics (buckets) whose checksums differ between the two brokers, although
-   * no message had to be copied. Each entry holds both checksums. Later comparisons skip the bucket
-   * until one of them changes.
+   * The checksum differences that later comparisons with the remote broker skip, because there was
+   * nothing to copy. The key is the number of a bucket, which is a group of topics. The value holds
+   * both brokers' checksums. If either checksum changes, the bucket is compared again.
    */
   #accepted = new Map<number, string>();
 
   /**
-   * @param lists true if the bridge rule copies messages from the remote broker to this one. The
-   *   remote broker must then list its topics when the two compare their retained messages.
+   * @param lists true to ask the remote broker for a list of its topics when retained messages are
+   *   compared. The list is needed if the bridge rule copies messages from the remote broker to
+   *   this one.
    */
   constructor(
     private readonly set: Omit<ComparedSet, "buckets">,
@@ -107,8 +108,8 @@ export class Differences {
   }
 
   /**
-   * Clears the cache of checksum mismatches for which no message had to be copied. The next
-   * comparison with the remote broker then checks those topics again.
+   * Makes the next comparison with the remote broker check all topics whose checksums differ.
+   * Normally, a difference is skipped if an earlier comparison found nothing to copy for it.
    */
   forget(): void {
     this.#accepted.clear();

@@ -19,13 +19,13 @@ import { type HealingRound, RuleComparison } from "./rule_comparison.ts";
  */
 const POLL_MS = 50;
 /**
- * After this many ms plus two network round trips without an incoming message, the bridge assumes
- * that the remote broker has sent all queued messages.
+ * How long in ms the remote broker must be silent before the bridge assumes that all queued
+ * messages have arrived. Two network round trips are added to this time.
  */
 const QUIET_MS = 300;
 /**
- * Before a bridge synchronizes retained messages with the remote broker, it waits for queued
- * messages to be delivered. This is the longest wait, in ms.
+ * The longest time in ms that a bridge waits for queued messages to be delivered, before it
+ * synchronizes retained messages with the remote broker.
  */
 const BACKLOG_MS = 30_000;
 /**
@@ -35,8 +35,8 @@ const BACKLOG_MS = 30_000;
 const AGAIN_MS = 500;
 const LONGEST_AGAIN_MS = 3_600_000;
 /**
- * After a connect, the bridge pauses sending while it checks whether the remote broker has newer
- * messages on the same topics. This is the longest pause, in ms.
+ * The longest time in ms that a bridge delays sending after it connects. During the delay, it
+ * checks whether the remote broker has newer messages on the same topics.
  */
 const HOLD_MS = 15_000;
 
@@ -65,13 +65,13 @@ interface HealedLink {
 class LinkLost extends Error {}
 
 /**
- * Synchronizes the retained messages and `latest` channel values that a bridge forwards, so that
- * both brokers have the same ones. It runs after each connect, once the queued messages are
- * delivered. It never copies jobs or the records of an `append` channel.
+ * Synchronizes the last message of each bridged topic, so that both brokers have the same one. This
+ * covers retained messages and the values of `latest` channels, but never jobs or message logs
+ * (`append` channels). It runs after each connect, once the queued messages are delivered.
  *
- * - If the remote broker is saguin, the bridge compares the values and copies those that differ.
- * - Any other broker is sent all values when it has lost the bridge's session. After each start,
- *   the bridge also asks it for its retained messages.
+ * - With a remote saguin broker, the bridge compares the messages and copies those that differ.
+ * - With any other broker, the bridge resends all of them if that broker has lost the bridge's
+ *   session. After each start, it also asks that broker for its retained messages.
  */
 export class Healer {
   readonly memory: HealingMemory;
@@ -85,16 +85,16 @@ export class Healer {
   #comparisons: RuleComparison[] = [];
   #link: HealedLink | undefined;
   /**
-   * True if the bridge still has to request the remote broker's retained messages. This is needed
-   * only if that broker cannot compare retained messages by checksum.
+   * True if the bridge has yet to ask the remote broker to resend its retained messages. The bridge
+   * asks only if that broker cannot compare retained messages by checksum.
    */
   #refreshes = true;
   #drops = 0;
   #endedAt = 0;
   /**
-   * Resolves when the bridge's latest synchronization of retained messages with the remote broker
-   * has ended. The next synchronization waits for it, because only one at a time may read those
-   * messages.
+   * Resolves when the bridge's latest synchronization of retained messages has ended. The next
+   * synchronization waits for this promise, so that two of them never read retained messages at the
+   * same time.
    */
   #ended: Promise<void> = Promise.resolve();
 

@@ -7,20 +7,20 @@ import type { BridgeContext } from "../context.ts";
 import { Note } from "../notes.ts";
 
 /**
- * The bridge remembers its position in each message log (`append` channel) of the remote broker.
- * This is the maximum number of such logs.
+ * The maximum number of the remote broker's message logs (`append` channels) for which the bridge
+ * remembers its read position.
  */
 const MOST_CHANNELS = 1_024;
 
 /**
- * The position of the last message that the bridge has stored or dropped from one message log
- * (`append` channel) of the remote broker.
+ * How far the bridge has read in one message log (`append` channel) of the remote broker. A message
+ * counts as read once the bridge has stored or dropped it.
  */
 interface HandledUpTo {
   readonly offset: number;
   /**
-   * The timestamps of the earliest and the latest message that the bridge has stored or dropped
-   * from one message log of the remote broker. They are in ms, on that broker's clock.
+   * The timestamps of the first and the last message that the bridge has processed from one message
+   * log of the remote broker. They are in ms, on the remote broker's clock.
    */
   readonly firstMs: number;
   readonly lastMs: number;
@@ -59,8 +59,8 @@ export class HealingMemory {
 
   /**
    * Loads what the bridge has stored about the remote broker.
-   * @param ranBefore true if a bridge rule has a stored read position. This shows that the bridge
-   *   has run before, even under an older release that stored nothing about the remote broker.
+   * @param ranBefore true if the bridge has run before, as shown by a stored read position. It is
+   *   needed because older releases stored nothing about the remote broker.
    * @throws StorageFailure
    */
   async load(ranBefore: boolean): Promise<void> {
@@ -94,7 +94,10 @@ export class HealingMemory {
     this.#owesValues = owes;
   }
 
-  /** Notes a new connection. Returns true if the peer has lost the bridge's session. */
+  /**
+   * Records that the bridge has connected. Returns true if the remote broker has lost the bridge's
+   * MQTT session.
+   */
   connected(sessionPresent: boolean): boolean {
     const lost = this.#met && !sessionPresent;
     if (lost) this.oweAll();

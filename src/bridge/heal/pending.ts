@@ -2,13 +2,16 @@ import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import type { Message } from "../../storage/record.ts";
 import type { BridgeSource } from "../outbound/rule.ts";
 
-/** Returns true if `value`, a topic's last local message, is on its way to the remote broker. */
+/**
+ * A function that returns true if the local message `value` is still on its way to the remote
+ * broker. `value` is the last message of its topic.
+ */
 export type IsPending = (value: Message) => boolean;
 
 /**
- * Returns a function that tests whether a local message was still waiting in `source` to be sent at
- * the time `now`. The function's result does not change when the message is sent later. A message
- * that is newer than `now` counts as waiting.
+ * Takes a snapshot of the messages in `source` that the bridge has not sent by the time `now`.
+ * Returns a function that tests whether a message was unsent at that time. Messages newer than
+ * `now` count as unsent.
  */
 export function pendingIn(source: BridgeSource, now: Nanoseconds): IsPending {
   const topics = source.pendingTopics?.();
@@ -20,8 +23,9 @@ export function pendingIn(source: BridgeSource, now: Nanoseconds): IsPending {
 }
 
 /**
- * Returns a function that tests whether a local message on `topic` still waits in `source` to be
- * sent to the remote broker.
+ * Returns a function that tests whether a local message on `topic` has yet to be sent to the remote
+ * broker.
+ * @param source where the bridge reads its outbound messages
  */
 export function pendingOn(source: BridgeSource, topic: string): IsPending {
   const held = source.holds?.(topic);

@@ -57,8 +57,8 @@ export class PeerQueries {
   }
 
   /**
-   * Sends a query and returns its answer.
-   * @throws Error if the connection ends, or if the peer gives no valid answer
+   * Sends a query about retained messages to the remote broker, and returns the answer.
+   * @throws Error if the connection ends, or if no valid answer arrives
    */
   ask(query: ComparisonQuery): Promise<ComparisonAnswer> {
     return this.#turns.run(async () => {

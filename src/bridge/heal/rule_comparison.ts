@@ -43,8 +43,8 @@ export interface HealingRound {
    */
   room(): Promise<void>;
   /**
-   * Reports that a topic's retained message cannot be compared with the remote broker's now,
-   * because it is changing or still being sent.
+   * Reports that one topic cannot be compared with the remote broker yet. Its retained message is
+   * changing or is still being sent.
    */
   undecided(): void;
   /**
@@ -55,8 +55,8 @@ export interface HealingRound {
 }
 
 /**
- * Synchronizes the retained messages and `latest` values that one bridge rule covers, so that both
- * brokers have the same ones.
+ * Synchronizes the last message of each topic in one bridge rule, so that both brokers have the
+ * same one.
  */
 export class RuleComparison {
   readonly #mapping: TopicMapping;
@@ -114,9 +114,9 @@ export class RuleComparison {
   }
 
   /**
-   * Sends the remote broker the last message or deletion of every local topic that this bridge rule
-   * covers. It is used if that broker cannot compare messages by checksum.
-   * @param wanted returns false for a message that need not be sent
+   * Sends the last message of every local topic of this bridge rule to the remote broker, including
+   * deletions. It is used if that broker cannot compare messages by checksum.
+   * @param wanted returns true for each message that must be sent
    */
   async sendAll(round: HealingRound, wanted: (value: Message) => boolean): Promise<void> {
     const { broker, copier, memory } = this.parts;

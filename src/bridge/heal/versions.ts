@@ -8,9 +8,10 @@ import type { Message } from "../../storage/record.ts";
 import { cameOver } from "../outbound/rule.ts";
 
 /**
- * Returns the payload hash and the timestamp of a topic's last local message, for comparison with
- * the remote broker. The timestamp is converted to this broker's clock.
- * @param aheadMs how far the remote broker's clock is ahead of this broker's clock
+ * Returns the payload hash and timestamp of the local message `value`, for comparison with the
+ * remote broker's message. If `value` came from that broker, its timestamp is converted to the
+ * local clock.
+ * @param aheadMs how far the remote broker's clock is ahead of the local clock
  */
 export function localVersion(bridge: string, value: Message, aheadMs: number): ValueVersion {
   const bridged = cameOver(bridge, value);
@@ -28,12 +29,13 @@ export function peerVersion(version: ValueVersion, aheadMs: number): ValueVersio
 }
 
 /**
- * Compares a topic's last message at two bridged brokers. Returns true if the copy `source` must
- * overwrite the other broker's copy, `held`.
- * - A missing `source` overwrites nothing, so an empty broker never erases the other broker.
- * - A newer `source` overwrites a different `held`.
- * - An older `source` wins only if the bridge rule is one-way (`both` is false), the bridge itself
- *   wrote `held`, and neither copy is a deletion.
+ * Returns true if one broker's last message on a topic (`source`) must overwrite the other broker's
+ * message (`held`).
+ * - If `source` is missing, the result is false, so an empty broker never erases the other broker's
+ *   data.
+ * - If `source` is newer and different, the result is true.
+ * - If `source` is older, it wins only if all of these hold: the bridge rule is one-way (`both` is
+ *   false), the bridge itself wrote `held`, and neither message is a deletion.
  */
 export function replaces(
   source: ValueVersion | undefined,

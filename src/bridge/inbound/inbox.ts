@@ -27,8 +27,8 @@ const BEYOND_WINDOW = 1_024;
 const STORE_RETRY = { retryMinMs: 100, retryMaxMs: 5_000 };
 
 /**
- * The number of recent stored messages that the bridge reads from each local message log at
- * startup. It uses them to detect duplicates if the remote broker sends them again.
+ * How many recent messages the bridge reads from each local message log at startup. The bridge uses
+ * them to detect duplicates if the remote broker resends them.
  */
 const RECALLED_RECORDS = 4_096;
 const RECALLED_BYTES = 8 * 1024 * 1024;
@@ -88,9 +88,8 @@ export class Inbox {
    */
   #storageAway = false;
   /**
-   * The number of QoS 0 messages that have skipped the bridge's inbound queue and are still being
-   * published. While storage is failing, QoS 0 messages may skip that queue so that they still
-   * reach connected subscribers.
+   * The number of QoS 0 messages that are being published ahead of the bridge's inbound queue. They
+   * bypass that queue while storage is failing, so that connected subscribers still receive them.
    */
   #overtaking = 0;
   #pumping = false;
@@ -158,9 +157,8 @@ export class Inbox {
   }
 
   /**
-   * Records that the bridge sent `message` to the remote broker, so that it is dropped if it comes
-   * back. Messages come back only over MQTT 3.1.1, and only if the remote broker has not accepted
-   * `try_private`.
+   * Remembers a message that the bridge has sent, so that the bridge can drop it if the remote
+   * broker sends it back. That happens only over MQTT 3.1.1 without `try_private`.
    */
   sent(message: Message): void {
     const connection = this.#connection;

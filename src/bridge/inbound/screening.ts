@@ -12,8 +12,8 @@ import { Note } from "../notes.ts";
 import type { PeerSubscriptions } from "./subscriptions.ts";
 
 /**
- * The maximum number of payload hashes that bridges store to detect duplicates. A bridge stores a
- * hash when it adds a retained message of the remote broker to a local message log or job queue.
+ * The maximum number of payload hashes that bridges store to detect duplicates. A hash is stored
+ * when a retained message from the remote broker goes into a local message log or job queue.
  */
 const MOST_NOTES = 100_000;
 
@@ -43,8 +43,8 @@ export class Screening {
   ) {}
 
   /**
-   * Returns true if `packet` is a duplicate. That is, it comes from a message log (`append`
-   * channel) of the remote broker, and the bridge has already stored or dropped it.
+   * Returns true if the bridge has already stored or dropped this message. Only duplicates from a
+   * message log (`append` channel) of the remote broker are detected.
    */
   isReplayed(packet: Incoming): boolean {
     const place = this.#placeOf(packet);
@@ -52,9 +52,9 @@ export class Screening {
   }
 
   /**
-   * Decides about a message that has come back to this broker, which would normally be dropped as a
-   * loop. Returns true if it may be a retained message that this broker has lost. `refuses` then
-   * compares it with the topic's local message.
+   * Returns true if a looping message may be a retained message that this broker has lost. A
+   * message that returns to this broker is normally dropped as a loop. If the result is true,
+   * `refuses()` compares it with the topic's local message instead.
    */
   mayRefill(packet: Incoming): boolean {
     if (this.placed || !this.#maySnapshot(packet)) return false;
@@ -68,7 +68,7 @@ export class Screening {
     if (typeof place === "object") this.healer.memory.handled(place);
   }
 
-  /** Reports the arrival of a message from the remote broker to the bridge's conflict detection. */
+  /** Tells the bridge's conflict detection that a message has arrived from the remote broker. */
   arrived(request: PublishRequest): void {
     this.healer.conflicts.arrived(request);
   }
@@ -82,9 +82,9 @@ export class Screening {
   }
 
   /**
-   * Saves the hash of a topic's last message from the remote broker, if that message was added to a
-   * local job queue or message log. The hash detects the duplicate if the remote broker sends the
-   * message again.
+   * Stores the payload hash of a retained message from the remote broker, so that a resend can be
+   * detected as a duplicate. It does this only if the message went into a local job queue or
+   * message log.
    */
   stored(packet: Incoming, { topic }: PublishRequest): void {
     const isValue = packet.retain
@@ -105,9 +105,9 @@ export class Screening {
   }
 
   /**
-   * Returns true if a message from the remote broker must be dropped as a duplicate or as outdated.
-   * If the check fails with a storage error, the message is dropped only if it has passed through
-   * this broker before.
+   * Returns true if a message from the remote broker must be dropped because it is a duplicate or
+   * is outdated. After a storage error, it returns true only for a message that this broker sent
+   * earlier and has now received back.
    */
   refuses(packet: Incoming, request: PublishRequest): Promise<boolean> {
     return this.#refuses(packet, request).catch((error) => {

@@ -19,13 +19,13 @@ const RETAINED_MS = 10_000;
 const MOST_SEEN = 65_536;
 
 /**
- * Manages the bridge's subscriptions at the peer (the remote broker). The bridge subscribes to the
- * topic filters of its inbound rules.
+ * Manages the bridge's subscriptions at the remote broker. The bridge subscribes to the topic
+ * filters of its inbound rules.
  *
  * The list of subscriptions is stored, for two reasons:
  * - If a rule is removed from the configuration, the bridge can still unsubscribe from its filter.
- * - The bridge need not subscribe again at an MQTT 3.1.1 peer, which would resend its retained
- *   messages.
+ * - The bridge can avoid subscribing twice. An MQTT 3.1.1 broker would answer that by resending its
+ *   retained messages.
  */
 export class PeerSubscriptions {
   readonly retry: Retry;
@@ -44,8 +44,8 @@ export class PeerSubscriptions {
   #heldAsBridge = new Set<string>();
   readonly #asBridgeNote: Note<string[]>;
   /**
-   * The bridge saves its lists of subscribed topic filters in storage. This maps each storage entry
-   * to the JSON text that it holds.
+   * The current JSON text of each stored list of the bridge's subscriptions. The key is the list's
+   * storage entry.
    */
   readonly #noted = new Map<Note<string[]>, string>();
   /**
@@ -66,8 +66,8 @@ export class PeerSubscriptions {
   #foundSession = false;
   #refreshing = false;
   /**
-   * The filters for which the peer may still send retained messages in answer to a SUBSCRIBE, each
-   * with the monotonic time until which it may do so.
+   * The topic filters for which the bridge still expects retained messages after its SUBSCRIBE.
+   * Each filter maps to the monotonic time at which the wait ends.
    */
   readonly #awaited = new Map<string, number>();
   /** The topics whose retained message has arrived since the last SUBSCRIBE. */
@@ -142,8 +142,8 @@ export class PeerSubscriptions {
    * Asks the remote broker to send its retained messages again. Returns false if there is nothing
    * to ask for.
    *
-   * Topic filters that feed a local message log or job queue are skipped, because the messages
-   * would be stored twice. They are not skipped if the local broker has started with new storage.
+   * A topic filter is skipped if its messages go to a local message log or job queue, which would
+   * store them twice. No filter is skipped if the local broker has started with new storage.
    */
   refresh(): boolean {
     const filters = [...this.#held].filter((filter) =>
@@ -172,15 +172,18 @@ export class PeerSubscriptions {
   }
 
   /**
-   * True while the remote broker resends retained messages that an earlier run of this broker has
-   * already received. This is the case if the remote broker has a session for the bridge, but this
-   * broker has no record of it.
+   * True while the remote broker resends retained messages that this broker received before it
+   * restarted. The bridge assumes this when it finds a session at the remote broker but has no
+   * local record of that session.
    */
   get inherited(): boolean {
     return this.#refreshing && this.#foundSession;
   }
 
-  /** Returns true if the peer may still send the retained message of `topic` for a SUBSCRIBE. */
+  /**
+   * Returns true if the bridge still expects the retained message of `topic` in answer to its
+   * SUBSCRIBE.
+   */
   awaitsRetained(topic: string): boolean {
     if (this.#awaited.size === 0) return false;
     const now = this.deps.context.clock.monotonic();
@@ -192,7 +195,10 @@ export class PeerSubscriptions {
     return false;
   }
 
-  /** Notes that the retained message of `topic` has arrived. More of them may follow. */
+  /**
+   * Records that the retained message of `topic` has arrived, and extends the wait for further
+   * retained messages.
+   */
   sawRetained(topic: string): void {
     if (this.#seen.size >= MOST_SEEN) this.#seen.clear();
     this.#seen.add(topic);

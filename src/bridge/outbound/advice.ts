@@ -3,19 +3,19 @@ import type { BridgeContext } from "../context.ts";
 /** A topic counts as having a backlog if at least this many of its messages wait to be sent. */
 const BACKLOG = 32;
 /**
- * How long a backlog must be forwarded slowly, in ms, before the bridge advises the operator to set
- * `inflight_per_topic`.
+ * A bridge advises the operator to set `inflight_per_topic` after forwarding has been slow for this
+ * many ms.
  */
 const SLOW_MS = 5_000;
 /**
- * How long the bridge's status keeps showing the hint about a slow backlog after the backlog was
- * last slow, in ms.
+ * How long, in ms, a bridge's status still shows the advice about slow forwarding after the
+ * slowness has ended.
  */
 const SHOWN_MS = 60_000;
 
 /**
- * Advises the operator to set `inflight_per_topic` when its default is the only reason why a bridge
- * forwards a backlog slowly.
+ * Detects that the default value of `inflight_per_topic` is the only thing that slows a bridge
+ * down. In that case, it advises the operator to change the setting.
  */
 export class SpeedAdvice {
   #slowSince = 0;
@@ -25,8 +25,8 @@ export class SpeedAdvice {
   constructor(private readonly deps: BridgeContext) {}
 
   /**
-   * The hint to set `inflight_per_topic`, which the bridge's status shows while a backlog is
-   * forwarded slowly. Undefined at other times.
+   * The advice to set `inflight_per_topic`, as shown in the bridge's status. Undefined unless the
+   * bridge is forwarding a backlog slowly.
    */
   get text(): string | undefined {
     return this.deps.context.clock.monotonic() - this.#slowAt < SHOWN_MS ? this.#text : undefined;

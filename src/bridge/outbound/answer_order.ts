@@ -23,8 +23,9 @@ export class AnswerOrder<Publish extends OrderedPublish> {
   #timer: Timer | undefined;
 
   /**
-   * @param skipped called with the publishes that are still unacknowledged `delayMs` after a later
-   *   publish was acknowledged
+   * Creates a tracker that detects publishes which the remote broker has ignored. A publish counts
+   * as ignored if it is still unacknowledged `delayMs` after a later publish was acknowledged.
+   * @param skipped called with the ignored publishes
    */
   constructor(
     private readonly timers: Timers,

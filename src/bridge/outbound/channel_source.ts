@@ -5,12 +5,18 @@ import type { LogSource } from "./log_source.ts";
 import { OtherRecords } from "./other_records.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
-/** Connects a bridge rule to an `append` channel, and counts only the rule's own records as lag. */
+/**
+ * Supplies a bridge rule with the records of an `append` channel. It also reports the rule's
+ * backlog, leaving out the records that the rule does not forward.
+ */
 export class ChannelSource implements BridgeSource {
   readonly lane: BridgeLane;
   readonly #others: OtherRecords | undefined;
 
-  /** @param takesAll true if the bridge rule forwards every record of the channel */
+  /**
+   * Connects a bridge rule to `channel`, so that new records are forwarded.
+   * @param takesAll true if the rule forwards every record of the channel
+   */
   constructor(
     rule: OutboundRule,
     readonly channel: AppendChannel,

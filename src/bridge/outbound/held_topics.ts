@@ -21,16 +21,17 @@ import type { HeldRecords, HoldState, PeerRefusal, TopicHold } from "./parking.t
 import type { OutboundRule } from "./rule.ts";
 
 /**
- * The maximum number of refused topics that one bridge rule retries separately, per log. Any
- * further refused topic stays in the rule's normal send queue, where it delays the other topics.
+ * The maximum number of topics that can wait for a retry, for each bridge rule and message log. A
+ * topic waits when the remote broker has refused it. Beyond this limit, a refused topic stays in
+ * the normal send queue and delays the other topics.
  */
 const MOST_HELD = 20_000;
 /**
- * The maximum number of previously refused topics whose backlogs a bridge rule sends at the same
- * time.
+ * The maximum number of topics whose backlogs a bridge rule sends at the same time. A topic's
+ * backlog builds up while the remote broker refuses the topic.
  */
 const CATCHING_UP = 32;
-/** The maximum number of bytes in one storage read of a refused topic's backlog. */
+/** The maximum number of bytes in one storage read of the records that wait for a retry. */
 const READ_BYTES = 256 * 1024;
 const SCAN_PAGE = 256;
 const STORAGE_RETRY_MS = 1_000;
@@ -42,8 +43,8 @@ interface HeldNote {
   /** The offset of the topic's first record that the bridge still has to send. */
   offset: Offset;
   /**
-   * The offset of the newest skipped record of this topic. The bridge skips a topic's records while
-   * the remote broker refuses the topic, and sends them later.
+   * The offset of the last record of this topic that the bridge has postponed. The bridge postpones
+   * a topic's records while the remote broker refuses the topic.
    */
   last: Offset;
   /**
@@ -51,7 +52,10 @@ interface HeldNote {
    * earlier record is still unsent.
    */
   accepted: Offset[];
-  /** The number of this refused topic's unsent records, up to the offset `last`. */
+  /**
+   * The number of this topic's records that wait to be sent because the remote broker refused the
+   * topic. Only records up to the offset in the field `last` are counted.
+   */
   records: number;
   /** The Unix time in ms at which the first unsent record was published. */
   publishedMs: number;
@@ -65,8 +69,8 @@ interface HeldTopic extends HeldNote {
    */
   hold: TopicHold | undefined;
   /**
-   * True once the whole backlog of this previously refused topic is queued for sending. Newer
-   * records of the topic may then be queued normally.
+   * True once the topic has caught up: all records that were postponed after a refusal are queued
+   * for sending. Newer records of the topic may then be queued normally.
    */
   joined: boolean;
   /** True if retention has deleted unsent records of the topic. */
@@ -74,8 +78,8 @@ interface HeldTopic extends HeldNote {
   /** True while records of the topic are being read or sent. */
   running: boolean;
   /**
-   * The refusal, if any, that the remote broker gave while the current batch of this topic's
-   * records was being sent.
+   * Set if the remote broker has refused a record in the current batch of this topic. It holds the
+   * reason.
    */
   refusal: PeerRefusal | undefined;
 }
@@ -87,8 +91,8 @@ export class HeldTopics {
   /** The refused topics whose state has changed and must be written to storage. */
   readonly #changed = new Set<string>();
   /**
-   * True if the state of the refused topics must be stored before the bridge rule's read position
-   * is stored.
+   * True if the list of topics that wait for a retry must be stored before the bridge rule's read
+   * position. Otherwise a crash could lose their unsent records.
    */
   #urgent = false;
   /**
@@ -116,7 +120,7 @@ export class HeldTopics {
   }
 
   /**
-   * Loads the refused topics that were waiting for a retry when the broker stopped.
+   * At startup, loads the topics that wait for a retry because the remote broker refused them.
    * @param position the bridge rule's stored read position
    * @throws StorageFailure
    */
@@ -147,10 +151,10 @@ export class HeldTopics {
   }
 
   /**
-   * Deletes the already forwarded records from a bridge rule's outage buffer, and keeps the unsent
-   * records of refused topics. Never call it for a channel. Returns the offset below which all
-   * records are forwarded.
+   * Deletes forwarded records from the buffer in which a bridge rule stores its outgoing messages.
+   * Records that wait for a retry are kept. Use it only for such a buffer, never for a channel.
    * @param position the rule's stored read position
+   * @return the offset below which all records have been forwarded
    * @throws StorageFailure
    */
   async removeDelivered(position: Offset): Promise<Offset> {
@@ -183,15 +187,19 @@ export class HeldTopics {
     return oldest === Infinity ? undefined : BigInt(oldest) * NANOSECONDS_PER_MS;
   }
 
-  /** Returns true if the record at `offset` is on a refused topic and still has to be sent. */
+  /**
+   * Returns true if the record at `offset` still has to be sent, because the remote broker has
+   * refused its topic.
+   */
   #needs(topic: string, offset: Offset): boolean {
     const held = this.#topics.get(topic);
     return held !== undefined && offset >= held.offset && offset <= held.last;
   }
 
   /**
-   * Registers a record for later sending if its topic is paused after a refusal. Returns false if
-   * the topic is not paused, so the caller must send the record.
+   * Takes over a record if its topic is paused, and sends the record later. A topic is paused when
+   * the remote broker refuses one of its records. Returns false if the caller must send the record
+   * itself.
    */
   takes(topic: string, offset: Offset): boolean {
     const held = this.#topics.size === 0 ? undefined : this.#topics.get(topic);
@@ -267,8 +275,11 @@ export class HeldTopics {
   }
 
   /**
-   * Does the periodic work for refused topics: stores their changed state, counts their records
-   * that retention has deleted, and continues to send their backlogs.
+   * Does the periodic work for the topics that the remote broker has refused:
+   * - Stores their retry state, if it has changed.
+   * - If retention has deleted all unsent records of a topic, counts them as lost and stops
+   *   tracking the topic.
+   * - Continues to send the backlogs of topics that are accepted again.
    */
   tick(): void {
     const { store } = this.log.channel;
@@ -297,8 +308,8 @@ export class HeldTopics {
   }
 
   /**
-   * Sends the next records of a topic that the remote broker refused earlier, and stores the
-   * result. Until the remote broker accepts the topic again, only one record is sent at a time.
+   * Sends the next records of a topic that the remote broker refused earlier, and saves the topic's
+   * progress. Sends only one record at a time until the remote broker accepts the topic again.
    * Returns false if storage has failed.
    */
   async #run(held: HeldTopic): Promise<boolean> {
@@ -328,9 +339,10 @@ export class HeldTopics {
   }
 
   /**
-   * Schedules the sending of the next records of a topic that the remote broker had refused.
-   * @param now true to start at once. After a storage failure it is false, and sending waits for
-   *   the next periodic `tick`.
+   * Queues a topic so that more of its backlog is sent. The backlog built up while the remote
+   * broker refused the topic.
+   * @param now true to start at once, or false to wait for the next periodic `tick`, as after a
+   *   storage failure
    */
   #resume(held: HeldTopic, now: boolean): void {
     const idle = held.hold === undefined && !held.running && !this.#catchingUp.has(held);
@@ -446,11 +458,11 @@ export class HeldTopics {
   }
 
   /**
-   * Stores the bridge rule's read position (by calling `savePosition`) and the retry state of the
-   * topics that the remote broker has refused.
+   * Stores a bridge rule's progress. This is its read position, which `savePosition` writes, and
+   * the retry state of the topics that the remote broker has refused.
    *
-   * A newly refused topic is stored before the position. The position moves past that topic's
-   * unsent records, so a crash could lose them if the order were reversed.
+   * The state of a newly refused topic is written first. The read position skips that topic's
+   * unsent records, so in the opposite order a crash could lose them.
    * @throws StorageFailure
    */
   async storeWith(savePosition: () => Promise<void>): Promise<void> {

@@ -17,7 +17,8 @@ type RuleShape = Pick<BridgeRule, "filter" | "topic">;
 interface HistoryNote {
   readonly rules: readonly RuleShape[];
   /**
-   * The names of the bridge's outage buffers that may still contain unsent messages, oldest first.
+   * The names of the buffers in which the bridge stores messages during an outage, oldest first.
+   * Only buffers that may still contain unsent messages are listed.
    */
   readonly buffers: readonly string[];
 }
@@ -29,8 +30,8 @@ interface HistoryNote {
  */
 export class RuleHistory {
   /**
-   * The bridge rules that read each outage buffer. A message stays in its buffer until all these
-   * rules have sent it.
+   * Maps each of the bridge's stored message buffers to the rules that read it. A message stays in
+   * its buffer until all these rules have sent it.
    */
   readonly bufferReaders = new Map<AppendStore, LogSource[]>();
   readonly #current: readonly BridgeRule[];
@@ -40,7 +41,7 @@ export class RuleHistory {
     readonly home: Provider,
     private readonly stored: HistoryNote | undefined,
     private readonly before: readonly RuleShape[],
-    /** All outage buffers of the bridge, oldest first. */
+    /** All buffers in which the bridge stores messages during an outage, oldest first. */
     readonly buffers: readonly AppendStore[],
   ) {
     this.#current = deps.settings.rules.filter(({ direction }) => direction !== "in");
@@ -69,8 +70,9 @@ export class RuleHistory {
   }
 
   /**
-   * Returns true if the outage buffer `store` has messages, or may still get some from a bridge
-   * rule that is being replaced.
+   * Returns true if `store` has messages or may still get some. `store` is a buffer in which a
+   * bridge keeps messages during an outage. A bridge rule that is being replaced can still write to
+   * it.
    */
   mayHold(store: AppendStore): boolean {
     const { name } = this.deps.settings;
@@ -101,8 +103,9 @@ export class RuleHistory {
   }
 
   /**
-   * Returns the offset at which a bridge rule resumes forwarding `store`, or undefined if it has no
-   * position there. A position that the rule inherits from a replaced rule is stored as its own.
+   * Returns the read position of a bridge rule in `store`, or undefined if it has none. A new rule
+   * can inherit the position of a rule that it replaced. The position is then saved under the new
+   * rule's name.
    */
   async startIn(store: AppendStore, rule: OutboundRule): Promise<Offset | undefined> {
     const positions = new Map(store.readers());

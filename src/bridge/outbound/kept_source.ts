@@ -13,8 +13,8 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
 const REMOVED_AT_ONCE = 10_000;
 
 /**
- * A stored buffer that keeps a bridge's messages during an outage, together with one rule's state
- * for reading it.
+ * A stored buffer that keeps a bridge's messages during an outage. The object also holds the read
+ * state of one bridge rule.
  */
 export interface OutageBuffer {
   readonly store: AppendStore;
@@ -25,13 +25,13 @@ export interface OutageBuffer {
    */
   readonly start: Offset | undefined;
   /**
-   * The readers of this outage buffer, one for each bridge rule. There are several if a
-   * configuration change has split one rule into several.
+   * The readers of this stored buffer, one for each bridge rule. A buffer has several readers if a
+   * configuration change has split its rule into several rules.
    */
   readonly readers: LogSource[];
   /**
-   * Returns true while an older outage buffer of the same bridge rule still has messages. Those
-   * must be sent first.
+   * Returns true while this buffer must wait for an older buffer of the same bridge rule. The
+   * messages in the older buffer are sent first.
    */
   waits(): boolean;
 }
@@ -46,9 +46,9 @@ export interface OutageBuffer {
  */
 export class KeptSource implements BridgeSource {
   /**
-   * The number of messages that are being written to the bridge's outage buffer and whose publish
-   * is not yet accepted or refused. Only best-effort writes are counted, whose failure does not
-   * refuse the publish.
+   * The number of best-effort writes in progress to the bridge's stored buffer. A write counts
+   * until its publish is accepted or refused. Best effort means that the publish succeeds even if
+   * the write fails.
    */
   writing = 0;
   #removing = false;
@@ -100,15 +100,17 @@ export class KeptSource implements BridgeSource {
     return this.reader.lag + (this.buffer.waits() ? this.store.next() - this.reader.unread : 0);
   }
 
-  /** True if the remote broker has accepted or refused every message in the outage buffer. */
+  /**
+   * True if the remote broker has accepted or refused every message in the bridge's stored buffer.
+   */
   get drained(): boolean {
     return this.reader.position >= this.store.next();
   }
 
   /**
-   * Checks whether the outage buffer has an unsent message that matches one of `filters`.
-   * @return undefined if it has none. Otherwise a function that returns true until all messages now
-   *   in the buffer are sent.
+   * Looks for an unsent message that matches one of `filters` in the bridge's stored buffer.
+   * @return undefined if there is none. Otherwise a function that tells whether the buffer's
+   *   current backlog is still being sent.
    * @throws StorageFailure
    */
   async backlogOf(filters: readonly string[]): Promise<(() => boolean) | undefined> {
@@ -154,9 +156,9 @@ export class KeptSource implements BridgeSource {
   }
 
   /**
-   * Returns the storage write that copies `message` into the bridge's outage buffer. The publish
+   * Returns an optional storage write that copies `message` into the bridge's buffer. The publish
    * succeeds even if this write fails.
-   * @param instead called if the write fails; it returns a copy that is kept only in memory
+   * @param instead the fallback if the write fails; it returns a copy that is kept only in memory
    */
   optionalCopies(message: Message, instead: () => Copies | undefined): Copies {
     const stored = this.copies(message);
@@ -188,7 +190,8 @@ export class KeptSource implements BridgeSource {
   }
 
   /**
-   * Returns the offset below which every bridge rule has forwarded the outage buffer's messages.
+   * Returns the offset below which all buffered messages have been forwarded by every bridge rule
+   * that reads the buffer.
    */
   async #deliveredBelow(): Promise<Offset> {
     const { readers } = this.buffer;

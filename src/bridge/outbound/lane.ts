@@ -21,18 +21,17 @@ export interface Parcel {
   /** Called once, when the remote broker has accepted the message or the bridge has dropped it. */
   done(): void;
   /**
-   * Asks the source of an unsent message to take it back and read it from storage again later.
-   * Returns true if the source agrees, in which case `done` is never called.
-   * @param refusal the remote broker's refusal of this message, or undefined if the message was
-   *   only queued behind a refused one
+   * Asks whether an unsent message can be removed from the send queue, to be read from storage
+   * again later. Returns true if it can. In that case, `done` is never called.
+   * @param refusal why the remote broker refused this message, or undefined if the message was only
+   *   queued behind a refused one
    */
   takeBack?(refusal: PeerRefusal | undefined): boolean;
   /** Returns true if a newer value has replaced the message, so that a retry is pointless. */
   outdated?(): boolean;
   /**
-   * Returns true if `later`, a newer message on the same topic, makes this message obsolete. Only
-   * repair messages have this method. A repair message resends a topic's value that differs between
-   * the two brokers.
+   * Returns true if `later`, a newer message on the same topic, makes this message obsolete. This
+   * method exists only on messages that are sent to correct a topic's value on the remote broker.
    */
   replacedBy?(later: Message): boolean;
   /** The previous message of the same topic. It is set only if the peer is a saguin broker. */
@@ -104,9 +103,9 @@ export class BridgeLane implements HoldOwner {
   readonly holds = new Set<TopicHold>();
   readonly retry = { count: 0 };
   /**
-   * True if one topic may use the bridge's whole in-flight window, even if the remote broker is not
-   * a saguin. Later messages of the topic can then overtake a refused one. An explicit
-   * `inflight_per_topic` setting overrides this flag.
+   * True if a single topic may fill the bridge's whole in-flight window, whatever type the remote
+   * broker is. This is faster, but later messages can overtake one that the remote broker refuses.
+   * The `inflight_per_topic` setting overrides this flag.
    */
   wholeWindow = false;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
@@ -125,8 +124,8 @@ export class BridgeLane implements HoldOwner {
   ) {}
 
   /**
-   * A text that names the longest-blocked topic in this queue, and the reason why the remote broker
-   * refused it. Undefined if no topic is blocked.
+   * A status text with the name of a blocked topic and the reason why the remote broker refused it.
+   * If several topics are blocked, the oldest is used. Undefined if none is blocked.
    */
   get reason(): string | undefined {
     const [hold] = this.holds;
@@ -277,8 +276,8 @@ export class BridgeLane implements HoldOwner {
   }
 
   /**
-   * Keeps the unsent messages of a topic that the remote broker has refused in memory, until the
-   * next retry.
+   * Pauses a topic that the remote broker has refused. The topic's unsent messages stay in memory
+   * until the next retry.
    */
   #hold(line: TopicWindow, refusal: PeerRefusal): void {
     if (line.hold !== undefined) return this.parking.refused(line.hold, refusal);
@@ -302,11 +301,12 @@ export class BridgeLane implements HoldOwner {
   }
 
   /**
-   * Keeps one refused topic from blocking the bridge rule's other topics. It applies when the
-   * refused message is a repair, which resends a value that differs between the two brokers.
+   * Frees space in the send queue after the remote broker has refused a repair message, so that
+   * other topics are not blocked. A repair message resends a value that differs between the two
+   * brokers.
    *
-   * If a newer value of the topic is queued, the repair is dropped. Otherwise the topic's later
-   * messages are taken out of the shared send queue, and are read from storage again later.
+   * If a newer value of the topic is queued, the repair message is dropped. Otherwise the topic's
+   * later messages leave the queue, and are read from storage again later.
    */
   #makeWay(line: TopicWindow): void {
     const waiting = line.waiting!;
@@ -323,7 +323,10 @@ export class BridgeLane implements HoldOwner {
     for (const parcel of behind.slice(1)) if (!parcel.takeBack?.(undefined)) waiting.push(parcel);
   }
 
-  /** Drops the first `count` waiting messages of a refused topic, and resumes sending the topic. */
+  /**
+   * Drops the first `count` waiting messages of a topic that the remote broker has refused. Sending
+   * of the topic then continues.
+   */
   #giveUp(line: TopicWindow, count: number): void {
     const parcels = Array.from({ length: count }, () => line.waiting!.shift()!);
     this.parking.release(line.hold!, false);

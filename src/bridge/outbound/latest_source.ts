@@ -60,10 +60,9 @@ export class LatestSource implements BridgeSource {
   /**
    * Creates the object that forwards `channel` for a bridge rule. It loads the rule's stored read
    * position and finds the changes that were not sent yet.
-   * @param inherited the read position of the rule that this rule replaced in a configuration
-   *   change
-   * @param waits returns true while the bridge's outage buffer has older values of the channel's
-   *   topics, which must be sent first
+   * @param inherited the read position taken over from a rule of the previous configuration
+   * @param waits returns true while the bridge must first send older, buffered values of the same
+   *   topics
    * @throws StorageFailure
    */
   static async open(

@@ -16,8 +16,8 @@ import { ReadSize } from "./read_size.ts";
  */
 const READ_AHEAD = 256;
 /**
- * The size in bytes of the largest read buffer that a queued payload may point into. A payload in a
- * larger buffer is copied, so that the buffer can be freed.
+ * A queued payload is copied if it is part of a read buffer larger than this many bytes. Otherwise
+ * the payload would keep the whole buffer in memory.
  */
 const SHARED_BYTES = 64 * 1024;
 
@@ -33,8 +33,8 @@ export interface Readable {
   readonly start: Offset;
   readonly perishable: boolean;
   /**
-   * Returns true while forwarding of this log must wait, because the bridge's outage buffer still
-   * has older messages on the same topics.
+   * Returns true while this log must not be forwarded yet. The bridge must first send older,
+   * buffered messages on the same topics.
    */
   readonly waits?: () => boolean;
   /**
@@ -135,8 +135,8 @@ export class LogSource implements BridgeSource {
   }
 
   /**
-   * The lowest offset that the remote broker has not acknowledged. Topics that it has refused are
-   * ignored, because they are retried separately.
+   * The lowest offset that the remote broker has not acknowledged. Records that wait for a retry do
+   * not count, because they are tracked separately.
    */
   get position(): Offset {
     return (this.#open.peek() ?? this.#read.peek())?.offset ?? this.#cursor.at;
@@ -270,8 +270,9 @@ export class LogSource implements BridgeSource {
   }
 
   /**
-   * Passes the unsent records of a refused topic to `HeldTopics` for retries, so that they do not
-   * block other topics. Returns false if too many topics are waiting for a retry already.
+   * Called when the remote broker refuses a record of `topic`. Passes the topic's unsent records to
+   * `HeldTopics`, which retries them without blocking other topics. Returns false if too many
+   * topics already wait for a retry.
    */
   #hold(topic: string, refusal: PeerRefusal): boolean {
     const records = Array.from({ length: this.#open.length }, (_, at) => this.#open.at(at)!)
@@ -286,8 +287,8 @@ export class LogSource implements BridgeSource {
   }
 
   /**
-   * Leaves a record to the retry logic (`HeldTopics`) if the remote broker has refused its topic.
-   * Returns true if this reader is finished with the record.
+   * Passes a record to `HeldTopics` for a later retry, if the remote broker has refused the
+   * record's topic. Returns true if the caller does not need to send the record.
    */
   #handOver(taken: TakenRecord): boolean {
     if (!taken.done && this.held.takes(taken.topic, taken.offset)) this.#done(taken);

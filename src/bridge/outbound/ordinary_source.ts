@@ -8,8 +8,8 @@ import type { LiveSource } from "./live_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
 /**
- * After storage refuses a write to a bridge's default outage buffer, the bridge stops writing to
- * that buffer for this many ms.
+ * How long, in ms, a bridge stops storing outgoing messages after storage has refused a write. This
+ * applies only to the bridge's default buffer for outages.
  */
 const PAUSE_MS = 5_000;
 
@@ -26,8 +26,9 @@ export class OrdinarySource implements BridgeSource {
   #pausedUntil = 0;
 
   /**
-   * @param buffers the outage buffers that the bridge rule reads, oldest first. Some may be left
-   *   over from rules of an earlier configuration.
+   * Creates the source that supplies a bridge rule with messages on topics without a channel.
+   * @param buffers the stored buffers that the rule reads, oldest first. Some may be left over from
+   *   rules of an earlier configuration.
    * @param own the buffer that receives new messages, or undefined if the rule has `keep: none`
    */
   constructor(
@@ -61,9 +62,10 @@ export class OrdinarySource implements BridgeSource {
   }
 
   /**
-   * Keeps a topic's messages in order after the topic was moved to a new channel. The bridge's
-   * outage buffers may still hold older messages that match `filters`, and these must be sent
-   * first.
+   * Looks for buffered messages that the bridge must send before it forwards a new channel. Such
+   * messages were published before their topics were moved to the channel. Sending them first keeps
+   * each topic in order.
+   * @param filters the channel's topic filters
    * @return a function that returns true while forwarding of the channel must wait
    * @throws StorageFailure
    */

@@ -5,19 +5,19 @@ import type { OutboundRule } from "./rule.ts";
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
 /**
- * The maximum number of storage reads per second for counting a bridge rule's backlog. The limit
- * keeps the counting of a large backlog from slowing down other work.
+ * The maximum number of storage reads per second that are used to measure a bridge rule's backlog.
+ * Without this limit, measuring a large backlog would slow down other work.
  */
 const READS_PER_TICK = 16;
 /**
- * The maximum number of offset ranges that are kept for counting a bridge rule's backlog. Above it,
- * neighbouring ranges are merged.
+ * The maximum number of offset ranges in which a bridge rule's backlog is counted. If there are
+ * more ranges, neighbouring ones are merged.
  */
 const MOST_RANGES = 1_024;
 
 /**
- * A range of offsets in a channel. `others` is the number of records in the range that the bridge
- * rule does not forward.
+ * A range of offsets in a channel, with a count of the records that a bridge rule skips. `others`
+ * is that count.
  */
 interface CountedRange {
   readonly from: Offset;
@@ -32,14 +32,15 @@ interface CountedRange {
  */
 export class OtherRecords {
   /**
-   * The ranges of the channel's offsets whose records have been counted. They are sorted by offset
-   * and have no gaps.
+   * The offset ranges that have already been checked for records that the bridge rule does not
+   * forward. They are sorted by offset and have no gaps.
    */
   #ranges: CountedRange[] = [];
   #counting = false;
 
   /**
-   * @param unread returns the lowest offset in the channel that the bridge rule has not read yet
+   * Creates a counter of the records in `channel` that the bridge rule does not forward.
+   * @param unread returns the lowest offset that the rule has not read yet
    */
   constructor(
     private readonly rule: OutboundRule,
@@ -94,8 +95,8 @@ export class OtherRecords {
   }
 
   /**
-   * Reduces the number of counted offset ranges by merging neighbours in pairs. The first ranges
-   * are not merged, because the bridge rule reads them next.
+   * Shortens the list of offset ranges by merging neighbouring pairs. The ranges at the start of
+   * the list are left alone, because the bridge rule reads them next.
    */
   #merge(): void {
     const merged = this.#ranges.splice(0, MOST_RANGES / 2);

@@ -63,14 +63,16 @@ const BUSY: readonly number[] = [
 ];
 
 /**
- * The time in ms after which a missing PUBACK means that the remote broker has skipped the publish.
- * It starts when a later publish is acknowledged. The key is the protocol level (4 is MQTT 3.1.1).
- * The MQTT 5 time is longer, because MQTT 5 allows a resend only after a reconnect.
+ * How long, in ms, a bridge waits for a missing PUBACK after a later publish was acknowledged. It
+ * then assumes that the remote broker has ignored the publish.
+ *
+ * The key is the protocol level: 4 is MQTT 3.1.1, and 5 is MQTT 5. The MQTT 5 wait is longer,
+ * because a resend there needs a reconnect.
  */
 const SKIPPED_AFTER_MS = { 4: 1_000, 5: 5_000 };
 /**
- * After the remote broker has skipped a publish, the bridge keeps only one message per topic in
- * flight for this many ms.
+ * How long, in ms, a bridge limits each topic to one message in flight. The limit starts when the
+ * remote broker ignores a publish but acknowledges a later one.
  */
 const SKIPPING_MS = 3_600_000;
 
@@ -124,16 +126,16 @@ export class BridgeOutbox {
    */
   #order: AnswerOrder<Flight> | undefined;
   /**
-   * The messages that the remote broker acknowledged while an earlier message of the same topic was
-   * still unacknowledged. If it has skipped that earlier message, these are sent again to keep the
-   * order.
+   * The messages that the remote broker acknowledged out of order: an earlier message of the same
+   * topic is still unacknowledged. If the earlier message must be resent, these messages are resent
+   * after it, to keep the order.
    */
   #early: Flight[] = [];
   #skippedAt = -Infinity;
   /**
-   * A reduced in-flight limit, used to find out which message makes the remote broker close the
-   * connection. The limit starts at 1 and grows with each acknowledgement. It is Infinity in normal
-   * operation.
+   * A temporary, lower limit on in-flight messages. It helps to find the message that makes the
+   * remote broker close the connection. The limit starts at 1 and grows with each acknowledgement.
+   * It is Infinity in normal operation.
    */
   #careful = Infinity;
   /**
@@ -142,7 +144,10 @@ export class BridgeOutbox {
    */
   #alone: BridgeLane | undefined;
 
-  /** @param left a callback that is called for every message that is sent to the peer */
+  /**
+   * Creates the sender of a bridge's outgoing messages.
+   * @param left called for every message that is sent to the remote broker
+   */
   constructor(
     private readonly deps: BridgeContext,
     private readonly relays: Relays,
@@ -225,10 +230,10 @@ export class BridgeOutbox {
 
   /**
    * Called when the connection to the remote broker is lost. Returns true if the oldest
-   * unacknowledged message is now treated as refused.
+   * unacknowledged message now counts as refused.
    *
-   * That happens after `STRIKES` disconnects without an acknowledgement for the message. The reason
-   * is that many brokers refuse a message by disconnecting, and MQTT 3.1.1 has no other way.
+   * A message counts as refused after `STRIKES` disconnects without its acknowledgement. Many
+   * brokers refuse a message by disconnecting, and MQTT 3.1.1 has no other way.
    */
   lost({ reason, kind }: ConnectionLoss): boolean {
     this.#link = undefined;
@@ -269,8 +274,9 @@ export class BridgeOutbox {
   }
 
   /**
-   * Prepares all in-flight messages on the same topic as `first` to be sent again, in order. If
-   * `refusal` is given, `first` is handled as a refused message.
+   * Queues all in-flight messages of one topic for resending, in order.
+   * @param first an in-flight message of that topic
+   * @param refusal if given, the remote broker has refused `first` for this reason
    */
   #rewind(first: Flight, refusal?: PeerRefusal): void {
     const flights = [...this.#flights.values(), ...this.#early]
@@ -459,8 +465,8 @@ export class BridgeOutbox {
   }
 
   /**
-   * Returns true if a message has expired but the remote broker could not be told so, because MQTT
-   * 3.1.1 has no message expiry.
+   * Returns true if the message has expired and the bridge uses MQTT 3.1.1. That version has no
+   * message expiry, so the remote broker cannot detect the expiry itself.
    */
   #expiredUnseen({ parcel }: Flight): boolean {
     return this.#link!.connection.level === 4 &&

@@ -17,6 +17,7 @@ export class PublishIds {
   #lastId = QOS_2_IDS;
 
   /**
+   * Creates the allocator of a bridge's packet identifiers.
    * @param inFlight the identifiers of the unacknowledged messages
    * @param release sends a PUBREL
    */
@@ -68,9 +69,9 @@ export class PublishIds {
   }
 
   /**
-   * Marks a QoS 2 packet identifier as safe to reuse. Called when the remote broker answers a
-   * packet that belongs to no in-flight message, such as a PUBREL that was sent only to free the
-   * identifier.
+   * Marks a QoS 2 packet identifier as safe to reuse. Called when the remote broker acknowledges an
+   * identifier that no in-flight message uses. For example, the bridge may have sent a PUBREL only
+   * to free that identifier.
    */
   freed(packetId: number): void {
     this.#doubtful.delete(packetId);

@@ -20,7 +20,10 @@ import { DAY_MS, RetryBudget } from "./retry_budget.ts";
  */
 const PARKED_AFTER = 3;
 const LONGEST_WAIT_MS = 3_600_000;
-/** The maximum number of refused topics that a bridge retries at the same time. */
+/**
+ * The maximum number of topics that a bridge retries at the same time after the remote broker has
+ * refused them.
+ */
 const TRIED_AT_ONCE = 64;
 /**
  * The size in bytes up to which a refused message counts as small. The bridge may wait longer
@@ -33,10 +36,11 @@ const SEARCH_MS = 10;
 
 export interface PeerRefusal {
   /**
-   * How the remote broker refused the record.
-   * - `denied`: it sent an error code about this record, or it acknowledged only other records.
-   * - `busy`: it sent an error code that can mean that it is full or overloaded, or it acknowledged
-   *   nothing.
+   * How the remote broker refused a forwarded message.
+   * - `denied`: it sent an error code about this message. Or it ignored this message and
+   *   acknowledged others.
+   * - `busy`: it sent an error code that may mean "full" or "overloaded". Or it acknowledged no
+   *   message at all.
    * - `hangup`: it closed the connection.
    */
   readonly kind: "denied" | "busy" | "hangup";
@@ -57,8 +61,8 @@ export interface HeldRecords {
    */
   retry(): void;
   /**
-   * Discards the oldest unsent record of a refused topic, or all its unsent records if `all` is
-   * true. Returns the number discarded.
+   * Discards the oldest unsent record of a topic that the remote broker has refused. If `all` is
+   * true, discards all unsent records of the topic. Returns the number discarded.
    * @throws StorageFailure
    */
   skip(all: boolean): Promise<number>;
@@ -73,11 +77,14 @@ export interface HoldState {
   readonly sinceMs: number;
 }
 
-/** The bridge rule and the channel that a refused topic belongs to. */
+/**
+ * The owner of a list of topics that the remote broker has refused. There is one owner for each
+ * bridge rule and channel.
+ */
 export interface HoldOwner {
   readonly filter: string;
   readonly holds: Set<TopicHold>;
-  /** Counts the retries of refused topics since the broker started. */
+  /** Counts the retries of topics that the remote broker has refused, since this broker started. */
   readonly retry: { count: number };
 }
 
@@ -87,13 +94,13 @@ export interface TopicHold extends HoldState {
   readonly owner: HoldOwner;
   readonly records: HeldRecords;
   /**
-   * The time of the refused topic's next retry, in ms on the monotonic clock. It is Infinity during
-   * a retry.
+   * The time of the next attempt to send this topic, in ms on the monotonic clock. It is Infinity
+   * during an attempt.
    */
   dueAt: number;
   /**
-   * The bridge's total count of accepted messages at the time when this topic was first refused. A
-   * higher count later shows that the remote broker still accepts other messages.
+   * How many messages the remote broker had accepted in total when it first refused this topic. If
+   * that total grows later, the remote broker still accepts other messages.
    */
   readonly acceptedBefore: number;
   /**
@@ -116,15 +123,15 @@ export class Parking {
   readonly #ordered = new WeakSet<TopicHold>();
   readonly budget: RetryBudget;
   /**
-   * True once the bridge has logged an error about a repeatedly refused topic. The flag prevents
-   * repeats of that error. It is reset when no topic waits for a retry.
+   * True once the bridge has logged that the remote broker keeps refusing a topic. The flag keeps
+   * that error from being logged again. It is reset when no topic waits for a retry.
    */
   #reported = false;
   #timer: Timer | undefined;
   #searchAt = Infinity;
   /**
-   * The kinds of refusal that have just ended for some topic, since the last check for due retries.
-   * A retry may now also succeed for other topics with the same kind of refusal.
+   * The kinds of refusal from which some topic has recovered since the last check for due retries.
+   * Other topics that were refused in the same way may now succeed too.
    */
   readonly #ended = new Set<PeerRefusal["kind"]>();
 
@@ -194,11 +201,12 @@ export class Parking {
   }
 
   /**
-   * Returns true if the remote broker seems to refuse all messages, and not only this topic's. It
-   * must have accepted nothing since the first refusal, and one of these must hold:
-   * - It refused the message as "busy".
-   * - It closed the connection on a small message, and several topics are refused. A full MQTT
-   *   3.1.1 broker has no other way to refuse.
+   * Returns true if the remote broker seems to be full, so that it refuses all messages. This
+   * requires that it has accepted nothing since it first refused this topic. One of these must also
+   * be true:
+   * - Its refusal was of the kind "busy".
+   * - It closed the connection after a small message, and it has refused several topics. A full
+   *   MQTT 3.1.1 broker can refuse only in this way.
    */
   #peerSeemsFull({ refusal: { kind, bytes }, acceptedBefore }: TopicHold): boolean {
     if (this.accepted !== acceptedBefore || kind === "denied") return false;
@@ -206,8 +214,8 @@ export class Parking {
   }
 
   /**
-   * Ends the current retry of a refused topic without a result, and schedules the next retry in
-   * `waitMs`.
+   * Ends the current attempt to send a topic, which the remote broker has neither accepted nor
+   * refused this time. Schedules the next attempt in `waitMs`.
    */
   postpone(hold: TopicHold, waitMs: number): void {
     this.#endTry(hold);
@@ -278,8 +286,8 @@ export class Parking {
   }
 
   /**
-   * Schedules a search for refused topics whose retry is due. Call it when the bridge has
-   * connected.
+   * Schedules a check for retries that are due. These retries are for topics that the remote broker
+   * has refused. Call it when the bridge has connected.
    */
   wake(): void {
     if (this.holds.size > 0) this.#searchBy(this.#now);

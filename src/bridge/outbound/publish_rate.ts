@@ -1,8 +1,8 @@
 import type { Context } from "../../broker/context.ts";
 
 /**
- * The maximum time in ms for which an unused part of the publish rate is carried over. This keeps a
- * late timer from lowering the rate.
+ * How many ms of lost time the rate limiter may catch up on. Without this allowance, a timer that
+ * fires late would lower the publish rate.
  */
 const SAVED_MS = 20;
 
@@ -13,8 +13,8 @@ export class PublishRate {
   #waiting = false;
 
   /**
-   * @param allowed called when the rate limit permits publishing again, after `allows` has returned
-   *   false
+   * Creates a limiter that allows `perSecond` publishes per second.
+   * @param allowed called when a publish that had to wait may be sent
    */
   constructor(
     perSecond: number,

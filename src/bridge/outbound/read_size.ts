@@ -2,8 +2,8 @@ import type { Context } from "../../broker/context.ts";
 
 const SMALL_READ = 64;
 /**
- * The time in ms after a local client's publish during which a bridge reads from storage only in
- * small batches. More publishes are expected in this time, and a large read would delay them.
+ * A bridge keeps its storage reads small for this many ms after a local client publishes. More
+ * publishes are likely to follow, and a large read would delay them.
  */
 const EXPECTED_MS = 500;
 

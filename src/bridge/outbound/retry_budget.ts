@@ -30,17 +30,17 @@ export class RetryBudget {
   }
 
   /**
-   * The size of the retry budget in bytes. The budget also refills by this amount per day. In one
-   * day, a bridge can thus spend twice this amount, so the size is half of the daily limit
-   * `parked_retry_bytes`.
+   * The capacity in bytes of the token bucket that limits a bridge's retries. It is half of the
+   * daily limit `parked_retry_bytes`, because in one day a bridge can spend a full bucket plus one
+   * complete refill.
    */
   get #size(): number {
     return this.deps.settings.parkedRetryBytes / 2;
   }
 
   /**
-   * Loads the bridge's retry budget from the stored entry `note`. Later changes are written to the
-   * same entry.
+   * Loads the bridge's byte budget for retries from storage.
+   * @param note the storage entry to read; later changes are written to it too
    * @throws StorageFailure
    */
   async load(note: Note<SpentBudget>): Promise<void> {
@@ -55,8 +55,8 @@ export class RetryBudget {
   }
 
   /**
-   * Returns the time in ms until the retry budget has refilled enough for a retry that sends
-   * `bytes`.
+   * Returns how many ms the bridge must wait until its byte budget for retries allows a retry of
+   * size `bytes`.
    */
   waitMs(bytes: number): number {
     const missing = this.#refill() + this.#costOf(bytes) - this.#size;
@@ -64,8 +64,8 @@ export class RetryBudget {
   }
 
   /**
-   * Subtracts the cost of a retry that sends `bytes` from the bridge's retry budget, and returns
-   * that cost.
+   * Charges a retry of size `bytes` to the bridge's byte budget for retries. Returns the amount
+   * charged.
    */
   charge(bytes: number): number {
     const cost = this.#costOf(bytes);
@@ -102,16 +102,16 @@ export class RetryBudget {
   }
 
   /**
-   * Returns how many bytes a retry takes from the bridge's retry budget: the record's size, but at
-   * most the whole budget.
+   * Returns how much a retry of size `bytes` takes from the bridge's byte budget for retries. The
+   * cost is `bytes`, capped at the size of the whole budget.
    */
   #costOf(bytes: number): number {
     return Math.min(bytes, this.#size);
   }
 
   /**
-   * Refills the retry budget for the time since the last call. Returns how many bytes of the budget
-   * are still used up.
+   * Refills the bridge's byte budget for retries, in proportion to the time since the last call.
+   * Returns how many bytes are still missing from a full budget.
    */
   #refill(): number {
     const now = this.deps.context.clock.monotonic();

@@ -32,8 +32,8 @@ export interface BridgeSource {
   /** Called every second, so that the bridge retries any storage read or write that has failed. */
   tick(): void;
   /**
-   * The size and age of the backlog, not counting the topics that the remote broker refuses.
-   * Undefined if this source cannot separate those topics.
+   * The size and age of the backlog, without the records that wait for a retry after the remote
+   * broker refused their topic. Undefined if this source cannot count such records separately.
    */
   readonly unheld?: Pick<BridgeSource, "lag" | "since">;
   /**
@@ -147,8 +147,8 @@ export class OutboundRule {
   }
 
   /**
-   * Returns the object that forwards the values of the `latest` channel `channel`. If `channel` is
-   * undefined, returns the one for ordinary topics.
+   * Returns the source that supplies the bridge with the current topic values of a `latest`
+   * channel. If `channel` is undefined, returns the source for topics that have no channel.
    */
   valueSource(channel: { readonly name: string } | undefined): BridgeSource | undefined {
     return channel === undefined ? this.ordinary : this.latest.get(channel.name);

@@ -19,8 +19,8 @@ import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
 /**
- * Returns the offset at which a running bridge starts to forward a channel that a configuration
- * reload has added. Returns undefined for other channels.
+ * For a channel that a configuration reload has just added, returns the offset at which a bridge
+ * starts to forward it. Returns undefined for other channels.
  */
 export type AddedAt = (channel: Channel) => Offset | undefined;
 
@@ -75,8 +75,9 @@ export async function openSources(
 }
 
 /**
- * Opens the outage buffers from which a bridge rule forwards messages on ordinary topics. These are
- * the rule's own buffer, and those of rules that it replaced in a configuration change.
+ * Opens the stored buffers that hold a bridge rule's messages on topics without a channel. The rule
+ * reads its own buffer. After a configuration change, it also reads the buffers of the rules that
+ * it replaced.
  */
 async function openOrdinary(
   rule: OutboundRule,

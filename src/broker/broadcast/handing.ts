@@ -14,23 +14,24 @@ export interface HandingGroup {
   /** The number of members of the shared subscription. */
   readonly size: number;
   /**
-   * Returns the read position that is safe to store for the shared subscription. It is stored in
-   * one write with `window`, the in-flight messages of one member.
+   * Returns the read position to store for the shared subscription. After a crash, delivery resumes
+   * there.
    *
-   * Delivery resumes at this position after a crash. The position may pass an unacknowledged
-   * message only if this write or an earlier one stores that message as in flight or requeued.
+   * The position is written together with `window`, the in-flight messages of one member. It may be
+   * past an unacknowledged message only if storage then lists that message as in flight or
+   * requeued.
    */
   cursorWith(window: LogWindow): Offset;
   /** Called when storage has recorded which member received the message at `offset`. */
   handOverStored(offset: Offset): void;
   /**
-   * Called when the shared subscription's read position has been stored, together with a member's
-   * in-flight messages.
+   * Called when the shared subscription's read position `cursor` has been stored. The position is
+   * written together with the in-flight messages of a member.
    */
   cursorStored(cursor: Offset): void;
   /**
-   * Called when the member has acknowledged the message, or the message was dropped because the
-   * member's session ended.
+   * Tells the shared subscription that the message at `offset` is finished. Either a member has
+   * acknowledged it, or it was dropped because the member's session ended.
    */
   finished(offset: Offset): void;
   /**
@@ -39,12 +40,13 @@ export interface HandingGroup {
    */
   giveBack(offset: Offset, bytes: number): void;
   /**
-   * Called when the message at `offset` is still marked in storage as waiting for redelivery,
-   * although it no longer waits. The shared subscription must delete that mark.
+   * Asks the shared subscription to delete the stored "waiting for redelivery" mark of the message
+   * at `offset`. Called when that mark is out of date.
    */
   rowStale(offset: Offset): void;
   /**
-   * Returns the options of the member's subscription, which are applied when a delivery is resent.
+   * Returns the options with which `session` joined this shared subscription. They are needed to
+   * resend a delivery.
    */
   options(
     session: Session,

@@ -18,19 +18,17 @@ const FIRST_PAGE_VALUES = 8;
 const FILTERS_PER_READ = 256;
 
 /**
- * The result of a search for the lowest undelivered offset when nothing is left to deliver. It is
- * higher than every real offset.
+ * A special offset that means "nothing is left to deliver". It is higher than every real offset.
  */
 export const NOTHING: Offset = Infinity;
 
 /**
- * The range of offsets in which deletions of topic values still have to be sent to a session. The
- * session missed these deletions. It gets them even if its subscription does not ask for past
- * deletions.
+ * A range of offsets that contains deletions of topic values which a session has missed. These
+ * deletions must still be sent, even if the subscription does not ask for past deletions.
  */
 export interface OwedDeletions {
   readonly from: Offset;
-  /** The exclusive end of the range of offsets. */
+  /** The first offset after the range. */
   readonly below: Offset;
 }
 
@@ -73,8 +71,8 @@ export class LatestScan {
   #stepped = false;
   #begun = false;
   /**
-   * The values that were read in advance for the topic filters that will be scanned next. They are
-   * all used before storage is read again, so that no newer value comes before an older one.
+   * The values that were read in advance, by topic filter. They are all used before storage is read
+   * again. This keeps a newer value from coming before an older one.
    */
   readonly #ahead = new Map<ScanFilter, readonly StoredRecord[]>();
   /**
@@ -83,19 +81,18 @@ export class LatestScan {
    */
   #pageIsLast = false;
   /**
-   * The number of remaining storage reads that fetch only one topic filter each. The scan normally
-   * fetches several filters in one read. It falls back to single reads for a while when such a
-   * combined read returns no result.
+   * How many of the next storage reads must fetch only one topic filter each. Normally one read
+   * fetches several filters. The scan stops doing so for a while after such a read returns nothing.
    */
   #singleReads = 0;
   /**
-   * The backoff for reading several topic filters at once. If such a read returns no result, this
-   * many reads fetch only one filter each, and the number doubles.
+   * A backoff counter. A storage read normally fetches several topic filters at once. If it returns
+   * nothing, the next `#backoff` reads fetch one filter each, and `#backoff` doubles.
    */
   #backoff = 1;
   /**
-   * Reports the size of this scan's buffered values to the memory limit that all scans share. The
-   * function is created at the first read.
+   * A function that reports how many bytes this scan has buffered. The bytes count towards a memory
+   * limit that all scans share. Undefined until the first read.
    */
   #holds: ((bytes: number) => void) | undefined;
   /** True while a page is being read from the store. */
@@ -129,8 +126,8 @@ export class LatestScan {
   }
 
   /**
-   * Returns the lowest offset from which this scan still has to read, or `NOTHING` if there is
-   * none. Only the unfinished topic filters for which `counts` returns true are considered.
+   * Returns the lowest offset that this scan still has to read, or `NOTHING` if there is none.
+   * @param counts returns true for the topic filters to include
    */
   lowest(counts: (filter: string) => boolean): Offset {
     let lowest = NOTHING;
@@ -165,9 +162,9 @@ export class LatestScan {
   }
 
   /**
-   * Saves memory by freeing the values that the scan has read in advance. They are read again
-   * later. The current page is kept if the scan is partway through a topic filter. Do not call this
-   * method during a read.
+   * Frees the values that the scan has read in advance, to save memory. They are read again later.
+   * The current batch of values is kept if the scan is in the middle of a topic filter. Do not call
+   * this method during a read.
    */
   shrink(): void {
     this.#walkedTree = undefined;

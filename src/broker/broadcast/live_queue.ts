@@ -16,14 +16,14 @@ interface QueuedDelivery {
   readonly grant: SubscriptionGrant;
   readonly qos: 0 | 1 | 2;
   /**
-   * The version number of the session's subscriptions and permissions when the message was queued.
-   * If the number has changed, the message is matched again before it is sent.
+   * The version of the session's subscriptions and permissions when the message was queued. If the
+   * version has changed by the time of sending, the message is checked against them again.
    */
   readonly filterVersion: number;
   readonly bytes: number;
   /**
-   * Keeps this message in order with the session's stored messages. Stored messages below this
-   * offset were queued before this message.
+   * The end offset of the stored message log when this message was queued. Stored messages with
+   * lower offsets are older than this message. It is used to keep the two kinds in order.
    */
   readonly logEnd: Offset;
 }
@@ -34,8 +34,8 @@ interface QueuedDelivery {
  */
 export interface Mark {
   /**
-   * The position in the session's in-memory queue, as the total number of deliveries that were
-   * queued before it.
+   * A position in the session's in-memory queue. It is the number of deliveries that were added to
+   * the queue before this point.
    */
   readonly queued: number;
   readonly logEnd: Offset;
@@ -108,8 +108,7 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Returns true if every message that was queued for the session before the given position has
-   * been sent.
+   * Returns true if the session has been sent every message up to the given position in its queues.
    */
   hasSent({ queued, logEnd }: Mark): boolean {
     return this.#taken >= queued && this.#logHasSent(logEnd);
@@ -130,9 +129,9 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Keeps the session's stored and retained messages from overtaking the messages in this queue, by
-   * updating how far they may be sent. Call it when the first queued message changes, and when
-   * sending is paused or resumed.
+   * Updates the offset up to which the session's stored messages may be sent. This keeps stored and
+   * retained messages from overtaking the messages in this queue. Call it when the first queued
+   * message changes, and when sending is paused or resumed.
    */
   #moved(): void {
     const end = Math.min(this.#held?.logEnd ?? Infinity, this.#waiting.peek()?.logEnd ?? Infinity);

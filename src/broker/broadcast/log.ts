@@ -29,9 +29,8 @@ const RELEASE_BATCH = 500;
 const BUSY_RELEASE_MS = 3_000;
 
 /**
- * The growth of the log, in bytes, after which delivered messages are deleted without further
- * delay. When storage is full, the oldest messages are evicted. Prompt deletion keeps delivered
- * messages from pushing out undelivered ones.
+ * Delivered messages are deleted at once when the log has grown by this many bytes since the last
+ * deletion. Otherwise they could fill storage, and undelivered messages would be evicted.
  */
 const BUSY_RELEASE_BYTES = 64 * 1024;
 
@@ -137,10 +136,11 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Updates the loss statistics when undelivered messages were deleted because storage was full.
+   * Counts the undelivered messages at `offsets` as lost. Called when they are deleted because
+   * storage is full.
    *
-   * Counting a loss later, when a recipient tries to read the message, would be unreliable. A
-   * restart before that read would hide the loss.
+   * The loss is counted now, and not when a recipient tries to read the message. Otherwise a
+   * restart in between would hide the loss.
    */
   #evicted(offsets: readonly Offset[]): void {
     const owed = offsets.flatMap((offset) => this.#owers.get(offset) ?? []);
@@ -201,8 +201,11 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Deletes the messages that no recipient needs any more. While the log is growing, a routine
-   * flush skips this step if the last deletion was recent and little was added since.
+   * Deletes the messages that no recipient needs any more. To batch deletions, a routine call does
+   * nothing if all of these are true:
+   * - The log has grown since the previous call.
+   * - The last deletion was recent.
+   * - Few bytes have been added since that deletion.
    */
   async flush(priority?: Priority): Promise<void> {
     const growing = this.#endAtFlush !== this.end;

@@ -19,8 +19,8 @@ const READ_BYTES = 256 * 1024;
  */
 export class LogPages {
   /**
-   * The messages from the last storage read. If an offset in the range of that read is missing, its
-   * message was deleted.
+   * The messages that the last storage read returned. A gap in their offsets means that a message
+   * was deleted.
    */
   #page: ReadPage | undefined;
   #at = 0;
@@ -33,8 +33,9 @@ export class LogPages {
   #closed = false;
 
   /**
-   * `label` names the reader in log lines. `ready` is called when a page of messages has been read
-   * from storage.
+   * Creates a reader of stored messages.
+   * @param label the reader's name in log lines
+   * @param ready called when a batch of messages has been read from storage
    */
   constructor(
     private readonly broadcastLog: BroadcastLog,
@@ -95,7 +96,10 @@ export class LogPages {
     });
   }
 
-  /** Runs `read` unless another read is running, and then calls the `ready` callback. */
+  /**
+   * Starts the storage read `read`, and calls the `ready` callback when it has finished. Does
+   * nothing if another read is running.
+   */
   #read(read: () => Promise<void>): undefined {
     if (this.#reading) return;
     this.#reading = true;

@@ -159,9 +159,9 @@ export class LogReader implements DeliverySource, Recipient, Borrower {
   }
 
   /**
-   * Queues a retained message that was copied to storage for a new subscription. It is sent before
-   * the session's other queued messages. Its offset is higher than theirs, but it was originally
-   * published earlier.
+   * Queues a stored copy of a retained message for a new subscription. The copy is sent before the
+   * session's other queued messages. It has a higher offset than those messages, but the original
+   * was published earlier.
    */
   oweCopy(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);

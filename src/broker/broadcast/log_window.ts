@@ -45,8 +45,8 @@ interface SentEntry {
 export class LogWindow implements WindowSource, Flushable, RowWriter {
   readonly #out = new TurnoverMap<number, SentEntry>();
   /**
-   * The number of messages that a crash would cause to be resent: those in flight, and those whose
-   * acknowledgement is not stored yet.
+   * The number of messages that would be resent after a crash. A message counts from when it is
+   * sent until its acknowledgement is stored.
    */
   #unwritten = 0;
   /** True if a sender found the in-flight window full and must be woken when there is space. */
@@ -448,9 +448,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Stores how far the session has read in each channel (configured message store) in `origins`.
-   * Resolves to false if the session has ended or is being replaced by a new session. The caller
-   * must then write nothing more for the session.
+   * Stores the session's read position in each channel listed in `origins`. Resolves to false if
+   * the session has ended or is being replaced. In that case, the caller must write nothing more
+   * for the session.
    */
   async #storePositions(origins: ReadonlySet<RowOrigin>, priority: Priority): Promise<boolean> {
     const { lifetime } = this.session;
@@ -461,7 +461,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     return !stored.includes(false) && !lifetime.frozen && !this.#closed;
   }
 
-  /** Merges changes that could not be written into the next batch. */
+  /** Called after a failed write. Adds the unwritten `changes` to the next batch. */
   #putBack(changes: Changes): void {
     if (this.#closed) return;
     this.#changes = changes.followedBy(
@@ -504,9 +504,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns a snapshot of the session's read position and in-flight messages. If a new connection
-   * starts to replace the session and then fails, the snapshot is used to restore the session in
-   * storage.
+   * Returns a snapshot of the session's read position and in-flight messages. The snapshot is
+   * written back to storage if an attempt to replace the session fails.
    */
   image(): { readonly cursor: Offset; readonly inFlight: readonly InFlight[] } {
     const inFlight = this.#channelRows?.image() ?? [];
@@ -561,11 +560,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Cancels the pending storage writes that would record shared subscriptions' messages as sent to
-   * this session. Call it after the session has ended.
+   * Cancels the pending writes for messages that shared subscriptions gave to this session. Call it
+   * after the session has ended.
    *
-   * For a redelivered message, that write would also have deleted the message's "requeued" mark.
-   * The shared subscription is asked to delete the mark instead.
+   * A redelivered message has a "requeued" mark in storage, which the cancelled write would have
+   * deleted. The shared subscription is asked to delete the mark instead.
    */
   releaseAll(): void {
     for (const { group, offset, returned } of this.#changes.handOvers) {

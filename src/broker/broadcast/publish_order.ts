@@ -5,15 +5,14 @@ import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
 
 /**
- * The key that puts all retained publishes and new subscriptions into one sequence, so that all
- * clients see them in the same order. `InOrder` runs operations with the same key one after
- * another.
+ * The ordering key of all retained publishes and new subscriptions. `InOrder` runs operations with
+ * the same key one after another. So all clients see these operations in the same order.
  */
 const RETAINED = Symbol("retained");
 /**
- * The key under which unfinished storage writes of retained messages are tracked. A retained
- * message can be delivered before it is stored. A new subscription must wait for these writes
- * before it reads the retained messages.
+ * The key under which the unfinished writes of retained messages are tracked. A new subscription
+ * waits for these writes before it reads retained messages from storage. This is needed because a
+ * retained message can be delivered before it is stored.
  */
 const WRITES = Symbol("writes");
 
@@ -31,9 +30,9 @@ export type WasRetained = (record: StoredRecord) => boolean;
 interface Newcomer {
   waiting: number;
   /**
-   * The topics on which the session has received a retained publish since its SUBSCRIBE, each with
-   * the sequence number of that publish. The stored retained messages of these topics are not sent,
-   * to avoid duplicates.
+   * Maps each topic to the sequence number of the last retained publish that the session received
+   * on it since its SUBSCRIBE. To avoid duplicates, the stored retained messages of these topics
+   * are not sent.
    */
   readonly heard: Map<string, number>;
 }
@@ -57,8 +56,8 @@ export class PublishOrder {
   readonly #order = new InOrder<string | symbol>();
   readonly #newcomers = new Map<Session, Newcomer>();
   /**
-   * The sessions that have just subscribed and have received a retained publish before reading the
-   * stored retained messages. A session is removed when it may start that read.
+   * The new subscribers that have already received a live retained publish, while they still wait
+   * to read the stored retained messages. A session is removed when its wait ends.
    */
   readonly #hearers = new Map<Session, Newcomer>();
   /**
@@ -84,8 +83,8 @@ export class PublishOrder {
   }
 
   /**
-   * Calls `submit`, which passes a published message to storage. If `bar` has paused storage writes
-   * to keep messages in order, the call is queued until `liftBar`.
+   * Runs `submit`, which passes a published message to storage. While writes are paused by `bar()`,
+   * `submit` waits in a queue until `liftBar()` is called.
    */
   handOver(submit: () => void): void {
     if (this.#barred || this.#behindBar.length > 0) this.#behindBar.push(submit);
@@ -108,10 +107,10 @@ export class PublishOrder {
   }
 
   /**
-   * Registers the storage write of a retained message that was delivered before being stored. New
+   * Tracks the storage write of a retained message that has already been delivered. New
    * subscriptions wait for this write, so that they do not miss the message.
-   * @return a function to call when the write ends, with the message's offset, or with 0 if the
-   *   write failed
+   * @return a function to call when the write ends. Pass the message's offset, or 0 if the write
+   *   failed.
    */
   writing(): (offset: Offset) => void {
     const place = this.#order.enter(WRITES);
@@ -134,12 +133,12 @@ export class PublishOrder {
   }
 
   /**
-   * Records that a retained publish on `topic` is delivered to `subscribers`. Returns other
-   * sessions that must also get this publish.
+   * Notes that a retained publish on `topic` is being delivered to `subscribers`. Returns the
+   * additional sessions that must also get it.
    *
-   * These are new subscribers that have already received an earlier retained publish on `topic`.
-   * The broker does not send them the topic's stored retained message, to avoid a duplicate.
-   * Without this delivery, they would miss the newest value.
+   * An additional session is a new subscriber that has already received an earlier retained publish
+   * on `topic`. To avoid a duplicate, it will not be sent the topic's stored retained message. So
+   * it would miss the newest value without this delivery.
    */
   retained(topic: string, offset: Offset, subscribers: readonly Session[]): Session[] {
     const sequence = ++this.#sequence;

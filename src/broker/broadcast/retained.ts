@@ -23,8 +23,8 @@ import type { PublishOrder, WasRetained } from "./publish_order.ts";
 import { SHARED_FROM_BYTES, type SharedPayload } from "./shared_payloads.ts";
 
 /**
- * Limits how many bytes of retained messages are copied at once to a persistent session's stored
- * queue after a SUBSCRIBE. The limit is this fraction of `limits.session_queue_bytes`.
+ * The size of one batch of retained messages, as a fraction of `limits.session_queue_bytes`. After
+ * a SUBSCRIBE, retained messages are copied in such batches to a persistent session's stored queue.
  */
 const COPIED_SHARE = 1 / 4;
 
@@ -44,13 +44,13 @@ export interface RetainedDependencies {
 interface Request {
   readonly scan: LatestScan;
   /**
-   * The position of the SUBSCRIBE in the sequence of messages for the session. The retained
-   * messages are sent at that position.
+   * The position that the session's outgoing queues had reached when the SUBSCRIBE arrived. The
+   * retained messages are sent at that position.
    */
   readonly mark: Mark;
   /**
-   * A function that selects which stored retained messages to send. It is undefined while earlier
-   * retained publishes are still being stored.
+   * Decides which stored retained messages are sent to the new subscription. Undefined until all
+   * retained messages published before the SUBSCRIBE are stored.
    */
   wasRetained: WasRetained | undefined;
 }
@@ -98,7 +98,8 @@ class RetainedValues implements DeliverySource, OfflineSearch {
   #copiedBytes = 0;
   #writing = false;
   /**
-   * True while a call of `searchOffline` is queued behind the searches of other offline sessions.
+   * True while this offline session waits for its turn to search for retained messages. Offline
+   * sessions search one at a time.
    */
   #awaitsSearch = false;
   /**
@@ -150,9 +151,9 @@ class RetainedValues implements DeliverySource, OfflineSearch {
   }
 
   /**
-   * Searches for the retained messages that a session requested before it went offline. The search
-   * pauses at the first match, until the client reconnects. Most searches find nothing, so
-   * finishing them early frees their memory.
+   * Continues the search for retained messages after the subscribing session has gone offline. Most
+   * searches find nothing, and finishing them frees their memory. If a message is found, the search
+   * pauses until the client reconnects.
    */
   async searchOffline(): Promise<void> {
     this.#awaitsSearch = false;
@@ -173,8 +174,8 @@ class RetainedValues implements DeliverySource, OfflineSearch {
   }
 
   /**
-   * Frees this object, which sends retained messages to a session that is now offline. Does nothing
-   * if retained messages still wait to be sent.
+   * Frees this sender of retained messages after its session has gone offline. Does nothing if
+   * retained messages still wait to be sent.
    */
   #endOffline(): void {
     if (this.#writing || this.#copies.length > 0 || this.#unlogged.length > 0) return;

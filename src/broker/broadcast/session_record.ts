@@ -21,13 +21,12 @@ export function sessionRecord(session: Session): SessionRecord {
 }
 
 /**
- * Returns the maximum number of in-flight messages that may be stored for a session. It is the sum
- * of two parts:
+ * Returns how many in-flight messages may be stored for a session. The result is the sum of:
  *
- * - The client's Receive Maximum, or the current number of in-flight messages if an earlier
- *   connection left more.
- * - The number of stored deliveries from channels (configured message stores). They need extra
- *   room, because deliveries that the ACL blocks can exceed the Receive Maximum.
+ * - The client's Receive Maximum. If more messages are still in flight from an earlier connection,
+ *   their number is used instead.
+ * - The number of stored deliveries from channels. These are added because they can exceed the
+ *   Receive Maximum while the ACL blocks them.
  */
 export function storedWindow(session: Session, receiveMaximum: number): number {
   const window = logReaders.of(session)?.window;

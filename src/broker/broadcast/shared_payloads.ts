@@ -4,8 +4,8 @@ import { SharedBytes } from "../../storage/shared_bytes.ts";
 import { payloadOffsetOf, sharedPayloadOf, withPayload } from "../../storage/shared_payload.ts";
 
 /**
- * The payload size from which a retained message's payload is stored only once, instead of once for
- * each persistent session that must receive it.
+ * A retained payload of at least this many bytes is stored once and shared by all persistent
+ * sessions. A smaller payload is copied for each session.
  */
 export const SHARED_FROM_BYTES = 4096;
 
@@ -32,7 +32,8 @@ export class SharedPayload {
   evicted = false;
 
   /**
-   * @param value the offset of the retained message that has this payload, or 0 if it is not known
+   * Creates the shared copy of a retained message's payload.
+   * @param value the storage offset of the retained message, or 0 if it is not known
    */
   constructor(readonly value: Offset) {}
 }
@@ -122,9 +123,9 @@ export class SharedPayloads {
   }
 
   /**
-   * Called when the records at `offsets` were deleted because storage was full. Returns the offsets
-   * of all messages that are now lost, including those whose shared payload was deleted. Each lost
-   * message is reported only once.
+   * Handles the deletion of the records at `offsets` from full storage. Returns the offsets of the
+   * messages that are lost as a result. A message is also lost if its separately stored payload was
+   * deleted. Each lost message is reported only once.
    */
   evicted(offsets: readonly Offset[]): readonly Offset[] {
     if (this.#byOffset.size + this.#byReference.size === 0) return offsets;

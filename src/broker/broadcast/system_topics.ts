@@ -29,7 +29,7 @@ export interface SystemTopicSources {
  */
 export class SystemTopics {
   readonly #startedAt: number;
-  /** The last value that was sent to all subscribers of each topic. */
+  /** Maps each `$SYS` topic to the value that was last sent to all its subscribers. */
   readonly #lastSent = new Map<string, string>();
   #values: [topic: string, value: string][] = [];
   /**

@@ -1,8 +1,8 @@
 import type { Offset } from "../../storage/record.ts";
 
 /**
- * The maximum number of finished writes that are remembered while a write with a lower offset is
- * unfinished. Above this number, the unfinished write is skipped, so that memory use stays bounded.
+ * The maximum number of writes that may finish ahead of an earlier, unfinished write. Above this
+ * limit, the broker stops waiting for the earlier write, so that memory use stays bounded.
  */
 export const EARLY_REPORTS = 4_096;
 

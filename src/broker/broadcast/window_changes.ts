@@ -30,9 +30,9 @@ export class Changes {
    */
   readonly receipts: Receipt[] = [];
   /**
-   * The channel readers whose read positions must be stored before this batch of changes is
-   * written. The batch deletes finished deliveries from storage. If it were written first, a crash
-   * could cause these messages to be delivered again.
+   * The readers whose read positions must be stored before this batch is written. The order matters
+   * because the batch deletes finished deliveries from storage. With an outdated position, these
+   * messages would be delivered again after a crash.
    */
   origins: Set<RowOrigin> | undefined;
   /** The number of deliveries that were acknowledged in this batch. */

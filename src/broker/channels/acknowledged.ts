@@ -65,7 +65,10 @@ export class Acknowledged {
   readonly #ahead: Stretch[];
   /** The highest acknowledged offset plus one. */
   #end: Offset;
-  /** The offset after the last acknowledged range that was loaded from storage. */
+  /**
+   * The highest offset that was acknowledged out of order before the restart, plus one. It is 0 if
+   * there was none.
+   */
   readonly #restoredEnd: Offset;
 
   constructor(standing: Standing = { offset: 0 }) {
@@ -74,8 +77,8 @@ export class Acknowledged {
   }
 
   /**
-   * Returns the first offset from `offset` on that was not acknowledged before the last restart.
-   * Successive calls must use ascending offsets.
+   * Skips the records that were acknowledged before the last restart. Returns the first remaining
+   * offset at or after `offset`. Successive calls must use ascending offsets.
    */
   skip(offset: Offset): Offset {
     const ahead = this.#ahead;

@@ -28,8 +28,8 @@ import { ageOf, fromMilliseconds } from "../../platform/clock.ts";
 export type Watcher = (record: StoredRecord | undefined) => void;
 
 /**
- * A record counts as backlog if at least this many newer records exist, or if its age is at least
- * `BACKLOG_AGE`.
+ * A subscriber counts as behind if it is more than this many records from the end of the channel.
+ * It also counts as behind if its current record is at least `BACKLOG_AGE` old.
  */
 const BACKLOG_RECORDS = 100;
 const BACKLOG_AGE = fromMilliseconds(1_000);
@@ -63,9 +63,9 @@ export class AppendChannel {
    */
   readonly bridgeReaders = new Set<string>();
   /**
-   * The lowest offset at which a new consumer group may start. It is set only if the channel was
-   * upgraded from an older storage format. The value is the end of the channel at the time of that
-   * upgrade.
+   * The lowest offset at which a new consumer group may start. It is set only for a channel that
+   * was upgraded from an older storage format. The value is the offset at which the channel ended
+   * during the upgrade.
    */
   readonly #groupStart: Offset | undefined;
   readonly #consumers = new Map<Session, AppendConsumer>();
@@ -78,11 +78,14 @@ export class AppendChannel {
    */
   #floor: Offset = 0;
   #end: Offset;
-  /** True once the broker has logged the advice to set `upgrade_qos` for this channel. */
+  /**
+   * True once the broker has logged a hint to enable the `upgrade_qos` setting for this channel.
+   * The hint is logged only once.
+   */
   #upgradeSuggested = false;
   /**
-   * The offset of the newest record that had a subscriber or another reader when it arrived. It is
-   * used to notice that nobody needs the cache of recent records, which is then cleared.
+   * The offset of the last record that arrived while it had a reader. It is used to detect that
+   * nobody needs the cache of recent records, so that the cache can be cleared.
    */
   #wanted: Offset = -Infinity;
   /**
@@ -217,9 +220,9 @@ export class AppendChannel {
   }
 
   /**
-   * Advises the operator, once per channel, to set `upgrade_qos`. Called when a QoS 0 record is
-   * sent to a subscription with a higher QoS. The advice is logged only if the record was part of a
-   * backlog.
+   * Logs a warning that recommends the `upgrade_qos` setting, at most once per channel. Called when
+   * a QoS 0 record is sent to a subscription with a higher QoS. The warning is logged only if the
+   * subscriber was behind.
    */
   downgraded({ offset, message }: StoredRecord, reader: string): void {
     if (this.#upgradeSuggested || offset + 1 >= this.#end) return;

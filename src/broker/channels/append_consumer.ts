@@ -216,8 +216,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Switches the consumer from receiving new records directly to reading them from storage. This
-   * keeps the records in order when storage reports its commits out of order.
+   * Makes the consumer read new records from storage, instead of getting them directly from the
+   * channel. This keeps the records in order when writes complete out of order.
    */
   sendBack(): void {
     if (this.#paused) return;
@@ -226,9 +226,9 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Saves the read position of a consumer that has caught up, if its stored position is below
-   * `floor`. Called after retention has deleted the records below that offset. Without this write,
-   * the broker would wrongly conclude after a restart that the consumer had lost records.
+   * Called after retention has deleted the records below the offset `floor`. If the consumer has
+   * caught up but its stored position is below `floor`, saves the current position. Otherwise,
+   * after a restart, the broker would wrongly conclude that the consumer had lost records.
    */
   trimmed(floor: Offset): void {
     if (this.#position.stored.offset < floor) this.storeFollowing();

@@ -2,11 +2,11 @@ import type { Offset } from "../../storage/record.ts";
 import { EARLY_REPORTS, Watermark } from "../broadcast/watermark.ts";
 
 /**
- * Prevents a `latest` channel (a store of the newest value of each topic) from sending an old value
- * after a newer one. This could happen because storage can report its commits out of order.
+ * Keeps a `latest` channel from sending a topic's old value after a newer one. This is needed
+ * because storage can report its commits out of order.
  *
- * While the report of an earlier commit is missing, the class remembers the newest offset of each
- * changed topic. When no report is missing, it remembers no topics.
+ * While the reports are out of order, the class remembers the newest offset of each changed topic.
+ * At other times, it remembers no topics.
  */
 export class Arrivals {
   readonly #reported: Watermark;
@@ -37,8 +37,8 @@ export class Arrivals {
   }
 
   /**
-   * Records that the change at `offset` was committed. Returns false if a newer change of the same
-   * topic has already been reported.
+   * Notes that a new value of `topic` was committed at `offset`. Returns false if that value is
+   * outdated, because a newer one was reported first.
    */
   report(offset: Offset, topic: string): boolean {
     if (offset >= this.#end) this.#end = offset + 1;

@@ -24,8 +24,8 @@ import type { AttemptLimit } from "./group_attempts.ts";
 const MOST_EMPTY_GROUPS = 1_000;
 
 /**
- * After a broker start, an empty consumer group keeps its read positions for at least this many ms.
- * This gives its members time to reconnect, even after a long downtime.
+ * The minimum time, in ms, for which a consumer group without members keeps its read positions
+ * after the broker starts. This gives its members time to reconnect, even after a long downtime.
  */
 const RETURN_MS = 3_600_000;
 

@@ -24,9 +24,9 @@ async function stampAt(store: AppendStore, offset: Offset): Promise<Nanoseconds>
 }
 
 /**
- * Returns the first offset at or after `from` whose record has a timestamp for which `within`
- * returns false. The function uses a binary search. It therefore assumes that the records accepted
- * by `within` are consecutive.
+ * Skips the consecutive records, starting at `from`, whose timestamps pass the test `within`.
+ * Returns the offset after them. It uses a binary search, so it assumes that no later record passes
+ * the test.
  */
 async function endOfStretch(
   store: AppendStore,
@@ -48,9 +48,8 @@ async function endOfStretch(
 }
 
 /**
- * Applies retention to records at the start of a channel whose timestamps are in the future. Their
- * real age is unknown, so they are deleted only when they are certainly too old. That is true in
- * two cases:
+ * Deletes a channel's oldest records if their timestamps are in the future. Their real age is
+ * unknown, so they are deleted only when they are certainly too old. One of these must be true:
  * - The broker's uptime `runMs` exceeds the retention period `periodMs`.
  * - The record that follows them has expired.
  */

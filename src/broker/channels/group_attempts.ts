@@ -76,8 +76,8 @@ export class GroupAttempts {
   }
 
   /**
-   * Marks the record at `offset` as no longer in flight. Returns true if the group member had no
-   * other record in flight at any time during this delivery.
+   * Marks the record at `offset` as no longer in flight. Returns true if it was the group member's
+   * only in-flight record during the whole delivery.
    */
   #landed(offset: Offset): boolean {
     const session = this.#holders.get(offset);
@@ -126,15 +126,16 @@ export interface FailedRecord {
   readonly group: string;
   readonly attempts: number;
   /**
-   * Returns true while the consumer group still needs this record. A seek request that moves the
-   * group's read position is one way to make it false.
+   * Returns true while the consumer group still needs this record. For example, the group stops
+   * needing it when a client moves the group's read position.
    */
   wanted(): boolean;
 }
 
 /**
- * Copies a failed record to the dead-letter channel, and resolves when the copy is stored or no
- * longer wanted. A failed write is retried. A record of the dead-letter channel is not copied again.
+ * Copies a failed record to the dead-letter channel. A failed write is retried until it succeeds or
+ * the consumer group no longer needs the record. Does not copy a record that is already in the
+ * dead-letter channel.
  */
 export async function storeDeadRecord(
   { record, channel, group, attempts, wanted }: FailedRecord,

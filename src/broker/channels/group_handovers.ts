@@ -37,9 +37,9 @@ export interface HandoverOwner {
    */
   returned(open: OpenRecord): void;
   /**
-   * Tells the consumer group that a QoS 2 record is no longer in flight, because the member has
-   * finished the delivery or has disconnected. `lane` is the group's in-memory queue that the
-   * record came from.
+   * Tells the consumer group that a QoS 2 record is no longer in flight. Called when the member
+   * finishes the delivery or disconnects.
+   * @param lane the group's queue from which the record was taken
    */
   leaves(lane: GroupLane): void;
 }
@@ -72,8 +72,8 @@ interface Handover {
    */
   open: OpenRecord | undefined;
   /**
-   * The consumer group's in-memory queue that the record came from. If the group keeps topics in
-   * order, no other member gets records from that queue until this field is cleared.
+   * The consumer group's queue from which the record was taken. If the group guarantees per-topic
+   * order, that queue is reserved for one member while this field is set.
    */
   lane: GroupLane | undefined;
 }
@@ -181,8 +181,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Marks a QoS 2 delivery as no longer waiting for the storage write that must precede its
-   * PUBLISH. Returns the record to be delivered, or undefined if the delivery was not waiting.
+   * Ends the wait of a QoS 2 delivery. Such a delivery waits for a storage write before its PUBLISH
+   * is sent. Returns the delivery's record, or undefined if the delivery was not waiting.
    */
   #endStoring(handover: Handover | undefined): OpenRecord | undefined {
     if (handover?.open === undefined) return undefined;
@@ -225,9 +225,10 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Returns true if a QoS 2 record goes back to the consumer group when its member disconnects.
-   * That happens only if the record is still unsent and the session is not persistent. In every
-   * case, other members may now receive the later records of the same topic.
+   * Handles a QoS 2 delivery whose consumer group member has disconnected. Returns true if the
+   * record goes back to the group. Only an unsent record of a non-persistent session goes back.
+   *
+   * In every case, other members may now receive the later records of the same topic.
    */
   takesBack(entry: WindowEntry): boolean {
     const handover = this.#handovers.get(entry);
@@ -283,11 +284,12 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Updates a consumer group's QoS 2 deliveries after a seek to `offset`. Unsent deliveries are
-   * cancelled, and sent deliveries continue.
+   * Updates a consumer group's QoS 2 deliveries after its read position has moved to `offset`.
+   * Unsent deliveries are cancelled, and sent deliveries continue.
    *
-   * The records from `offset` on must be delivered again, even after a restart. A restart skips
-   * records that are stored as in flight, so the stored deliveries are detached from these records.
+   * The records from `offset` on must be delivered again. But after a restart, the group would skip
+   * any record that is stored as in flight. So the stored deliveries are changed to no longer refer
+   * to these records.
    * @return the sessions whose stored in-flight deliveries have changed
    */
   seek(offset: Offset): Set<Session> {

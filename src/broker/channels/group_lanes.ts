@@ -88,7 +88,7 @@ export class Lanes {
   }
 
   /**
-   * Removes this consumer group's buffered records from the memory total that all consumer groups
+   * Stops counting this consumer group's buffered records towards the memory limit that all groups
    * share.
    */
   close(): void {

@@ -531,9 +531,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Updates the stored in-flight deliveries of `sessions` and of all group members after a seek.
-   * Outdated entries could make the consumer group skip, after a restart, records that it must
-   * deliver again.
+   * Rewrites the stored in-flight deliveries after the consumer group's read position has moved.
+   * This covers `sessions` and all group members. With outdated entries, a restart could make the
+   * group skip records that it must deliver again.
    */
   async #storeRows(sessions: Set<Session>): Promise<void> {
     for (const { session } of this.group.members.all) sessions.add(session);

@@ -4,8 +4,9 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
 /**
- * Completes a session's unfinished QoS 2 deliveries after a broker restart, when their subscription
- * no longer exists. A consumer group that still exists completes its own deliveries.
+ * Completes QoS 2 deliveries that were in flight at a broker restart and whose subscription no
+ * longer exists. One object serves one session and one channel. A consumer group that still exists
+ * completes its own deliveries.
  */
 export class HandedRecords implements WindowSource {
   readonly neverSkips = true;

@@ -49,8 +49,8 @@ export class LeasedJob {
   /** The time at which the visibility timeout began. It is Infinity until then. */
   startedAt = Infinity;
   /**
-   * The time from which a prefetched job's timeout restarts. It is the worker's last response to
-   * this job, or to an earlier job that has since finished.
+   * The time of the worker's last response to this job, or to an earlier job that is now finished.
+   * The timeout of a prefetched job restarts at this time.
    */
   progressAt = -Infinity;
   /** The time at which the worker last asked for more time for this job (the `extend` response). */
@@ -72,7 +72,8 @@ export class LeasedJob {
   after: LeasedJob | undefined;
 
   /**
-   * @param deliveryId the Correlation Data of this delivery, as text. It is random.
+   * Creates the state of one delivery of a job to a worker.
+   * @param deliveryId the random id of this delivery, which is sent as Correlation Data
    * @param offeredAt the time at which the job was sent, in ms on the monotonic clock
    */
   constructor(
@@ -102,13 +103,13 @@ export interface LeaseTerms {
 }
 
 /**
- * Tracks the unfinished jobs of one connection in the order of sending, to decide when their
- * timeouts restart. It covers all queues, because a single-threaded client works on one job at a
- * time.
+ * Lists the unfinished jobs of one connection in the order in which they were sent. The order
+ * decides when a job's timeout restarts. The list covers all queues, because a single-threaded
+ * client works on one job at a time.
  *
  * A prefetched job waits while the client works on other jobs. So its timeout restarts when the
- * client answers an earlier job, or one that was sent in the same batch. Answers to later jobs do
- * not restart it, so that a forgotten job still times out.
+ * client answers an earlier job, or a job of the same batch. Answers to later jobs do not restart
+ * it, so that a forgotten job still times out.
  */
 export class JobOrder {
   #first: LeasedJob | undefined;
@@ -143,7 +144,10 @@ export class JobOrder {
     this.#batch = undefined;
   }
 
-  /** Yields each job of `held` with the time at which the job's visibility timeout last started. */
+  /**
+   * Yields each unfinished job of one worker (`held`), paired with the start time of the job's
+   * visibility timeout. If the timeout was restarted, the latest start is used.
+   */
   *timeoutStarts(held: HeldJobs): Iterable<readonly [LeasedJob, number]> {
     let progressAt = -Infinity;
     let wanted = held.oldest;
@@ -162,8 +166,8 @@ export class HeldJobs {
   oldest: LeasedJob | undefined;
   #newest: LeasedJob | undefined;
   /**
-   * The single timer for the visibility timeouts of all these jobs. It can fire before any job is
-   * due, because a job's deadline can be postponed after the timer is set.
+   * One timer for the visibility timeouts of all jobs of this worker. It can fire before any job is
+   * due, because a deadline can be postponed after the timer is set.
    */
   #timer: Timer | undefined;
 

@@ -20,9 +20,9 @@ import { LatestView, type ViewRequest } from "./latest_view.ts";
 const CACHED_TOPICS = 8_192;
 
 /**
- * Added to the newest offset to get the sequence number of a change that is not stored, such as
- * deleting a topic that has no value. Stored changes use their offset as their sequence number, so
- * the unstored change sorts between two of them.
+ * Gives a sequence number to a change that is not stored, such as deleting a topic that has no
+ * value. A stored change uses its offset as its sequence number. An unstored change uses the newest
+ * offset plus 0.5, so it sorts before the next stored change.
  */
 const BETWEEN_OFFSETS = 0.5;
 
@@ -179,9 +179,9 @@ export class LatestChannel {
   }
 
   /**
-   * Frees memory by removing from `view` the topic filters that `session` has unsubscribed from.
-   * Such filters cause no deliveries, so removal can wait. It runs only when `view` has at least
-   * twice as many filters as the session has subscriptions.
+   * Removes the topic filters that `session` no longer subscribes to from its delivery state,
+   * `view`. This only frees memory, because such filters cause no deliveries. So nothing is done
+   * until `view` has at least twice as many filters as the session has subscriptions.
    */
   #forgetUnsubscribed(view: LatestView, session: Session): void {
     if (view.filters.size < 2 * session.subscriptions.size) return;

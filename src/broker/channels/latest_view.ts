@@ -32,8 +32,8 @@ import { ValueSender } from "./value_sender.ts";
 import type { LatestStore, ScanFilter } from "../../storage/contract.ts";
 
 /**
- * The fraction of `limits.session_queue_bytes` that one session's unsent updates from one channel
- * can use in memory. Updates that do not fit are read from storage later.
+ * The memory limit for one session's unsent updates from one channel, as a fraction of
+ * `limits.session_queue_bytes`. Updates that do not fit are read from storage later.
  */
 const WAITING_SHARE = 1 / 4;
 
@@ -108,9 +108,9 @@ export class LatestView implements DeliverySource {
   #refused: Offset = NOTHING;
   #refusedKept: Offset = NOTHING;
   /**
-   * The offset range of the topic deletions (messages with an empty payload) that were still unsent
-   * when the client disconnected. They are sent when the client reconnects. Deletions that happen
-   * while the client is offline are not sent.
+   * The offset range of the deletions that were still unsent when the client disconnected. A
+   * deletion is a message with an empty payload. These deletions are sent when the client
+   * reconnects, but those that happen while it is offline are not.
    */
   #owedDeletions: OwedDeletions | undefined;
   /**
@@ -164,8 +164,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Returns the lowest offset of a value that still has to be sent to the session. Unlike `mark`,
-   * it ignores values that were too large for the client's Maximum Packet Size.
+   * Returns the lowest offset of a value that still has to be sent to the session. Values that
+   * exceed the client's Maximum Packet Size are ignored here, but the `mark` getter includes them.
    */
   #owedFrom(): Offset {
     // QoS 0 filters do not count, because all their values are sent again at every resume.
@@ -509,11 +509,11 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Returns true to keep an unacknowledged delivery when the session is resumed. The PUBLISH is not
-   * resent if its value is outdated or expired, or if the client may no longer read it.
+   * Decides whether a resumed session keeps an unacknowledged delivery. Returns true to keep it.
    *
-   * In those cases, a QoS 2 delivery continues with PUBREL, which frees the packet identifier.
-   * Without it, the client could treat the next message with that identifier as a duplicate.
+   * The PUBLISH is not resent if its value is outdated or expired, or if the client may no longer
+   * read it. At QoS 2, a PUBREL is sent instead, to free the packet identifier. Otherwise the
+   * client could treat the next message with that identifier as a duplicate.
    */
   resend(entry: WindowEntry): boolean {
     if (entry.state !== "sent") return true;
@@ -530,8 +530,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides what happens to an unacknowledged delivery when a session resumes after unsubscribing
-   * from the channel. Returns true to keep the delivery.
+   * Decides whether a resumed session keeps an unacknowledged delivery from a channel that it had
+   * unsubscribed from. Returns true to keep the delivery.
    * - If the session is still unsubscribed, the delivery is resent.
    * - If it has subscribed again, the value may be outdated. A QoS 1 delivery is dropped, and a QoS
    *   2 delivery continues with PUBREL.

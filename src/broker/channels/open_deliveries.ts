@@ -14,13 +14,13 @@ interface ChannelReader extends WindowSource {
 }
 
 /**
- * Lists the unacknowledged deliveries from one append channel (a stored message log) to one
- * session, in offset order. Moving the session's read position empties the list, but the client can
- * still acknowledge those deliveries.
+ * Lists the unacknowledged deliveries from one append channel to one session, in offset order.
+ * Moving the session's read position empties the list, but the client can still acknowledge those
+ * deliveries.
  *
- * The list is only in memory until a persistent session gets a QoS 2 message. Before each such
- * message is sent, its delivery and all older unacknowledged ones are written to storage. After a
- * restart, an older message that has no stored delivery is thus known to be acknowledged.
+ * Normally the list is only in memory. It is written to storage before each QoS 2 message is sent
+ * to a persistent session. That write includes all older unacknowledged deliveries. So after a
+ * restart, an older message that is missing from the stored list is known to be acknowledged.
  */
 export class OpenDeliveries implements RowOrigin {
   #oldest: WindowEntry | undefined;
@@ -202,8 +202,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Called when the client's connection closes. Forgets that a missing read permission was blocking
-   * resends, so that the next connection checks the permission again.
+   * Called when the client's connection closes. Clears the flag that blocks resends while the
+   * client lacks read permission. The next connection checks the permission again.
    */
   detached(): void {
     this.#withholding = false;

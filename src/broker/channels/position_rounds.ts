@@ -18,17 +18,17 @@ interface Follower {
 /**
  * Periodically saves the read positions of subscribers that have caught up with a channel.
  *
- * Normally a position is saved only when the subscriber acknowledges a record. A subscriber that
- * gets no records for a long time would keep an old stored position, which retention could pass.
- * After a crash, the broker would wrongly conclude that it had lost records, and would end its
+ * Normally a position is saved only when the subscriber acknowledges a record. So the stored
+ * position of an idle subscriber gets old, and retention may delete the records there. After a
+ * crash, the broker would wrongly conclude that the subscriber had lost records, and would end its
  * session.
  */
 export class PositionRounds {
   readonly #stepMs: number;
   #round: Iterator<Follower> | undefined;
   /**
-   * True if another pass is needed to save the subscribers' read positions, because the channel got
-   * new records after the last pass began.
+   * True if the subscribers' read positions must be saved again. This is the case when new records
+   * have arrived since the last round of saving began.
    */
   #due = false;
   #armed = false;

@@ -32,19 +32,24 @@ export interface JobPolicy {
   readonly jobExpiresAfterMs: number | undefined;
   readonly maxAttempts: number;
   readonly backoff: Backoff;
-  /** Whether an MQTT worker finishes a job with the answer `ack` (the default) or with its PUBACK. */
+  /**
+   * How an MQTT worker reports that a job is done. With "answer" (the default), it publishes an
+   * `ack` response. With "puback", its PUBACK is enough.
+   */
   readonly doneOn?: "answer" | "puback";
   /**
-   * If true, the loss of a worker's connection counts as a failed attempt for the job that the
-   * worker has had longest.
+   * If true, a lost worker connection counts as a failed delivery attempt. Only the worker's oldest
+   * unfinished job is affected.
    */
   readonly countLostConnections?: boolean;
 }
 
 /**
- * A work queue (a channel of type `queue`), in which each message (a job) goes to one consumer (a
- * worker). The class sends jobs to workers and tracks which worker is processing which job. Storage
- * selects the next job, and detects operations on a delivery that has already ended.
+ * A work queue: a channel of type `queue`. Each message is a job, and goes to one consumer, called
+ * a worker.
+ *
+ * The class sends jobs to workers and tracks which worker has which job. The storage layer selects
+ * the next job. It also detects a late operation on a delivery that has already ended.
  */
 export class QueueChannel implements WorkerEvents {
   readonly kind = "queue";
@@ -103,7 +108,10 @@ export class QueueChannel implements WorkerEvents {
     store.onAvailable(() => this.#dispatch.wake());
   }
 
-  /** Resolves when the current search for jobs has ended. It is undefined if none is running. */
+  /**
+   * A promise that resolves when the queue stops looking for jobs to send to workers. Undefined if
+   * the queue is not looking now.
+   */
   get dispatching(): Promise<void> | undefined {
     return this.#dispatch.running;
   }
@@ -172,7 +180,7 @@ export class QueueChannel implements WorkerEvents {
     if (worker.jobs.size === 0) this.#workers.forget(worker);
   }
 
-  /** Returns the job of this queue that `session` has had for the longest time. */
+  /** Returns the oldest unfinished job that `session` has received from this queue. */
   oldestJobOf(session: Session): LeasedJob | undefined {
     const worker = this.#workers.get(session);
     // The broker itself closes the connection of a dismissed worker, so no job is to blame.
@@ -180,9 +188,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * Marks the job `held` as the likely cause of a lost worker connection, because it is that
-   * connection's oldest job. If `retry.count_lost_connections` is set, the delivery counts as a
-   * failed attempt.
+   * Marks a job as the likely cause of a worker's lost connection. `held` is the oldest job of that
+   * connection. If `retry.count_lost_connections` is set, the delivery counts as a failed attempt.
    */
   blame(held: LeasedJob): void {
     if (this.policy.countLostConnections && !this.#dispatch.stopped) held.blamed = true;

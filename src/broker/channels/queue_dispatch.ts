@@ -30,12 +30,14 @@ export class JobDispatch {
   #woken = false;
   #timer: Timer | undefined;
   #timerAt = Infinity;
-  /** The time until which no job is read after a storage failure, in ms on the monotonic clock. */
+  /**
+   * After a storage failure, reading jobs is paused until this time, in ms on the monotonic clock.
+   */
   #restUntil = -Infinity;
 
   constructor(private readonly owner: DispatchOwner, private readonly context: Context) {}
 
-  /** Sends waiting jobs to idle workers, if there are both. */
+  /** Sends waiting jobs to idle workers. Does nothing if no worker is idle. */
   wake(): void {
     this.#woken = true;
     if (!this.#serving && !this.stopped && this.owner.workers.someIdle) {
@@ -43,7 +45,10 @@ export class JobDispatch {
     }
   }
 
-  /** Resolves when the current search for jobs has ended. It is undefined if none is running. */
+  /**
+   * A promise that resolves when the dispatcher stops looking for jobs to send to workers.
+   * Undefined if it is not looking now.
+   */
   get running(): Promise<void> | undefined {
     return this.#serving ? this.#search : undefined;
   }

@@ -87,7 +87,9 @@ export interface WorkerEvents {
  */
 const waitingWorkers = new WeakMap<Session, Set<QueueWorker>>();
 
-/** For each session, the order of its unfinished jobs from all queues. */
+/**
+ * Maps each session to its unfinished jobs from all queues, in the order in which they were sent.
+ */
 const jobOrders = new WeakMap<Session, JobOrder>();
 
 /**
@@ -176,8 +178,8 @@ export class QueueWorker implements DeliverySource, Worker {
   }
 
   /**
-   * Gives up this worker's priority for the free space in the session's in-flight window. The next
-   * waiting queue of the same session may now use that space.
+   * Ends this queue's turn to use free space in the session's in-flight window. A session can
+   * consume several queues, and the next waiting queue now gets its turn.
    */
   endTurn(): void {
     if (this.#waiting.delete(this) && this.#waiting.size > 0) this.session.outbox.roomMade();
@@ -258,8 +260,8 @@ export class Workers {
    */
   readonly #idle = new Set<Worker>();
   /**
-   * The idle MQTT workers that were blocked earlier by a full in-flight window. They may use the
-   * free space in that window before any other queue that the same session consumes.
+   * The idle MQTT workers that had to wait for space in their session's in-flight window. For each
+   * such session, this queue may use the free space before the session's other queues.
    */
   readonly #unblocked = new Set<QueueWorker>();
 
@@ -302,8 +304,8 @@ export class Workers {
   }
 
   /**
-   * Called when this queue has no job to send. Its idle workers stop reserving space in their
-   * sessions' in-flight windows, so that other queues can use it.
+   * Called when this queue has no job to send. Releases the in-flight slots that the queue's idle
+   * workers have reserved, so that other queues of the same sessions can use them.
    */
   endTurns(): void {
     if (this.#unblocked.size === 0) return;

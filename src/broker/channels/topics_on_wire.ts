@@ -15,9 +15,9 @@ interface Topic {
 }
 
 /**
- * Tracks the topics that have unacknowledged deliveries from a `latest` channel (the newest value
- * of each topic) to one session. When the session is resumed, this shows which values are outdated
- * or already sent. Memory use is bounded by the session's limit on in-flight messages.
+ * Tracks which topics have a value in flight from a `latest` channel to one session. When the
+ * session is resumed, this shows which values are outdated or already sent. The session's in-flight
+ * limit bounds the memory use.
  */
 export class TopicsOnWire {
   readonly #topics = new TurnoverMap<string, Topic>();
@@ -44,8 +44,9 @@ export class TopicsOnWire {
   }
 
   /**
-   * Records that `topic` has a newer value, with the sequence number `order`, so that its older
-   * in-flight values are not resent. Does nothing if the topic has no unacknowledged delivery.
+   * Notes that `topic` has a new value, so that its older in-flight values are not resent. Does
+   * nothing if the topic has no value in flight.
+   * @param order the sequence number of the new value
    */
   changed(topic: string, order: number): void {
     const held = this.#topics.get(topic);
@@ -53,8 +54,9 @@ export class TopicsOnWire {
   }
 
   /**
-   * Returns true if `topic` has an unacknowledged delivery, and the newest value sent on `topic`
-   * has a sequence number of at least `order`.
+   * Returns true if the value of `topic` with the sequence number `order`, or a newer value, has
+   * been sent. Only topics with an unacknowledged delivery are tracked. For other topics, returns
+   * false.
    */
   carries(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);
@@ -62,8 +64,9 @@ export class TopicsOnWire {
   }
 
   /**
-   * Returns true if `topic` has an unacknowledged delivery, and has a newer value than the one with
-   * the sequence number `order`.
+   * Returns true if the value of `topic` with the sequence number `order` has been replaced by a
+   * newer value. Only topics with an unacknowledged delivery are tracked. For other topics, returns
+   * false.
    */
   supersedes(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);

@@ -23,9 +23,9 @@ export class ValuesAhead {
   }
 
   /**
-   * Called when storage reports that a change of `topic` is committed. Returns true if the session
-   * has already been sent that change or a newer one.
-   * @param order the sequence number of the change, which is normally its storage offset
+   * Returns true if the session has already been sent this value of `topic`, or a newer one. Call
+   * it when storage reports that the value is committed.
+   * @param order the sequence number of the value, which is normally its storage offset
    */
   reported(topic: string, order: number): boolean {
     const ahead = this.#offsets.size === 0 ? undefined : this.#offsets.get(topic);

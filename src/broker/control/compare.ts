@@ -37,13 +37,13 @@ const QUERY_BYTES = 128 * 1024;
  */
 const ANSWER_BYTES = 512 * 1024;
 /**
- * The approximate size in bytes of one entry in a list of topic versions that is sent to a remote
- * bridge. The topic name is not included.
+ * The approximate size in bytes of one topic's version information, without the topic name. A
+ * remote bridge gets a list of such entries when it compares its values with this broker's.
  */
 const VERSION_BYTES = 100;
 /**
- * If this many bytes are waiting to be written to a remote bridge's connection, the broker does not
- * answer that bridge's comparison queries.
+ * The broker stops answering a remote bridge's queries when this many bytes wait to be written to
+ * its connection. The bridge sends these queries to compare the topic values of the two brokers.
  */
 const UNREAD_BYTES = 8 * 1024 * 1024;
 const SMALLEST_PART_BYTES = 64;
@@ -222,8 +222,8 @@ class Comparison {
   }
 
   /**
-   * Returns true if `value` was published by the remote bridge that is now comparing topic values,
-   * and the ACL still lets that bridge publish to the topic.
+   * Returns true if the requesting client, a remote bridge, published `value` itself and may still
+   * publish to its topic.
    */
   #isOwn(value: Message): boolean {
     return value.clientId === this.session.clientId && this.#mayPublish(value.topic);

@@ -13,8 +13,8 @@ import type { ConsumerGroups } from "../channels/consumer_groups.ts";
 export interface ControlRequest {
   readonly session: Session;
   /**
-   * The connection that gets the reply, even if another connection has taken over the session by
-   * then.
+   * The connection on which the request arrived. The reply goes there, even if another connection
+   * has taken over the session meanwhile.
    */
   readonly link: ClientLink;
   readonly publish: PublishRequest;

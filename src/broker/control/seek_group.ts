@@ -10,12 +10,11 @@ import type { ControlDependencies, ControlRequest } from "./request.ts";
 const GROUP_PROPERTY = "saguin-group";
 
 /**
- * Returns the consumer groups (shared subscriptions) whose read position a client's seek request
- * moves.
- * - If the request names a group, returns the groups of that name that the client is allowed to
- *   join.
+ * Finds the consumer groups (shared subscriptions) that a seek request applies to. A seek request
+ * moves a read position.
+ * - If the request names a group, returns the groups of that name that the client may join.
  * - Otherwise, if all the client's subscriptions to the channel are shared, returns their groups.
- * - Otherwise returns undefined: the request moves the position of the client's own session.
+ * - Otherwise returns undefined: the request applies to the client's own session.
  */
 export function soughtGroups(
   { groups, routes }: ControlDependencies,

@@ -11,8 +11,8 @@ export type SeekTarget =
   | { readonly kind: "floor" }
   | { readonly kind: "end" }
   /**
-   * An offset that the client gave as a number. It is at least 1. The parser sets no upper limit,
-   * so it can be past the end of the channel, or even Infinity.
+   * A numeric offset that the client asked for. It is at least 1. The parser sets no upper limit,
+   * so the offset can be past the end of the channel, or even Infinity.
    */
   | { readonly kind: "offset"; readonly offset: Offset }
   | { readonly kind: "time"; readonly time: Nanoseconds };

@@ -49,8 +49,8 @@ export class AddedChannels {
   /** The offset at which the existing subscribers begin to read each new `append` channel. */
   readonly #starts = new Map<AppendChannel, Offset>();
   /**
-   * The topics of newly added `latest` channels that clients have published to since the channels
-   * became active.
+   * The topics that have received a publish since the new `latest` channels became active. Only
+   * topics of those channels are listed.
    */
   readonly #published = new Set<string>();
   readonly #watcher: Copying;
@@ -70,8 +70,8 @@ export class AddedChannels {
   }
 
   /**
-   * Stores a position in each new `append` channel for every stored session and shared subscription
-   * that will read the channel and has no position there.
+   * Stores the initial read positions in each new `append` channel. Every stored session and shared
+   * subscription that will read the channel gets a position, unless it already has one.
    * @throws StorageFailure
    */
   async savePositions(): Promise<void> {
@@ -167,9 +167,9 @@ export class AddedChannels {
   }
 
   /**
-   * Resolves when all retained messages that were published before `route` was called are stored.
-   * Storage completes writes in order, so this method submits a write that changes nothing and
-   * waits for it.
+   * Waits for the writes of all retained messages that were published before the call of `route`.
+   * It does so by submitting an empty write and waiting for that one, because storage completes
+   * writes in order.
    */
   #earlierPublishes(): Promise<unknown> {
     const { publisher, retained: store, retainedProvider } = this.deps;

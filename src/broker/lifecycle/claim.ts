@@ -51,8 +51,8 @@ export interface SessionClaim {
 }
 
 /**
- * The result of a CONNECT that a newer CONNECT with the same client id superseded. The client gets
- * a CONNACK and is then disconnected with `0x8E` (Session taken over).
+ * The result of a CONNECT that lost its session to a newer CONNECT with the same client id. The
+ * client gets a CONNACK and is then disconnected with `0x8E` (Session taken over).
  */
 export interface PassedOver {
   readonly passedOver: true;

@@ -25,12 +25,11 @@ interface Queue {
    * to learn whether the newer CONNECT succeeds.
    */
   passed: { readonly turn: WaitingConnect; readonly resolve: (outcome: Owned | "again") => void }[];
-  /** The arrival sequence number of each CONNECT. */
+  /** Maps each waiting CONNECT to a number that gives its order of arrival. */
   readonly order: Map<WaitingConnect, number>;
   /**
-   * The result of the last successful CONNECT with this client id. `order` is that CONNECT's
-   * position in the order of arrival. A waiting CONNECT that arrived earlier counts as already
-   * taken over.
+   * The result of the last successful CONNECT with this client id. `order` is its arrival number.
+   * Any waiting CONNECT with a lower number is treated as if its session had been taken over.
    */
   owned: (Owned & { readonly order: number }) | undefined;
 }
@@ -75,9 +74,8 @@ export class ConnectTurns {
   }
 
   /**
-   * Makes the CONNECT `turn` wait for a newer CONNECT with the same client id. Resolves to the
-   * result of the newer CONNECT. If that CONNECT failed, resolves to "again", and `turn` must be
-   * processed after all.
+   * Lets a newer CONNECT with the same client id go first, and resolves to its result. Resolves to
+   * "again" if the newer CONNECT fails. The caller must then process its own CONNECT, `turn`.
    */
   pass(turn: WaitingConnect): Promise<Owned | "again"> {
     const queue = this.#queues.get(turn.clientId)!;

@@ -123,8 +123,8 @@ export class Disconnects {
   }
 
   /**
-   * Marks the worker's oldest unfinished job, across all queues, as the likely cause of its lost
-   * connection. The delivery of that job may then count as a failed attempt.
+   * Called when a worker's connection is lost. Marks the worker's oldest unfinished job, from any
+   * queue, as the likely cause. The delivery of that job may then count as a failed attempt.
    */
   #blameOldestJob(session: Session): void {
     const queues = this.deps.queueChannels;

@@ -113,8 +113,8 @@ export class Replacing {
 }
 
 /**
- * Gives the unacknowledged QoS 1 messages of the session `old` back to their shared subscriptions,
- * in storage. Other members will then get these messages, even if the broker crashes while it
+ * Requeues the unacknowledged QoS 1 messages of the session `old` in their shared subscriptions.
+ * This is written to storage, so other members get the messages even if the broker crashes while it
  * replaces `old`.
  */
 async function storeReturns(

@@ -22,8 +22,8 @@ import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
 /**
- * The lower limit, in ms, of the default Will grace period. That period is how long a restarted
- * broker waits for a client to reconnect before it publishes the client's Will.
+ * After a restart, the broker waits for a client to reconnect before it publishes the client's
+ * Will. By default, it waits at least this many ms.
  */
 const MIN_WILL_GRACE_MS = 5_000;
 const MAX_WILL_GRACE_MS = 60_000;

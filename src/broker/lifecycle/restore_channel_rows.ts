@@ -55,8 +55,8 @@ export interface SessionRow extends InFlight {
  * Restores each session's unacknowledged deliveries from channels at startup. Returns the
  * deliveries that came through a consumer group.
  *
- * Call this only after the sessions' offline message queues have been rebuilt. This function saves
- * each session's position in its queue, and an incomplete queue would give a wrong position.
+ * Rebuild the sessions' offline message queues before calling this function. It saves each
+ * session's queue position, which would be wrong if the queue were incomplete.
  */
 export async function restoreChannelRows(
   all: readonly SessionRow[],
@@ -95,8 +95,9 @@ export async function restoreChannelRows(
 }
 
 /**
- * Reads from the channel the messages that must be resent after a restart. These are the messages
- * without a PUBACK or PUBREC. `rows` lists the stored deliveries, and must be sorted by offset.
+ * Loads the messages that must be resent after a restart, because no PUBACK or PUBREC has arrived
+ * for them.
+ * @param rows the stored in-flight deliveries from `channel`, sorted by offset
  */
 async function readUnanswered(
   channel: AppendChannel | LatestChannel,
@@ -169,11 +170,11 @@ class ChannelRestoration {
   }
 
   /**
-   * Restores a session's read position in an `append` channel (a message log) at startup.
+   * Restores a session's read position in an `append` channel at startup.
    *
-   * The stored position may be out of date. It is corrected with `rows`, the deliveries that were
-   * still unacknowledged. Messages are sent in order, so every other message before the last of
-   * `rows` has been acknowledged.
+   * The stored position may be out of date, so it is corrected with `rows`, the stored
+   * unacknowledged deliveries. Messages are sent in order. So an older message that is not listed
+   * in `rows` has been acknowledged.
    */
   async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
     const position = await channel.store.position(sessionReader(session.clientId));
@@ -263,9 +264,8 @@ function adopt({ session, channel, group }: SessionRow, entry: WindowEntry): voi
 }
 
 /**
- * Drops an in-flight delivery that was loaded at startup but will not be resent, because its
- * message is deleted or already acknowledged. At QoS 2, a PUBREL is still sent so that the client
- * frees the packet identifier.
+ * Drops an in-flight delivery at startup, because its message is deleted or already acknowledged.
+ * At QoS 2, a PUBREL is still sent so that the client frees the packet identifier.
  */
 function abandon(row: SessionRow, origin: RowOrigin = row): void {
   const { session } = row;

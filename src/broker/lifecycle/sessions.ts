@@ -152,9 +152,9 @@ export class Sessions {
   }
 
   /**
-   * Publishes the Will of a CONNECT that was skipped because a newer CONNECT with the same client
-   * id took the session. If the Will has a delay and the session was resumed, the Will is discarded
-   * instead, as in any takeover.
+   * Publishes the Will of a superseded CONNECT. A CONNECT is superseded when a newer one with the
+   * same client id takes the session first. As in any takeover, a Will with a delay is discarded if
+   * the session was resumed.
    */
   #passedWill({ clientId, will, login }: ConnectRequest, sessionPresent: boolean): void {
     if (will === undefined || (sessionPresent && will.delay > 0)) return;
@@ -324,9 +324,9 @@ export class Sessions {
 
   /**
    * Creates and stores a new session for a CONNECT, replacing the session `old` if there is one.
-   * @param passed the channels in which retention has deleted messages that `old` had not read. It
-   *   is given only if that loss is why `old` cannot be resumed. The new session then inherits the
-   *   read positions of `old` in all other channels.
+   * @param passed given only if `old` cannot be resumed because retention has deleted its unread
+   *   messages. It lists the affected channels. In all other channels, the new session inherits the
+   *   read positions of `old`.
    */
   async #begin(
     request: ConnectRequest,
@@ -407,8 +407,8 @@ export class Sessions {
   }
 
   /**
-   * Undoes the storage writes of a CONNECT whose CONNACK could not be sent. The client's old
-   * session is written back, or the new session is deleted if no old one was stored.
+   * Undoes the storage writes of a CONNECT whose CONNACK could not be sent. If the client had a
+   * stored session, that session is written back. Otherwise the new session is deleted.
    */
   async #giveBack(
     session: Session,
@@ -427,8 +427,8 @@ export class Sessions {
   }
 
   /**
-   * Saves a new session in place of the client's old one, in one write. If the new session needs no
-   * storage, the old one is only deleted.
+   * Replaces the client's stored session with the new `session`, in one write. If the new session
+   * is not to be stored, the write only deletes the old one.
    * @param ends the shared subscriptions to delete with the old session, or undefined if no old
    *   session is stored
    */
@@ -521,8 +521,8 @@ export class Sessions {
   }
 
   /**
-   * Registers a session that was restored at startup as a reader of every channel that its topic
-   * filters match. This includes channels that were configured after the session was stored.
+   * Attaches a restored session to every channel that its topic filters match. This includes
+   * channels that were configured after the session was stored.
    */
   #rejoin(session: Session): void {
     if (session.lifetime.joined) return;

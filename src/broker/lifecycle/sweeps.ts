@@ -31,8 +31,8 @@ interface SweptChannel {
 interface AppendRetention {
   readonly channel: AppendChannel;
   /**
-   * The offset of the first message that the channel stored since the broker started. Messages with
-   * lower offsets were stored before that start.
+   * The offset of the first message that was stored after the broker started. Messages with lower
+   * offsets are from earlier runs of the broker.
    */
   readonly firstOfRun: number;
   readonly periodMs: number | undefined;

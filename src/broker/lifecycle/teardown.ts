@@ -106,9 +106,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Removes an ending session from all its shared subscriptions, and returns their names. Also
-   * returns the unacknowledged messages that the session got from any shared subscription, even one
-   * that it left earlier, so that other members can get them.
+   * Removes an ending session from all its shared subscriptions. Returns the names of these
+   * subscriptions, and the session's unacknowledged messages, so that other members can get them.
+   * The messages may also come from shared subscriptions that the session left earlier.
    */
   #leaveGroups(session: Session) {
     const groups: string[] = [];
@@ -130,8 +130,8 @@ export class SessionTeardown {
   }
 
   /**
-   * Waits until the Will is published. The session record is deleted only afterwards, so that a
-   * crash cannot lose the Will.
+   * Waits until the Will of an ended session is published. The stored session is deleted only
+   * afterwards, so that a crash cannot lose the Will.
    * @throws StorageFailure while the Will is being retried, so that the deletion is retried too
    */
   async #willPublished({ session, will }: Retired): Promise<void> {

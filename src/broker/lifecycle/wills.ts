@@ -74,8 +74,8 @@ export class Wills {
   }
 
   /**
-   * Called when a client reconnects and gets a new session in place of `old`. If the client was
-   * disconnected only by a broker restart, the Will of `old` is discarded instead of published.
+   * Discards the Will of the session `old` if only a broker restart disconnected its client. Called
+   * when that client reconnects and gets a new session.
    */
   returned(old: Session): void {
     if (old.will.cutByRestart) this.resumed(old, false);
@@ -183,8 +183,9 @@ export class Wills {
   }
 
   /**
-   * Publishes or discards the previous connection's Will when a client resumes its session. The
-   * Will is published only if it has no delay and that connection was still open (`takenOver`).
+   * Handles the Will of the previous connection when a client resumes its session. The Will is
+   * published if it has no delay and `takenOver` is true. Otherwise it is discarded.
+   * @param takenOver true if the previous connection was still open
    */
   resumed(session: Session, takenOver: boolean): void {
     if (session.will.armed === undefined) return;

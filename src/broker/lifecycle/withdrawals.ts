@@ -31,9 +31,9 @@ export class Withdrawals {
   ) {}
 
   /**
-   * Ends whatever the current users and ACL no longer allow, in every session. It runs at startup
-   * and after the users or the ACL are reloaded. Resolves when the resulting storage writes have
-   * finished.
+   * Checks every session against the current users and ACL, and revokes what is no longer allowed.
+   * It runs at startup and after the users or the ACL are reloaded. Resolves when the resulting
+   * storage writes have finished.
    */
   async review(): Promise<void> {
     const ended = new WithdrawalCounts();

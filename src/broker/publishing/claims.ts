@@ -26,8 +26,8 @@ const PAGE = 4_096;
 const MOVED_AT_ONCE = 256;
 
 /**
- * The counts of the retained messages whose topics were newly assigned to one channel. Each message
- * was either moved into the channel or deleted.
+ * Counts what happened to existing retained messages when their topics were assigned to a channel.
+ * Each message was either moved into the channel or deleted.
  */
 interface ClaimCounts {
   moved: number;

@@ -16,13 +16,13 @@ export interface Copies {
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
   /**
-   * True if these copies of the message stay stored even when another write of the same publish
-   * fails. When a QoS 2 publish is retried, such copies are skipped to avoid duplicates.
+   * True if these copies are not rolled back when another write of the same publish fails. To avoid
+   * duplicates, they are not written again when a QoS 2 publish is retried.
    */
   readonly permanent?: true;
   /**
-   * Called if the extra copies of a message could not be stored. If this callback is set, such a
-   * failure does not refuse the publish. The publish still waits until the write has ended.
+   * Called if storing a component's own copies of a message fails. Setting this callback makes the
+   * copies optional: the publish waits for their write, but is accepted even if that write fails.
    */
   readonly unstored?: () => void;
   /**
@@ -48,8 +48,8 @@ export interface Release {
   readonly provider: Provider;
   readonly row: ReleaseRow;
   /**
-   * The storage backends that already hold their copy of this QoS 2 message, for example in an SQL
-   * table. If the publish fails and is retried, these backends are skipped.
+   * The storage backends to which this QoS 2 message has already been copied. If the publish fails
+   * and is retried, these backends get no second copy.
    */
   readonly copiedTo: Provider[];
   /**

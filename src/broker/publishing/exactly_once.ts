@@ -54,8 +54,8 @@ class Qos2Exchange {
    */
   message: Message | undefined;
   /**
-   * The storage backends that already hold their copy of this message, for example in an SQL table.
-   * If handling the PUBREL fails and the client repeats it, these backends are skipped.
+   * The storage backends to which this message has already been copied. If the client has to repeat
+   * its PUBREL after a failure, these backends get no second copy.
    */
   readonly copiedTo: Provider[] = [];
 
@@ -74,9 +74,9 @@ class Qos2Exchange {
 const MOST_REMEMBERED_BYTES = 8 * 1024 * 1024;
 
 /**
- * The maximum total size in bytes of a session's unfinished QoS 2 publishes, once their number
- * exceeds `max_inflight_per_client`. A session is allowed to exceed that number, because MQTT 3.1.1
- * cannot tell clients about the limit.
+ * The size limit, in bytes, for all unfinished QoS 2 publishes of one session. It applies only when
+ * the session has more than `max_inflight_per_client` of them. That is allowed because an MQTT
+ * 3.1.1 client cannot be told the maximum number.
  */
 const MOST_HELD_BYTES = 64 * 1024 * 1024;
 
@@ -174,8 +174,8 @@ export class ExactlyOnce {
      */
     private readonly logPlace: HoldPlace,
     /**
-     * Runs the given storage writes, and retries them until they succeed. It is used to delete
-     * expired QoS 2 publishes.
+     * Deletes expired QoS 2 publishes from storage by running `writes`. Failed writes are retried
+     * until they succeed.
      */
     private readonly leave: (clientId: string, writes: (() => Promise<void>)[]) => void,
   ) {}

@@ -10,7 +10,7 @@ const FEATURES_HEADER = "bridge-features";
 /**
  * The bridge protocol extensions that this broker supports.
  * - `batch`: messages are sent in compressed batches with compact properties.
- * - `received`: each message carries the time at which the first broker received it.
+ * - `received`: each message carries the time at which it first reached any broker.
  * - `values`: the two brokers can compare their stored topic values. Each message from a channel
  *   also carries its position in that channel.
  */
@@ -21,14 +21,20 @@ export type BridgeFeatures = ReadonlySet<BridgeFeature>;
 
 export const NO_FEATURES: BridgeFeatures = new Set();
 
-/** Returns the User Property that lists `features`. By default it lists all known extensions. */
+/**
+ * Returns the User Property that announces the bridge protocol extensions `features`. By default,
+ * it lists all extensions that this broker supports.
+ */
 export function featuresHeader(
   features: Iterable<BridgeFeature> = KNOWN_FEATURES,
 ): Headers[number] {
   return [FEATURES_HEADER, [...features].join(",")];
 }
 
-/** Returns the known extensions that the User Properties of a CONNECT or CONNACK list. */
+/**
+ * Returns the bridge protocol extensions that a peer announces in the User Properties of its
+ * CONNECT or CONNACK. Unknown extensions are ignored.
+ */
 export function featuresIn(userProperties: Headers = []): BridgeFeatures {
   const listed = userProperties.find(([name]) => name === FEATURES_HEADER)?.[1].split(",");
   if (listed === undefined) return NO_FEATURES;

@@ -4,7 +4,10 @@ import { type Headers, type Message, NO_HEADERS } from "../../storage/record.ts"
 import { EXPIRES_HEADER } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 
-/** The User Property with the Unix time in ms at which the first broker received the message. */
+/**
+ * The name of the User Property that gives a bridged message's original receive time. This is the
+ * Unix time in ms at which the message first reached any broker.
+ */
 export const RECEIVED_HEADER = "saguin-received";
 
 /** Returns the Unix time in ms that the User Property `name` holds, if it holds a valid time. */
@@ -23,9 +26,9 @@ export function firstReceivedMs(message: Message): number {
 }
 
 /**
- * Returns `message` with its timestamp set to the time at which the first broker received it. The
- * timestamp is never moved forward, because a later time means that the first broker's clock is
- * ahead.
+ * Returns a bridged message with its timestamp set to the time at which it first reached any
+ * broker. The timestamp is never moved forward. A later time would only mean that the other
+ * broker's clock is ahead.
  */
 export function atFirstReceipt(message: Message): Message {
   const earlierMs = toMilliseconds(message.timestamp) - firstReceivedMs(message);
@@ -55,8 +58,8 @@ export function forAnotherBroker(delivery: Delivery, saguin: boolean): Delivery 
 }
 
 /**
- * Returns a bridged message with its original receive time and expiry time added as User
- * Properties. The sending broker has reported these times.
+ * Adds two User Properties to a bridged message: its original receive time and its expiry time. The
+ * sending broker has reported both times. Returns the resulting message.
  */
 export function withOriginTimes(
   message: Message,

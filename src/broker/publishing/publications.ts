@@ -36,9 +36,9 @@ function channelRow(channel: Destination, message: Message): ChannelRow {
 }
 
 /**
- * Returns the storage write that saves an extra copy of a channel's message for shared
- * subscriptions. The copy goes into `broadcastLog`, the log of messages for offline subscribers. It
- * is marked so that ordinary subscribers skip it.
+ * Returns the storage write that copies a channel's message for shared subscriptions. The copy goes
+ * into the log of messages for offline subscribers, `broadcastLog`. A flag on the copy makes
+ * non-shared subscribers skip it.
  */
 function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
   return {
@@ -158,8 +158,9 @@ abstract class LoggedPublication {
    */
   readonly #written: Provider[] = [];
   /**
-   * Submits the storage write that marks a QoS 2 publish as complete after its PUBREL. It is called
-   * last, when the message's writes to all other storage backends have succeeded.
+   * A function that submits the final storage write of a QoS 2 publish. That write marks the
+   * publish as complete. It is submitted only when the writes to all other storage backends have
+   * succeeded.
    */
   #last: (() => void) | undefined;
   #afterLast: (() => void) | undefined;
@@ -247,9 +248,9 @@ abstract class LoggedPublication {
   }
 
   /**
-   * Registers the callback `then` for a QoS 2 publish whose last storage write has not been
-   * submitted yet. It runs when that write is submitted, or when the publish fails earlier. If
-   * there is no such write, returns false and never calls `then`.
+   * Delays the callback `then` until the last storage write of a QoS 2 publish is submitted, or
+   * until the publish fails. Returns false if no such write is waiting. In that case, `then` is
+   * never called.
    */
   protected onceSubmitted(then: () => void): boolean {
     if (this.#last === undefined) return false;

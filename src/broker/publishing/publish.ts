@@ -66,9 +66,9 @@ export class Publisher implements Pipeline {
   saturated: Provider | undefined;
   readonly values = new ValueWrites();
   /**
-   * The number of subscribers that publishes on ordinary topics have matched since the last reset.
-   * The connection handler reads and resets it. If one client's publishes match many subscribers,
-   * the handler lets other clients run first.
+   * Counts the subscribers that recent publishes have matched. Only topics without a channel count.
+   * The connection handler reads and resets this count. If the count is high, the handler lets
+   * other clients run first.
    */
   reached = 0;
   /**
@@ -335,9 +335,9 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Returns the shared subscriptions that must be given a message published on `topic` to
-   * `channel`. The result is empty unless `channel` is a `latest` channel (last value per topic).
-   * Shared subscriptions read an `append` channel themselves, and cannot use a `queue` channel.
+   * Returns the shared subscriptions that match `topic`, if `channel` is a `latest` channel. For
+   * other channel types, returns none: shared subscriptions read an `append` channel themselves,
+   * and cannot use a `queue` channel.
    */
   #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;

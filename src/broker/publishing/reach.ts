@@ -5,7 +5,7 @@
 export const SENT_AT_ONCE = 4;
 
 /**
- * The minimum number of subscribers at which a channel estimates the cost of delivering each
- * message. With fewer subscribers, the cost counts as zero.
+ * A channel estimates the cost of delivering each message only if it has at least this many
+ * subscribers. With fewer, the cost counts as zero.
  */
 export const FEW_READERS = 64;

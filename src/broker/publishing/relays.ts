@@ -38,9 +38,9 @@ export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 const NAME_HEADER = "broker";
 const VIA_HEADER = "saguin-via";
 /**
- * The length, in characters, of the name that identifies a broker for loop detection. A bridged
- * message carries the names of the last 32 brokers that it passed through, so a loop of more than
- * 32 brokers is not detected.
+ * The length of a broker's name, in characters. To detect loops, a bridged message carries the
+ * names of the last 32 brokers that it passed through. A loop of more than 32 brokers is not
+ * detected.
  */
 const NAME_LENGTH = 10;
 const LONGEST_TRAIL = 32 * (NAME_LENGTH + 1) - 1;
@@ -49,9 +49,9 @@ const VIA = new RegExp(
 );
 
 /**
- * The number of recent message ids in one generation of the cache that detects duplicates from
- * bridges. Two generations are kept: when the newer one is full, the older one is discarded. An
- * entry takes about 100 bytes.
+ * The capacity of one set of recent message ids, which is used to detect duplicate bridged
+ * messages. Two sets are kept. When the newer set is full, the older one is discarded. An entry
+ * takes about 100 bytes.
  */
 const REMEMBERED = 32_768;
 /**
@@ -118,8 +118,8 @@ export function headersOf(labels: RelayLabels, content: TopicAndPayload): Header
 }
 
 /**
- * Returns a copy of `delivery` with the bridge metadata `labels` added as User Properties. They
- * come before the User Properties that the broker has already added.
+ * Returns a copy of `delivery` with the bridge metadata `labels` added as User Properties. The new
+ * properties come before any others that the broker has added.
  */
 export function labelled(delivery: Delivery, labels: RelayLabels): Delivery {
   return { ...delivery, labels: [...headersOf(labels, delivery.message), ...delivery.labels] };
@@ -135,9 +135,9 @@ export class Relays {
   #recent = new Set<string>();
   #older = new Set<string>();
   /**
-   * The keys of the last messages that arrived over bridges before this broker started, used to
-   * detect duplicates. These keys are never discarded, because a bridge may reconnect and resend
-   * much later.
+   * Identifies the last bridged messages that were stored before the broker restarted, so that
+   * their duplicates are detected. These keys are never discarded, because a bridge may reconnect
+   * and resend much later.
    */
   readonly #beforeStart = new Set<string>();
   /**
@@ -204,16 +204,18 @@ export class Relays {
    * Returns true if an outbound bridge may forward the message. To prevent loops, it returns false
    * in two cases:
    * - The message has passed through this broker before.
-   * - The message came in through one of this broker's own bridges.
+   * - The message arrived over a bridge that is configured on this broker.
    */
   mayLeave({ bridge: mark }: Message): boolean {
     return mark === "" || (mark.startsWith("@") && !this.returned(mark));
   }
 
   /**
-   * Stores a message from another broker by calling `store`. Duplicates and looping messages are
-   * not stored. The callback `answer` always gets the result. A message with sequence numbers first
-   * waits for the previous message of its topic on the connection `link`.
+   * Stores a message from another broker, unless it is a duplicate or is looping. If the message
+   * has sequence numbers, it first waits for the previous message of its topic.
+   * @param link the connection on which the message arrived
+   * @param answer always called with the result
+   * @param store writes the message
    */
   take(
     link: object,
@@ -264,10 +266,11 @@ export class Relays {
   }
 
   /**
-   * Restores duplicate detection at startup, from the newest records in `stores` that came from
-   * other brokers' bridges. After a crash or a takeover, those bridges resend records that were
-   * stored but not acknowledged. A failed read is only logged, because the broker can work without
-   * duplicate detection.
+   * Rebuilds the cache that detects duplicate bridged messages, at startup. It reads the newest
+   * bridged records in `stores`. This is needed because, after a crash or a takeover, remote
+   * bridges resend records that were stored but not acknowledged.
+   *
+   * A failed read is only logged, because the broker can work without duplicate detection.
    */
   async restore(stores: readonly AppendStore[], log: Log): Promise<void> {
     try {
@@ -289,9 +292,9 @@ export class Relays {
 }
 
 /**
- * Returns the key for detecting duplicates of a message: a hash of its content, plus its id.
- * `join()` is used instead of `+` because it copies `id`. Otherwise, if `id` is a slice of a large
- * string, the key could keep that whole string in memory.
+ * Returns the key that identifies duplicates of a message: a hash of its content, plus its id. The
+ * code uses `join()` instead of `+`, so that `id` is copied. Without a copy, a substring `id` could
+ * keep its large parent string in memory.
  */
 function keyOf(content: TopicAndPayload, id: string): string {
   return [digest(content), id].join(" ");

@@ -5,9 +5,9 @@ import type { Provider } from "../../storage/contract.ts";
 const MEASURED_FOR_MS = 250;
 
 /**
- * Decides whether a storage provider has room for optional data, such as the default outage buffer
- * of a bridge. Optional data must not fill a provider up to its `max_bytes`, because the provider
- * would then refuse publishes.
+ * Decides whether storage has room for optional data, such as the messages that a disconnected
+ * bridge buffers by default. Optional data must not fill storage up to `max_bytes`, because
+ * publishes would then be refused.
  */
 export class SpareRoom {
   #bytes = 0;
@@ -32,8 +32,8 @@ export class SpareRoom {
   }
 
   /**
-   * The space in bytes that is always allowed for remembering deleted topics for bridges, even when
-   * storage is more than half full. It is a sixteenth of `max_bytes`.
+   * The bytes of storage that bridges may always use to remember deleted topics. This is a
+   * sixteenth of `max_bytes`. It is available even when storage is more than half full.
    */
   get reserve(): number {
     return (this.maxBytes ?? Infinity) / 16;

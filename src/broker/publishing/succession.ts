@@ -17,9 +17,9 @@ export interface SequenceNumbers {
 type RefusalCallback = (refusal: Refusal | undefined) => void;
 
 /**
- * The number of recently stored messages whose sequence numbers are remembered for each bridge
- * connection. They are used to check that the previous message on a topic was stored. If its number
- * is not found, the new message is refused, and the bridge resends it.
+ * How many sequence numbers of stored messages are remembered for each bridge connection. A new
+ * message is accepted only if the previous message of its topic is known to be stored. Otherwise it
+ * is refused, and the bridge resends it.
  */
 const KNOWN = 1_024;
 
@@ -36,9 +36,9 @@ const OUT_OF_TURN: Refusal = {
 export class Succession {
   readonly #stored = new Float64Array(KNOWN);
   /**
-   * The messages from a bridge that are still waiting to be stored or refused, by sequence number.
-   * Each value lists the callbacks of the later messages that wait for this message. The
-   * connection's in-flight limit bounds the size of the map.
+   * Tracks the bridged messages that are not yet stored or refused. The key is a message's sequence
+   * number. The value lists the callbacks of later messages that wait for it. The connection's
+   * in-flight limit bounds the size of the map.
    */
   readonly #open = new TurnoverMap<number, (() => void)[]>();
 

@@ -30,9 +30,9 @@ export interface ValueWrite {
   readonly line: TopicWrites;
   readonly turn: number;
   /**
-   * True if earlier writes of the same topic failed because storage was full, and are waiting for
-   * this write's result. To save space, this write stores only the topic's new value, without the
-   * copy for offline subscribers.
+   * True if earlier writes of the same topic wait for the result of this write. They failed because
+   * storage was full. To save space, this write stores only the topic's new value, without the copy
+   * for offline subscribers.
    */
   readonly awaited: boolean;
 }
@@ -50,8 +50,8 @@ export class ValueWrites {
   #turns = 0;
 
   /**
-   * Returns true if a new write of `topic` must be tracked. That is so while an earlier write of
-   * the topic may still be retried, because the retry must not overwrite the newer value.
+   * Returns true if an earlier write of `topic` may still be retried. A new write of the topic must
+   * then be tracked, so that the retry does not overwrite it.
    */
   follows(topic: string): boolean {
     return this.#lines.size > 0 && this.#lines.has(topic);
@@ -67,9 +67,9 @@ export class ValueWrites {
   }
 
   /**
-   * Reports that a write of a topic's value failed because storage was full. The callback `decided`
-   * is told what to do next. If it gets `again`, the caller must retry the write and then call
-   * `settled()`.
+   * Reports that a write of a topic's value failed because storage was full.
+   * @param decided called with the next step. If the step is "again", the caller must retry the
+   *   write and then call `settled()`.
    */
   noRoom({ line, turn }: ValueWrite, decided: (verdict: ValueWriteResult) => void): void {
     line.waiting.push({ turn, decided });

@@ -17,7 +17,7 @@ export interface RefusalTrace {
   readonly topic: string;
   /** The metric label under which the refusal is counted. */
   readonly reason: string;
-  /** The full explanation, as it appears in the log. */
+  /** The full explanation of the refusal, as it appears in the log. */
   readonly detail: string;
   readonly lastSeen: Nanoseconds;
 }

@@ -8,7 +8,7 @@ export interface RefusedClient {
   /** The client id, or empty if the client was refused before its id was known. */
   readonly clientId: string;
   count: number;
-  /** The user name at the client's most recent refusal. */
+  /** The user name that the client had when it was last refused. */
   user: string;
   reason: string;
   lastSeen: Nanoseconds;
@@ -27,8 +27,8 @@ export class RefusedClients {
    */
   readonly #once = new Set<string>();
   /**
-   * The number of refused clients that were left out or evicted because this table was full. A
-   * client can be counted more than once.
+   * Counts the refused clients that are not listed in this table, because it was full. Evicted
+   * entries count too, so a client can be counted more than once.
    */
   untracked = 0;
 

@@ -16,8 +16,8 @@ import { cutToBytes } from "./refused_clients.ts";
 const LONGEST_TEXT_BYTES = 512;
 
 /**
- * The reason codes for closing a connection that are left out of the refusal statistics, because no
- * request of the client was rejected.
+ * The disconnect reasons that do not count as refusals in the statistics. In these cases, the
+ * broker closes a connection without rejecting any request of the client.
  */
 const NO_REFUSALS: ReadonlySet<ReasonCode> = new Set([
   Reason.ServerShuttingDown,

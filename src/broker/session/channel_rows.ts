@@ -145,12 +145,11 @@ export class ChannelRows {
   }
 
   /**
-   * Detaches a stored in-flight delivery from its message. After a restart, the delivery then has
-   * no effect on the client's read position.
+   * Makes a stored in-flight delivery irrelevant to the client's read position after a restart.
    *
-   * Usually the delivery is deleted from storage. An unfinished QoS 2 delivery is kept, without the
-   * message's offset, to reserve its packet identifier. If the identifier were reused, the client
-   * would discard the new message as a duplicate.
+   * Usually the delivery is just deleted from storage. An unfinished QoS 2 delivery is kept, and
+   * only its message offset is removed. This reserves its packet identifier. If the identifier were
+   * reused, the client would discard the new message as a duplicate.
    */
   disown(entry: WindowEntry): void {
     const row = this.#rowOf(entry);

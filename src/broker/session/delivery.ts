@@ -11,8 +11,8 @@ import { type Headers, type Message, NO_HEADERS, type StoredRecord } from "../..
 export const RESERVED_PREFIX = "saguin-";
 export const ID_HEADER = "saguin-id";
 /**
- * The stored header of a job that holds the AMQP properties which MQTT cannot carry. MQTT workers
- * do not get this header.
+ * The name of the header in which a job's AMQP properties are stored. It holds only the properties
+ * that MQTT cannot carry. MQTT workers do not get this header.
  */
 export const AMQP_PROPERTIES_HEADER = "saguin-amqp-properties";
 export const EXPIRES_HEADER = "saguin-expires";

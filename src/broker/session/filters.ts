@@ -16,9 +16,8 @@ export interface SubscriptionGrant {
   readonly retainAsPublished: boolean;
   readonly identifiers: readonly number[];
   /**
-   * True if a delivery on this topic must include the name of its channel (configured message
-   * store). This is needed if a matching subscription covers several channels, because each channel
-   * has its own offsets.
+   * True if a matching subscription covers several channels. The delivery must then name its
+   * channel, because each channel numbers its messages separately.
    */
   readonly several: boolean;
 }
@@ -30,12 +29,13 @@ export interface SubscriptionGrant {
  */
 export interface TopicGrants {
   /**
-   * The options for messages that other clients published. Undefined if no subscription matches.
+   * The delivery options, such as the QoS, for messages that other clients published. Undefined if
+   * no subscription matches.
    */
   readonly others: SubscriptionGrant | undefined;
   /**
-   * The delivery options, such as the QoS, for messages that this client itself published.
-   * Subscriptions with No Local are ignored.
+   * The delivery options, such as the QoS, that apply when the client receives its own messages.
+   * They are computed from its subscriptions that do not set No Local.
    */
   readonly own: SubscriptionGrant | undefined;
 }
@@ -54,14 +54,14 @@ const NO_SUBSCRIPTIONS: SubscriptionList = new Map();
  */
 const CACHED_TOPICS = 1_024;
 /**
- * The maximum number of topics whose match result a session caches while the process is short of
- * memory.
+ * The size limit of a session's cache of topic matches, in topics. It applies only while memory is
+ * low.
  */
 const CACHED_WHILE_SHORT = 16;
 
 /**
- * The largest number of topic filters in a session that are matched by a linear scan. A session
- * with more filters builds a subscription tree.
+ * A session with up to this many topic filters matches a topic by checking each filter in turn. A
+ * session with more filters builds a subscription tree.
  */
 const SCANNED_FILTERS = 32;
 
@@ -204,9 +204,9 @@ export class SessionFilters {
   }
 
   /**
-   * Returns true if the client must not get messages on `topic`, even though a subscription
-   * matches. This happens only if the ACL lets the client subscribe to a broad filter, such as `#`,
-   * while it may read only some of the matching topics.
+   * Returns true if the ACL forbids the client to read `topic`, although one of its subscriptions
+   * matches. This can happen when the ACL allows a broad filter, such as `#`, but grants access to
+   * only some of its topics.
    */
   #narrowedAway(topic: string): boolean {
     const { access } = this.session;
@@ -214,8 +214,8 @@ export class SessionFilters {
   }
 
   /**
-   * Returns the subscriptions whose filter matches `topic`. A subscription can ask for only a share
-   * of its topics, selected by topic hash. It is then included only if `topic` is in that share.
+   * Returns the subscriptions whose filter matches `topic`. A partitioned subscription receives
+   * only some topics, chosen by topic hash. It is left out if `topic` is not one of them.
    */
   matching(topic: string): StoredSubscription[] {
     const matching: StoredSubscription[] = [];

@@ -81,9 +81,11 @@ export class Lifetime {
    */
   ready: Promise<boolean> = NOTHING_LEFT;
   /**
-   * The read positions, by channel name, that were copied from the client's previous session. They
-   * are copied when that session cannot be resumed, because retention deleted messages that it had
-   * not read. Only channels that lost no messages are included.
+   * The read positions that this session took over from the client's previous session, by channel
+   * name.
+   *
+   * A session cannot be resumed if retention has deleted some of its unread messages. The new
+   * session then keeps the positions in the channels that lost nothing.
    */
   inherited: ReadonlyMap<string, Offset> | undefined;
 }

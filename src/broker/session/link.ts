@@ -50,7 +50,10 @@ export interface ClientLink {
   readonly address: string;
   /** The number of bytes that are buffered and not yet written to the socket. */
   readonly buffered: number;
-  /** Returns the age of the connection, and how much the connection has carried. */
+  /**
+   * Returns the connection's statistics: its age, its number of publishes, and the bytes received
+   * and sent.
+   */
   traffic?(): { seconds: number; publishes: number; bytesReceived: number; bytesSent: number };
   /**
    * Sends a PUBLISH. `packetId` is 0 at QoS 0. Returns false and sends nothing if the packet
@@ -64,6 +67,6 @@ export interface ClientLink {
    * packet identifier.
    */
   release(packetId: number, code?: ReasonCode): void;
-  /** Sends DISCONNECT where the protocol has one, then closes. */
+  /** Closes the connection. An MQTT 5 client is sent a DISCONNECT first. */
   end(closeReason: CloseReason): void;
 }

@@ -69,8 +69,8 @@ export class Outbox implements BurstReader {
   #resends: WindowEntry[] | undefined;
   #pumping: DeliverySource | undefined;
   /**
-   * True if sending from the current message source stopped because the in-flight window or the
-   * socket buffer was full. That source sends again only when there is space.
+   * True if the current message source had to stop because the in-flight window or the socket
+   * buffer was full. The source then waits until there is space.
    */
   #roomRefused = false;
 
@@ -177,7 +177,10 @@ export class Outbox implements BurstReader {
     this.#waiting?.delete(source);
   }
 
-  /** Gives `source` another turn to send to the client later, because it still has messages. */
+  /**
+   * Schedules a message source to send again later. Call it when `source` still has messages for
+   * the client.
+   */
   wait(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
     if (source !== this.#pumping && this.canSend()) this.#schedulePump();
@@ -253,9 +256,9 @@ export class Outbox implements BurstReader {
   }
 
   /**
-   * Returns true once all unacknowledged deliveries of an earlier connection have been resent. To
-   * keep messages in order, the client gets no new messages from channels (configured message
-   * stores) until then, not even at QoS 0.
+   * Returns true once all unacknowledged deliveries of an earlier connection have been resent.
+   * Until then, channels must not send new messages to the client, not even at QoS 0. This keeps
+   * the messages in order.
    */
   resent(): boolean {
     const resent = !this.#resends?.length;

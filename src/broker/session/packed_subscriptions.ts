@@ -23,8 +23,8 @@ const SEPARATOR = "\0";
 let lastOptions: StoredSubscription | undefined;
 
 /**
- * Holds the few subscriptions of an offline session in little memory. The filters are one string,
- * and subscriptions with equal options share one object. Each read creates new objects.
+ * A compact form of an offline session's subscriptions, to save memory. All filters are joined into
+ * one string, and subscriptions with equal options share one object. Each read creates new objects.
  */
 export class PackedSubscriptions implements SubscriptionList {
   readonly size: number;

@@ -13,8 +13,8 @@ export function emptySlots(): unknown[] {
 }
 
 /**
- * A field that a higher-level module adds to every session for its own state. It works like a
- * WeakMap keyed by session, but avoids a hash lookup for every delivery of a fan-out.
+ * Lets another module attach its own state to each session. It works like a WeakMap keyed by
+ * session, but uses an array index. This avoids one hash lookup per delivery.
  */
 export class SessionSlot<T> {
   readonly #index = declared++;

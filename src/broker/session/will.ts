@@ -14,8 +14,8 @@ export class SessionWill {
    */
   due: Nanoseconds = 0n;
   /**
-   * True if the connection was lost because the broker stopped. If the client reconnects in time,
-   * the Will is not published.
+   * True if the connection was lost because the broker stopped. The client's Will is then not
+   * published if the client reconnects soon enough after the restart.
    */
   cutByRestart = false;
   /**
@@ -25,7 +25,8 @@ export class SessionWill {
   unpublished: { readonly will: StoredWill; readonly due: Nanoseconds } | undefined;
   timer: Timer | undefined;
   /**
-   * While the Will is being published, a promise that resolves when the publication has finished.
+   * A promise that resolves when the Will has been published. It is set only while the publication
+   * is in progress.
    */
   firing: Promise<void> | undefined;
 }

@@ -8,14 +8,14 @@ import type { Delivery } from "./link.ts";
  */
 export interface WindowSource {
   /**
-   * Decides what happens to an unacknowledged message from this source if the client reconnects
-   * with a Maximum Packet Size that is too small for it. If true, the connection is closed and the
-   * message is kept. Otherwise the message is dropped.
+   * If true, a message from this source is never dropped for being too large to resend. This
+   * matters when a client reconnects with a smaller Maximum Packet Size. The broker then closes the
+   * connection and keeps the message.
    */
   readonly neverSkips?: boolean;
   /**
-   * Called on a PUBACK, a PUBCOMP, or a PUBREC with an error code. The packet identifier is then
-   * free again.
+   * Called when the client finishes a delivery, which frees its packet identifier. This happens on
+   * PUBACK, on PUBCOMP, and on a PUBREC that has an error code.
    * @param refused true for a PUBACK with an error code
    */
   acknowledged(entry: WindowEntry, refused?: boolean): void;
@@ -64,8 +64,9 @@ export interface WindowEntry {
    */
   dup: boolean;
   /**
-   * The object that supplied the delivery and is told of its acknowledgement, such as a channel
-   * reader. It is reassigned only at startup, to link a restored delivery to its consumer group.
+   * The sender of this delivery, such as a channel reader. It is notified when the client
+   * acknowledges the delivery. The field changes only at startup, when a restored delivery is
+   * linked to its shared subscription group.
    */
   source: WindowSource;
   readonly offset: Offset;
@@ -129,8 +130,8 @@ export function restoredEntry(
  */
 const FEWEST_PLACES = 8;
 /**
- * The largest capacity at which a session's array of in-flight deliveries is kept for reuse once it
- * is empty. A larger array is freed.
+ * The maximum length of an empty array of in-flight deliveries that a session keeps for reuse. A
+ * longer array is freed when it becomes empty.
  */
 const KEPT_PLACES = 256;
 
@@ -151,9 +152,9 @@ export class Window {
   #size = 0;
   #bytes = 0;
   /**
-   * The number of unacknowledged deliveries that are not resent because the ACL now forbids the
-   * client to read them. They keep their packet identifiers but do not count towards the window's
-   * limits, so other deliveries can continue.
+   * The number of unacknowledged deliveries that are held back because the ACL now forbids the
+   * client to read them. They keep their packet identifiers. They do not count towards the
+   * in-flight limits, so other deliveries can continue.
    */
   #withheld = 0;
   #withheldBytes = 0;

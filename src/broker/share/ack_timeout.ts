@@ -12,7 +12,10 @@ import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
 import { NO_SESSION } from "./backlog.ts";
 import { Member } from "./member.ts";
 
-/** The number of times that the members of a group are checked within one timeout. */
+/**
+ * How many times per `ack_timeout` period the broker checks a shared subscription for overdue
+ * acknowledgements.
+ */
 const CHECKS_PER_TIMEOUT = 8;
 
 /**

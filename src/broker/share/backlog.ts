@@ -71,8 +71,9 @@ export class Backlog implements Flushable, Borrower {
    */
   readonly #rows = new Set<Offset>();
   /**
-   * Tracks the messages that were assigned to a member with a persistent session, until the
-   * assignment is in storage. Maps each message's offset to that member's in-flight window.
+   * The messages whose assignment to a group member has not been written to storage yet. Only
+   * members with a persistent session are tracked. Maps each message's offset to that member's
+   * in-flight window.
    */
   readonly #handed = new Map<Offset, LogWindow>();
   /**
@@ -157,9 +158,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Schedules the deletion of an outdated storage entry that marks the message at `offset` as
-   * requeued. Does nothing if the message has been requeued again, because the entry is then still
-   * needed.
+   * Schedules the removal of a message's outdated "requeued" mark from storage. Does nothing if the
+   * message at `offset` has been requeued again, because the mark is then still needed.
    */
   rowStale(offset: Offset): void {
     if (this.#rows.has(offset)) return;

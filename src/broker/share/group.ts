@@ -94,11 +94,11 @@ export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
   readonly #logFeed: Feed;
   readonly #ackTimeout: AckTimeout | undefined;
   /**
-   * Queued messages below this offset were stored before the last broker restart. The shared
-   * subscription delivers them first.
+   * The offset that separates queued messages from before the last broker restart from newer ones.
+   * The shared subscription delivers the queued messages below this offset first.
    *
-   * This keeps the message order: they may be copies from a channel (a configured message store),
-   * and older than the messages that the group reads directly from that channel.
+   * This keeps the message order. Those messages may have been copied from a channel, and be older
+   * than the ones that the group now reads directly from that channel.
    */
   logFirstBelow: Offset = 0;
   /** The number of deliveries that have been assigned to members so far. */
@@ -512,8 +512,8 @@ export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------- the end of a member
 
   /**
-   * Called when a non-persistent session of a shared subscription member has ended, which can be
-   * long after it unsubscribed. Requeues its unacknowledged messages for the other members.
+   * Requeues the unacknowledged messages of a shared subscription member whose non-persistent
+   * session has ended. This can happen long after the member unsubscribed.
    *
    * Two kinds of messages are dropped instead:
    * - QoS 2 messages that were already sent.

@@ -23,8 +23,8 @@ export interface HandedAtEnd {
    */
   readonly returning: readonly Returning[];
   /**
-   * The QoS 2 deliveries that were sent and have no PUBREC. They must not go to another member
-   * (MQTT-4.8.2-5).
+   * The QoS 2 deliveries to drop: they were sent, but no PUBREC arrived. MQTT forbids sending them
+   * to another member of the shared subscription (MQTT-4.8.2-5).
    */
   readonly dropped: readonly Returning[];
   /** The QoS 2 deliveries for which the client has sent PUBREC. They count as delivered. */

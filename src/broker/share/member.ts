@@ -19,9 +19,9 @@ interface MemberGroup {
 const NO_IDENTIFIERS: readonly number[] = [];
 
 /**
- * One session's membership in a shared subscription group, with its subscription options. For
- * deliveries that are tracked only in memory, it also passes the client's acknowledgements on to
- * the group.
+ * One session's membership in a shared subscription group, with its subscription options. It also
+ * forwards the client's acknowledgements to the group, but only for deliveries that are not tracked
+ * in storage.
  */
 export class Member implements DeliverySource {
   subscription: StoredSubscription;

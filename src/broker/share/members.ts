@@ -29,8 +29,8 @@ export class Members {
    */
   #next = 0;
   /**
-   * Caches which member receives each partition (hash bucket of topics). Only shared subscriptions
-   * that keep each topic in order use it. It is cleared when a member joins, leaves, connects or
+   * A cache of the member that receives each hash bucket of topics. It is used only by groups that
+   * deliver each topic in order. The cache is cleared when a member joins, leaves, connects or
    * disconnects.
    */
   #owners: (Member | undefined)[] = [];

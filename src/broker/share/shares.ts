@@ -127,8 +127,8 @@ export class Shares {
   }
 
   /**
-   * Returns the shared groups in `names` in which `session` is the last member with a persistent
-   * session.
+   * Filters the shared subscription groups in `names`. Returns those whose only persistent member
+   * is `session`.
    */
   lastOf(session: Session, names: readonly string[]): string[] {
     return names.filter((name) => {
@@ -209,8 +209,8 @@ export class Shares {
   }
 
   /**
-   * Returns the shared subscription group `name`, for an in-flight message that is restored at
-   * startup. If the group no longer exists, returns a stand-in group so that the delivery can still
+   * Finds the shared subscription group of an in-flight message that is restored at startup. If the
+   * group `name` no longer exists, returns a temporary group, so that the delivery can still
    * finish. Returns undefined if `name` is not a valid `$share/` filter.
    */
   heir(name: string): ShareGroup | undefined {

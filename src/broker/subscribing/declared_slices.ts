@@ -20,9 +20,9 @@ export class DeclaredSlices {
   readonly #filters = new Map<string, SliceDeclarations>();
 
   /**
-   * Records that a client divides the topics of `filter` into `count` partitions. If another client
-   * uses a different count, returns that client's id so that the caller can warn. Each disagreement
-   * is returned only once.
+   * Records that a client splits the topics of `filter` into `count` hash partitions. All clients
+   * of a filter should use the same count. If another client uses a different one, returns its id,
+   * so that the caller can log a warning. Each conflict is reported only once.
    */
   declare(filter: string, clientId: string, count: number): string | undefined {
     let declared = this.#filters.get(filter);
@@ -41,9 +41,8 @@ export class DeclaredSlices {
   }
 
   /**
-   * Forgets the partition count that a client declared for `filter`. (Clients can split a filter's
-   * topics into partitions by hash.) Called when the client unsubscribes, or subscribes again
-   * without partitions.
+   * Forgets how many hash partitions a client uses to split the topics of `filter`. Called when the
+   * client unsubscribes, or subscribes again without partitions.
    */
   withdraw(filter: string, clientId: string): void {
     const declared = this.#filters.get(filter);

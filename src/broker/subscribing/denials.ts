@@ -22,9 +22,9 @@ const QOS2: Refusal = {
 };
 
 /**
- * Returns a refusal if the ACL forbids the Will in a client's CONNECT. The ACL can deny a client
- * three features: Wills, retained messages and QoS 2. The ban on retained messages is not applied
- * if the Will's topic belongs to a channel (a configured message store).
+ * Checks the Will of a CONNECT against the ACL, and returns a refusal if it is forbidden. The ACL
+ * can forbid all Wills, retained messages, or QoS 2. The rule for retained messages applies only to
+ * ordinary topics, not to the topics of a channel.
  */
 export function deniedWill(
   rules: ClientRules,

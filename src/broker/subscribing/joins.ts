@@ -174,8 +174,8 @@ export class Joins {
   }
 
   /**
-   * Resumes a restored session's reading of the channels (configured message stores) that its topic
-   * filters match. Called on the client's first connection after a broker restart.
+   * Registers a restored session as a reader of each channel that its topic filters match. Called
+   * when the client first connects after a broker restart.
    */
   joinAll(session: Session): void {
     for (const { filter } of session.subscriptions.values()) {

@@ -42,9 +42,8 @@ const NO_GRANT: Refusal = {
 };
 
 /**
- * The maximum number of partitions that one session can select, summed over its subscriptions. A
- * partition is a hash bucket of topics. A subscriber selects some of them to receive only part of a
- * filter's topics.
+ * The maximum total number of partitions in one session's subscriptions. A subscriber can split a
+ * filter's topics into partitions by hash, and receive only some of them.
  *
  * Each subscription stores its own list of partitions. Without this limit, one SUBSCRIBE with many
  * filters could store millions of entries.
@@ -263,8 +262,9 @@ export class Subscriptions {
   }
 
   /**
-   * Loads the session's saved read position for each append channel (stored message log) that the
-   * granted filters newly match. The position is undefined if none was saved.
+   * Loads the saved read positions that a session needs for its new subscriptions. There is one for
+   * each matching `append` channel that the session does not read yet. The position is undefined if
+   * none was saved.
    */
   async #positions(
     session: Session,

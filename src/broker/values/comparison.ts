@@ -27,11 +27,14 @@ export const MOST_QUERY_TOPICS = 256;
 export interface ComparedSet {
   readonly filter: string;
   /**
-   * The topic rewrite template of the bridge's inbound rule. Topics are rewritten with it before
-   * they are hashed, so that both brokers hash the same names.
+   * The template with which the bridge rewrites incoming topics. The comparison applies it before
+   * hashing each topic, so that both brokers hash the same names.
    */
   readonly template?: string;
-  /** If true, only the values that the requesting bridge itself has published are compared. */
+  /**
+   * If true, the comparison covers only values that were published by the bridge that sends this
+   * query.
+   */
   readonly own: boolean;
   readonly buckets: number;
 }
@@ -43,8 +46,8 @@ export type ComparisonQuery =
    */
   | { readonly ask: "sums"; readonly set: ComparedSet }
   /**
-   * Asks the other broker to list the versions (payload hash and time) of its values and deletions.
-   * Only the topics that hash into one of `buckets` are listed.
+   * Asks the other broker for the hash and time of each stored value and each recorded deletion.
+   * Topics are grouped into buckets by hash, and only those in `buckets` are listed.
    */
   | { readonly ask: "list"; readonly set: ComparedSet; readonly buckets: readonly number[] }
   /**
@@ -70,10 +73,7 @@ export interface ValueVersion {
    * published.
    */
   readonly ms: number;
-  /**
-   * True if the value was received over the bridge that requested this comparison of two brokers'
-   * stored values.
-   */
+  /** True if this stored value arrived over the same bridge that is now querying it. */
   readonly bridged: boolean;
   /** The size of the payload in bytes. It is set only in a reply from the remote broker. */
   readonly bytes?: number;
@@ -83,8 +83,10 @@ export interface TopicVersion {
   readonly topic: string;
   /**
    * Where the topic's value is stored: in a `latest` channel, as a retained message, or nowhere
-   * (`none`). It is also `none` if the requesting bridge may not see the value. A bridge may see
-   * the values that it has permission to read, and those that it published.
+   * (`none`).
+   *
+   * `none` is also used to hide a value from the requesting bridge. That bridge sees only values
+   * that it may read or that it published.
    */
   readonly kind: ValueKind;
   readonly version?: ValueVersion;
@@ -110,11 +112,11 @@ export interface ComparisonAnswer {
   readonly now: number;
   readonly error?: string;
   readonly sums?: readonly number[];
-  /** The number of stored values that the checksums in `sums` cover. */
+  /** The total number of stored values that went into the checksums of this answer. */
   readonly count?: number;
   /**
-   * The version (payload hash and time) of each topic's stored value. It is absent if the other
-   * broker asked to list more topics than fit in one answer.
+   * The payload hash and time of each requested topic's stored value. The field is absent if the
+   * list is too long for one answer.
    */
   readonly versions?: readonly TopicVersion[];
   /**
@@ -134,8 +136,8 @@ export function bucketOf(topic: string, buckets: number): number {
 }
 
 /**
- * Adds the hash of a stored value to the checksum of the bucket that its topic hashes to. `topic`
- * is the topic's name on the destination broker.
+ * Adds one stored value to the checksums that two brokers compare. `sums` has one checksum for each
+ * hash bucket of topics. `topic` is the topic's name on the destination broker.
  */
 export function addToSums(sums: Uint32Array, topic: string, { payload }: Message): void {
   const hash = createHash("sha256").update(`${topic}\0`).update(payload).digest();

@@ -12,9 +12,9 @@ import type { SpareRoom } from "../publishing/spare_room.ts";
 
 const DELETIONS = "$bridge/deletions";
 /**
- * The topic of a dummy entry in the store of deleted values. The entry makes the store exist even
- * if nothing was deleted, so that the broker resumes recording deletions after a restart. No bridge
- * rule matches this topic.
+ * The topic of a dummy entry that marks the recording of deletions as enabled. The entry keeps the
+ * store of deletions from being empty, so that recording resumes after a restart. No bridge rule
+ * matches this topic.
  */
 const IN_USE = "$saguin";
 /**
@@ -31,19 +31,20 @@ const KEPT_MS = 400 * 24 * 3_600_000;
 /** The maximum number of recorded deletions. Above this number, the oldest ones are removed. */
 const MOST_ENTRIES = 100_000;
 /**
- * The memory limit, in bytes, for deletion records that are not stored yet. Each record says that a
- * retained or `latest` value was deleted. The broker stores these records only after a bridge has
- * first been used.
+ * The size limit, in bytes, of the in-memory buffer that records deletions of retained and `latest`
+ * values. The buffer is used until the first bridge is used. From then on, these records are
+ * written to storage.
  */
 const EARLY_BYTES = 256 * 1024;
 const ENTRY_OVERHEAD_BYTES = 200;
 const TRIM_EVERY_MS = 60_000;
 
 /**
- * Records when retained messages and the values of `latest` channels were deleted. A bridge needs
- * these records to distinguish a value that was deleted on purpose from one that a broker has lost.
- * Recording starts with the first use of a bridge: this broker's own, or an incoming one from
- * another saguin broker.
+ * Records the deletions of retained messages and of values in `latest` channels. These records let
+ * a bridge tell a deleted value from a lost one.
+ *
+ * Recording starts when a bridge is first used. That can be this broker's own bridge, or one that
+ * connects from another saguin broker.
  */
 export class RecordedDeletions {
   /**
@@ -64,8 +65,8 @@ export class RecordedDeletions {
   constructor(private readonly room: SpareRoom, private readonly context: Context) {}
 
   /**
-   * At startup, resumes recording the deletions of retained and `latest` values, if an earlier run
-   * of the broker recorded them.
+   * Continues to record the deletions of topic values after a restart. This covers retained
+   * messages and `latest` channels. Does nothing if recording was not on before the restart.
    */
   async resume(): Promise<void> {
     if (this.room.provider.unopened?.includes(DELETIONS)) await this.start();

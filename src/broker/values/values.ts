@@ -56,7 +56,8 @@ export class TopicValues {
   }
 
   /**
-   * Yields the values whose topics match `filter`, in no particular order.
+   * Yields the current value of each topic that matches `filter`, in no particular order. A value
+   * is a retained message or an entry of a `latest` channel.
    * @param deletions true to yield the recorded deletions too
    * @throws StorageFailure
    */

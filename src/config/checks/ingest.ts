@@ -197,9 +197,8 @@ function addRoute(
 }
 
 /**
- * Merges the values that two ingest routes give for the same setting of one SQL table. Returns
- * `earlier` if it is set. If not, returns `setting` if the user wrote it, or undefined. Reports an
- * error if the user wrote two different values.
+ * Checks that two ingest routes to the same SQL table agree on one setting, and reports an error if
+ * they differ. Returns the first value that the user wrote, or undefined if there is none.
  */
 function agreed(
   earlier: Setting | undefined,

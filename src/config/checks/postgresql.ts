@@ -29,7 +29,7 @@ const MOST_ROW_BYTES = 8_160;
  * ingested messages.
  */
 const FIXED_ROW_BYTES = 128;
-/** The most bytes that one value of each column type takes in a row. */
+/** The maximum size in bytes of one value in a PostgreSQL row, for each column type. */
 const CELL_BYTES = { TEXT: 24, INTEGER: 16, REAL: 8, TIMESTAMP: 8 };
 const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;
 

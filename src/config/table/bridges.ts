@@ -88,15 +88,15 @@ export const BRIDGE_KEYS = [
     kind: flag,
     default: "true",
     doc: "Whether the bridge's CONNECT has the User Properties by which two saguin brokers " +
-      "recognise each other. Set it to false if the remote broker refuses a CONNECT with " +
-      "User Properties.",
+      "recognise each other. Set `connect_user_properties: false` if the remote broker " +
+      "refuses a CONNECT with User Properties.",
   },
   {
     path: "bridges.*.send_retain",
     kind: flag,
     default: "true",
-    doc: "Whether forwarded messages keep their RETAIN flag. Set it to false for a remote broker " +
-      "that refuses retained messages.",
+    doc: "Whether forwarded messages keep their RETAIN flag. Set `send_retain: false` if the " +
+      "remote broker refuses retained messages.",
   },
   {
     path: "bridges.*.protocol_version",
@@ -112,7 +112,7 @@ export const BRIDGE_KEYS = [
     default: "false",
     doc: "Whether a bridge over MQTT 3.1.1 tells the remote broker that it is a bridge. " +
       "mosquitto and saguin then keep the RETAIN flag of live messages, and do not send the " +
-      "bridge's own messages back. The key has no effect over MQTT 5.",
+      "bridge's own messages back. `try_private` has no effect over MQTT 5.",
   },
   {
     path: "bridges.*.max_qos",
@@ -177,7 +177,7 @@ export const BRIDGE_KEYS = [
     default: { says: "16MiB and 7 days, for QoS 1, QoS 2 and retained messages" },
     doc: "The default size of the disk buffer in which outgoing messages wait while the remote " +
       "broker is unreachable. Each rule in `topics` has its own buffer, and can set its own " +
-      "`keep`. Messages that a channel already stores need no buffer.",
+      "`keep`. The buffer is not needed for topics that are stored in a channel.",
   },
   {
     path: "bridges.*.session_expiry",
@@ -208,8 +208,8 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.max_publish_rate",
     kind: count(1, 1_000_000, "no limit"),
     default: "none",
-    doc: "The maximum number of messages that the bridge publishes in one second. Set it below " +
-      "the rate limit of a cloud service.",
+    doc: "The maximum number of messages that the bridge publishes in one second. Set " +
+      "`max_publish_rate` below the rate limit of a cloud service.",
   },
   {
     path: "bridges.*.publish_timeout",
@@ -217,15 +217,16 @@ export const BRIDGE_KEYS = [
     default: "20s",
     doc: "How long the bridge waits for the next acknowledgement before it reconnects and " +
       "sends its messages again. The bridge waits at most twice `keep_alive`, even if " +
-      "`publish_timeout` is longer. The bridge extends the timeout for a large message.",
+      "`publish_timeout` is longer. The bridge waits longer than `publish_timeout` for a " +
+      "large message.",
   },
   {
     path: "bridges.*.parked_retry_bytes",
     kind: size("1KiB"),
     default: "1MiB",
-    doc: "How many bytes per day the bridge may send in failed retries of messages that the " +
-      "remote broker keeps refusing. A topic is parked (paused, with occasional retries) " +
-      "when the remote broker keeps refusing one of its messages.",
+    doc: "The number of bytes per day that the bridge may spend on failed retries of refused " +
+      "messages. A topic is parked (paused, with occasional retries) when the remote broker " +
+      "keeps refusing one of its messages.",
   },
   {
     path: "bridges.*.ack_interval",
@@ -268,8 +269,8 @@ export const BRIDGE_KEYS = [
     kind: keep,
     default: { says: "the bridge's keep" },
     doc: "The size of the disk buffer in which this rule's outgoing messages wait while the " +
-      "remote broker is unreachable. Messages that a channel already stores need no buffer. " +
-      "When the buffer is full, the oldest messages are dropped.",
+      "remote broker is unreachable. The buffer is not needed for topics that are stored in " +
+      "a channel. When the buffer is full, the oldest messages are dropped.",
   },
   {
     path: "bridges.*.topics.relay",

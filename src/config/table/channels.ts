@@ -96,8 +96,8 @@ export const CHANNEL_KEYS: readonly Key[] = [
     kind: seconds("1s", undefined, "as long as the channel"),
     default: "1d",
     only: LATEST,
-    doc: "How long the channel remembers that a topic's stored message was deleted, so that it " +
-      "can tell subscribers that were offline at the time.",
+    doc: "How long the channel remembers that a topic's value was deleted, so that it can " +
+      "later notify offline subscribers.",
   },
   {
     path: "channels.*.visibility_timeout",
@@ -134,15 +134,15 @@ export const CHANNEL_KEYS: readonly Key[] = [
     path: "channels.*.retry.count_lost_connections",
     kind: flag,
     default: "false",
-    doc: "Whether a worker's connection that is lost without a clean close counts as a failed " +
-      "attempt for the worker's oldest unfinished job. With `true`, a job that keeps " +
+    doc: "Whether losing a worker's connection counts as a failed attempt for the worker's " +
+      "oldest unfinished job. A clean close is not a loss. With `true`, a job that keeps " +
       "crashing its workers becomes a dead letter.",
   },
   {
     path: "channels.*.retry.backoff",
     kind: word("a backoff", "none", "linear", "exponential"),
     default: { says: "none" },
-    doc: "How the delay before a failed job is retried grows. After each further failure, " +
+    doc: "How the retry delay of a job grows with each failure. After each further failure, " +
       "`linear` adds `backoff_base` to the delay, and `exponential` doubles the delay. Set " +
       "`backoff` together with `backoff_base`.",
   },

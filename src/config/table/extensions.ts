@@ -90,9 +90,8 @@ export const EXTENSION_KEYS = [
       "no bound on what is stored",
     ),
     default: "none",
-    doc: "The maximum total size of the ready messages in one AMQP queue. With `none`, a queue " +
-      "has no limit for messages on disk, and a limit of 256MiB for messages kept only in " +
-      "memory.",
+    doc: "The maximum total size of the ready messages in one AMQP queue. With `none`, only " +
+      "messages that are not stored on disk are limited, to 256MiB per queue.",
   },
   {
     path: "broker.amqp.max_unacked",
@@ -146,9 +145,8 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.requeue_counts_attempt",
     kind: flag,
     default: "true",
-    doc: "Whether a requeue by an AMQP consumer (a nack or reject with `requeue`) counts " +
-      "towards the job's `retry.max_attempts`. A job is a message in a channel of type " +
-      "`queue`.",
+    doc: "Whether a job uses up one of its `retry.max_attempts` when an AMQP consumer requeues " +
+      "it with a nack or reject. A job is a message in a channel of type `queue`.",
   },
 
   {
@@ -209,8 +207,8 @@ export const EXTENSION_KEYS = [
       "influx",
     ),
     default: "json",
-    doc: "The format of the payloads. The broker converts each payload from this format to " +
-      "JSON documents for the table.",
+    doc: "The format of the payloads. The broker converts each payload to JSON before it fills " +
+      "the table's columns.",
   },
   {
     path: "ingest.routes.each",
@@ -222,9 +220,9 @@ export const EXTENSION_KEYS = [
     path: "ingest.routes.received_at",
     kind: word("a broker", "here", "origin"),
     default: "here",
-    doc: "Whether the column `_received_at` holds the time when this broker or the original " +
-      "broker received the message. With `origin`, a message bridged from another saguin " +
-      "broker keeps the time at which the first broker received it.",
+    doc: "Which arrival time the column `_received_at` holds: the time at this broker or at " +
+      "the original broker. With `origin`, a message bridged from another saguin broker " +
+      "keeps the time at which the first broker received it.",
   },
   {
     path: "ingest.routes.columns",

@@ -88,7 +88,10 @@ export type Kind =
    * unless it is `optional`.
    */
   | { readonly of: "block"; readonly optional?: true }
-  /** Listeners, written as one mapping or as a list of mappings that each have a `name`. */
+  /**
+   * A configuration value that defines listeners. It is either one YAML mapping, or a list of
+   * mappings that each have a `name`.
+   */
   | { readonly of: "listeners" }
   /**
    * A YAML mapping whose keys are names that the user chooses, such as channel names. If `include`
@@ -149,11 +152,11 @@ export interface Key {
    */
   readonly field?: string | false;
   /**
-   * Whether this key must be present when the configuration is validated. A list such as
-   * `["sqlite"]` makes it required only in sections whose `type` is in the list.
+   * Marks a configuration key as required. A list such as `["sqlite"]` requires it only in sections
+   * with one of those `type` values.
    *
-   * The user may still omit a required key that has a `default`, because `prepare.ts` fills it in
-   * before validation.
+   * If the key also has a `default`, the user may omit it: `prepare.ts` fills it in before
+   * validation.
    */
   readonly required?: true | readonly string[];
   /**

@@ -135,9 +135,8 @@ export const LIMIT_KEYS = [
     },
     doc: "The slowest speed at which a healthy client is expected to read, in bytes per " +
       "second. A slow client can look stalled while it is still reading data from the " +
-      "operating system's socket buffers. The broker calculates how long a client needs to " +
-      "read the sent data at the `slowest_reader` speed, and adds that time to " +
-      "`write_timeout`.",
+      "operating system's socket buffers. The broker extends `write_timeout` by the time " +
+      "needed to read the sent data at the `slowest_reader` speed.",
   },
   {
     path: "broker.limits.connect_timeout",

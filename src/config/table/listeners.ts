@@ -16,15 +16,17 @@ import {
 } from "./kinds.ts";
 
 /**
- * The default address of the MQTT listener for old-style configuration files. Such a file has no
- * MQTT listener and sets every key that early saguin versions required. All other configurations
- * listen on `LOOPBACK_HOST` by default.
+ * The default MQTT address for configuration files in the old format. A file is in the old format
+ * if it sets every key that early saguin versions required. This address applies if that file
+ * defines no MQTT listener. Other configurations listen on `LOOPBACK_HOST` by default.
  */
 export const DEFAULT_MQTT_ADDRESS = ":1883";
 
 export const LOOPBACK_HOST = "127.0.0.1";
 
-/** The ports of the listeners that have no `address`. */
+/**
+ * The default port of each kind of listener. It is used if the listener has no `address` setting.
+ */
 export const DEFAULT_PORTS = {
   mqtt: { plain: 1883, tls: 8883 },
   ws: { plain: 8083, tls: 8084 },
@@ -75,9 +77,9 @@ function tcpKeys(listener: string, service: keyof typeof DEFAULT_PORTS): readonl
     {
       path: `${listener}.tls.chain_file`,
       kind: file,
-      doc: "A PEM file with CA certificates, such as `chain.pem` of Let's Encrypt. The broker " +
-        "takes the intermediate certificates that `cert_file` lacks from this file, and sends " +
-        "them to clients.",
+      doc: "A PEM file with CA certificates, such as `chain.pem` of Let's Encrypt. If " +
+        "`cert_file` lacks intermediate certificates, the broker takes them from `chain_file` " +
+        "and sends them to clients.",
     },
     {
       path: `${listener}.tls.key_file`,
@@ -281,8 +283,8 @@ export const LISTENER_KEYS = [
     kind: flag,
     default: { says: "true, unless allowed_origins names a page on the listener's own port" },
     doc: "Whether a web page may open a WebSocket if the page's origin has the same host and " +
-      "port as the listener. If `same_origin` is false and `allowed_origins` is empty, every " +
-      "page may connect.",
+      "port as the listener. If `same_origin` is false and `allowed_origins` is empty, " +
+      "every web page may connect.",
   },
   {
     path: "broker.mqtt.listen.ws.allowed_origins",
@@ -341,9 +343,8 @@ export const LISTENER_KEYS = [
     kind: flag,
     default: "false",
     doc: "Whether operators may make changes over HTTP, such as disconnecting a client. " +
-      "Enabling `actions` requires a `password_file`. If you write `actions: false` " +
-      "explicitly, the broker also disables the access token that it normally prints at " +
-      "startup in the link to its web page.",
+      "Enabling `actions` requires a `password_file`. An explicit `actions: false` also " +
+      "disables the web page's access token, which the broker normally prints at startup.",
   },
   {
     path: "broker.operations.min_scrape_interval",

@@ -30,10 +30,10 @@ export const DEFAULT_PROVIDER: Required<Derived> = {
   },
 };
 
-/** The name of the storage provider that a configuration without providers gets. */
+/** The name of the storage provider that is created if the configuration defines none. */
 export const DEFAULT_PROVIDER_NAME = "disk";
 
-/** The data folder, unless `--data` or `SAGUIN_DATA` names another one. */
+/** The default data folder. The flag `--data` or the variable `SAGUIN_DATA` overrides it. */
 export const DEFAULT_DATA_FOLDER = "saguin-data";
 
 const KEEP = "keep everything";
@@ -61,8 +61,8 @@ export const STORAGE_KEYS = [
     field: false,
     kind: size("1", undefined, KEEP),
     default: "256MiB",
-    doc: "How many bytes of messages a channel of type `append` (a message log) keeps, unless it " +
-      "sets its own `retention_bytes`.",
+    doc: "The default for `retention_bytes`: how many bytes of messages an `append` channel (a " +
+      "message log) keeps.",
   },
   {
     path: "broker.storage.providers",
@@ -237,9 +237,9 @@ export const STORAGE_KEYS = [
     kind: count(1, 32),
     default: "4",
     only: POSTGRESQL,
-    doc: "The maximum number of PostgreSQL connections for reading. The broker opens two more " +
-      "connections: one for writing, and one for the lock that keeps other brokers from using " +
-      "the same data.",
+    doc: "The maximum number of PostgreSQL connections for reading. Besides the read " +
+      "connections, the broker opens one connection for writing and one for the lock that " +
+      "keeps other brokers out.",
   },
   {
     path: "broker.storage.providers.*.lease",
@@ -270,8 +270,8 @@ export const STORAGE_KEYS = [
     path: "broker.retained",
     kind: block,
     why: "retained messages are always kept; deny them to a client in the ACL file",
-    doc: "Settings for ordinary MQTT retained messages. These settings do not apply to topics " +
-      "that a channel stores.",
+    doc: "Settings for ordinary MQTT retained messages. The `broker.retained` settings do not " +
+      "apply to topics that are stored in a channel.",
   },
   {
     path: "broker.retained.storage",
@@ -297,9 +297,9 @@ export const STORAGE_KEYS = [
     kind: count(1, 65_535),
     default: "1024",
     doc: "The maximum number of QoS 2 publishes per client that are waiting for PUBREL. The " +
-      "broker announces the limit to MQTT 5 clients as Receive Maximum. An MQTT 3.1.1 client " +
-      "cannot be told the limit, so the broker reads at most `max_inflight_per_client` of its " +
-      "publishes at a time.",
+      "broker announces `max_inflight_per_client` to MQTT 5 clients as Receive Maximum. " +
+      "MQTT 3.1.1 has no Receive Maximum, so the broker reads at most " +
+      "`max_inflight_per_client` publishes at a time from an MQTT 3.1.1 client.",
   },
   {
     path: "broker.qos2.expires_after",
@@ -312,9 +312,9 @@ export const STORAGE_KEYS = [
     path: "broker.share.expires_after",
     kind: seconds(),
     default: { says: "kept as long as the group has a member session" },
-    doc: "The age at which the broker drops a message that waits for a shared subscription. If " +
-      "a channel stores the expired message, the shared subscription skips it, but the " +
-      "message stays in the channel.",
+    doc: "The age at which the broker drops a message that waits for a shared subscription. An " +
+      "expired message that is stored in a channel stays there, but the shared subscription " +
+      "skips it.",
   },
   {
     path: "broker.share.ack_timeout",
@@ -328,9 +328,10 @@ export const STORAGE_KEYS = [
     path: "broker.share.max_attempts",
     kind: count(1),
     default: { says: "no limit" },
-    doc: "How many times members of a consumer group may crash or hang while they process the " +
-      "same record of an `append` channel. After `max_attempts` failures, the broker copies " +
-      "the record to `dead_letter_channel`, and the consumer group skips it.",
+    doc: "How often one record of an `append` channel may fail in a consumer group. A failure " +
+      "means that a member crashes or hangs. After a record has failed `max_attempts` " +
+      "times, the broker copies it to `dead_letter_channel`, and the consumer group skips " +
+      "it.",
   },
   {
     path: "broker.share.dead_letter_channel",
@@ -344,7 +345,8 @@ export const STORAGE_KEYS = [
     default: "false",
     doc: "Whether shared subscriptions also receive expired messages, for example to archive " +
       "them. A message expires after its Message Expiry Interval or after " +
-      "`broker.share.expires_after`. The setting applies only to channels of type `append`.",
+      "`broker.share.expires_after`. `deliver_expired` applies only to channels of type " +
+      "`append`.",
   },
   {
     path: "broker.session",
@@ -363,7 +365,7 @@ export const STORAGE_KEYS = [
     kind: seconds(),
     default: { says: "1.5 times the client's Keep Alive, from 5s to 60s" },
     doc: "The longest time that a restarted broker waits for a client to reconnect before it " +
-      "publishes the client's Will. The setting applies to Wills that have no Will Delay.",
+      "publishes the client's Will. `will_grace` applies to Wills that have no Will Delay.",
   },
   {
     path: "broker.session.ack_commit_interval",

@@ -1,4 +1,7 @@
-/** Describes the result of decoding one payload, and the limits of that result. */
+/**
+ * Defines the result type of the payload decoders, and limits how much data one message can add to
+ * an SQL table.
+ */
 import { errorText } from "../../platform/log.ts";
 import type { Advice } from "../misfit_advice.ts";
 
@@ -6,8 +9,8 @@ import type { Advice } from "../misfit_advice.ts";
 export const MOST_ROWS = 10_000;
 
 /**
- * The limit on the text that one message can add to one table, in characters. The JSON document and
- * the topic of every row count.
+ * The maximum number of characters that one message can add to one table. It applies to the total
+ * of all the rows' JSON documents and topics.
  */
 export const MOST_ROW_TEXT = 16 * 1024 * 1024;
 

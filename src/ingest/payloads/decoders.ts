@@ -1,6 +1,6 @@
 /**
- * Converts payloads to the JSON documents of table rows, as an ingest route prescribes. The code
- * for a format is loaded only if the configuration uses that format.
+ * Converts MQTT payloads to JSON documents, one for each row of an SQL table. The code for a
+ * payload format is loaded only if the configuration uses that format.
  */
 import type { IngestRoute } from "../../config/configuration.ts";
 import { eachPathsOf } from "../../config/each_path.ts";
@@ -21,8 +21,8 @@ export interface PayloadDecoder {
    */
   decode(payload: Uint8Array, topic: string, receivedMs: number): Decoded;
   /**
-   * Decides how a payload is stored if decoding fails. If true, it is stored in the same way as
-   * when no payload format is configured. If false, it is stored as base64.
+   * If true, a payload that fails to decode is stored as if no payload format were configured. If
+   * false, such a payload is stored as base64.
    */
   readonly readable?: boolean;
   /**
@@ -127,7 +127,7 @@ function withoutRepeats(decode: Decode): Decode {
   };
 }
 
-/** Wraps JSON text as `{"payload": ...}` if the text is no JSON object. */
+/** Returns a JSON object unchanged. Wraps any other JSON value as `{"payload": ...}`. */
 function asObject(json: string): string {
   return json.startsWith("{") ? json : `{"payload":${json}}`;
 }

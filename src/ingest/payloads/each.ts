@@ -7,15 +7,15 @@ import { Spellings } from "../../storage/tables/spellings.ts";
 import { type Decoded, type PayloadFault, withinLimits } from "./decoded.ts";
 
 /**
- * The JSON key that is added to a table row when a JSON object is split into one row for each
- * member. It holds the member's name.
+ * The extra JSON key that holds the property name when a JSON object is split into one table row
+ * per property.
  */
 const KEY = "_key";
 
 /**
- * The JSON key that resolves name conflicts when an array item becomes a row. The row has the
- * fields of both the item and the enclosing message. If both have a field with the same name, the
- * message's field moves under this key.
+ * The JSON key under which conflicting fields of a message are kept when its array is split into
+ * rows. Each row combines one array item with the other fields of the message. If both have a field
+ * with the same name, the message's field moves under this key.
  */
 const OUTER = "_outer";
 
@@ -30,8 +30,9 @@ const NO_ARRAY: PayloadFault = {
 type Container = Record<string | number, unknown>;
 
 /**
- * Splits each decoded JSON document into one document for each item of an array in it.
- * @param paths the path to the array. Each further path leads from an item to an inner array.
+ * Splits JSON documents at an array, so that each array item becomes its own document.
+ * @param paths the path to the array. For nested arrays, each further path leads from an item to
+ *   its inner array.
  * @param uniqueKeys the JSON keys that the table uses to detect duplicate rows. An item with one of
  *   these keys is skipped if it is an exact copy of an earlier item in its array.
  * @throws TooManyRows
@@ -114,10 +115,10 @@ function* itemDocuments(
 }
 
 /**
- * Returns the name and JSON text of each member of a JSON object or array, with one nested value
- * removed. A removed array item becomes null.
+ * Serializes the members of a JSON object or array, leaving out one nested value. Returns each
+ * member's name and JSON text. If the omitted value is an array item, null takes its place.
  * @param at the path of `container` in the document
- * @param leftOut the path of the value to remove, relative to `container`
+ * @param leftOut the path of the value to omit, relative to `container`
  */
 function membersWithout(
   spellings: Spellings,

@@ -98,7 +98,7 @@ class LineReader {
   }
 }
 
-/** Returns the JSON text of a tag key, a tag value or a field key. */
+/** Unescapes an InfluxDB tag key, tag value or field key, and returns it as a JSON string. */
 function nameText(escaped: string): string {
   return JSON.stringify(escaped.replace(/\\([\\,= ])/g, "$1"));
 }

@@ -2,9 +2,9 @@ import { documentOf, REPAIRED_PAYLOAD } from "../../storage/tables/document.ts";
 import { Spellings } from "../../storage/tables/spellings.ts";
 
 /**
- * Returns a payload as JSON text, so that it can be split into table rows. Malformed JSON is
- * repaired if possible. The original text is not kept in the result, because every row would repeat
- * it.
+ * Returns a payload as valid JSON text, so that it can be split into table rows. Malformed JSON is
+ * repaired if possible. After a repair, the malformed original is discarded, because every row
+ * would repeat it.
  * @throws Error if the payload is not JSON and cannot be repaired
  */
 export function jsonDocument(payload: Uint8Array): string {

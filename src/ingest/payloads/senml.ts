@@ -109,7 +109,9 @@ function resolve(fields: RecordFields, { bn, bu, bt = 0, bv, bs }: BaseFields, n
   if (typeof time === "number" && time < FIRST_ABSOLUTE_TIME) set("t", sum(now, time));
 }
 
-/** Returns the number that a value holds, also if the value is a number in a string. */
+/**
+ * Returns `value` as a finite number, or undefined if it is not one. A numeric string is converted.
+ */
 function numberIn(value: unknown): number | undefined {
   const number = typeof value === "string" && value.trim() !== "" ? Number(value) : value;
   return Number.isFinite(number) ? number as number : undefined;

@@ -41,8 +41,8 @@ const UNKNOWN_SIGN: PayloadFault = {
  */
 interface MetricSample {
   /**
-   * The name of the Sparkplug metric. For a value inside a template, the names of the nested
-   * template members follow.
+   * The path of a Sparkplug value. The first element is the metric's name. If the value is inside a
+   * template (a structured metric), the names of the nested members follow.
    */
   readonly path: readonly string[];
   readonly value: unknown;
@@ -55,7 +55,7 @@ interface MetricSample {
   details?: object;
 }
 
-/** The top-level keys under which a row's JSON document holds the values of a Sparkplug message. */
+/** The JSON keys under which a Sparkplug message's values are stored in a table row. */
 type ValueKeys = readonly ("metrics" | "commands")[];
 
 /** The Sparkplug metric values that are stored together in one table row, with their timestamp. */
@@ -65,10 +65,9 @@ interface SampleRow {
 }
 
 /**
- * Decodes a Sparkplug B payload. A birth message is also saved in `births`.
- * @param onlyCommands true if the SQL table stores only Sparkplug commands and no measurements. A
- *   command's values are then also put under the JSON key `metrics`, which normally holds only
- *   measurements.
+ * Decodes a Sparkplug B payload. If it is a birth message, also saves it in `births`.
+ * @param onlyCommands true if the SQL table stores only Sparkplug commands. Their values are then
+ *   also stored under the JSON key `metrics`, like measurements.
  * @throws Error if the payload is not Sparkplug B
  */
 export function decodeSparkplug(
@@ -139,9 +138,9 @@ class MetricReader {
   }
 
   /**
-   * Reads one Sparkplug metric or template member, and adds its values to `samples`. Returns its
-   * name, its value and its details.
-   * @param declarations the definitions in which to look up a missing name or type, in order of
+   * Reads one Sparkplug metric, or one member of a structured metric, and appends its values to
+   * `samples`. Returns the metric's name, value and details.
+   * @param declarations where to look up a name or type that the metric omits, in order of
    *   preference
    */
   #read(
@@ -204,9 +203,11 @@ class MetricReader {
 }
 
 /**
- * Groups the metric values of one Sparkplug message into table rows, sorted by time. A value uses
- * its own timestamp if it is historical, or if its metric occurs more than once. All other values
- * use the message's timestamp. Returns undefined if no value needs its own timestamp.
+ * Splits the values of one Sparkplug message into table rows by timestamp, oldest first. Returns
+ * undefined if all values belong in a single row with the message's timestamp.
+ *
+ * A value keeps its own timestamp only if it is historical, or if its metric occurs more than once
+ * in the message.
  */
 function rowsOf(
   samples: readonly MetricSample[],

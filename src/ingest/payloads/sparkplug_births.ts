@@ -55,16 +55,16 @@ interface Birth {
 export interface BirthWrites {
   readonly rows: readonly MessageRecordRow[];
   /**
-   * Call this function if the transaction fails. The Sparkplug birth message is then stored with
-   * the sender's next message instead.
+   * Reports that the transaction with the Sparkplug birth message failed. The broker tries to store
+   * the birth message again with the sender's next message.
    */
   failed(): void;
 }
 
 export class Births {
   /**
-   * The newest Sparkplug birth message of each node or device. The one that has been silent for the
-   * longest time comes first.
+   * The newest Sparkplug birth message of each node or device. The map is ordered by the senders'
+   * last activity, least recent first.
    */
   readonly #births = new Map<string, Birth>();
   readonly #cache = new Map<string, Declarations>();
@@ -108,8 +108,8 @@ export class Births {
   }
 
   /**
-   * Copies the Sparkplug birth messages from a table's rows into their own store. Earlier saguin
-   * versions kept them only as table rows. Each table is read only once.
+   * Migrates Sparkplug birth messages from an SQL table into a separate store. Earlier saguin
+   * versions kept them only as table rows. Each table is migrated only once.
    */
   async recall(tables: IngestStore, table: number): Promise<void> {
     const { name } = tables.tables[table];
@@ -143,9 +143,9 @@ export class Births {
   }
 
   /**
-   * Stores the Sparkplug birth messages of `senders`. Then stores `note`, which marks their
-   * migration from a table as complete. A failure is only logged, so that the broker can start even
-   * if the disk is full.
+   * Stores the Sparkplug birth messages of `senders`, as part of migrating them out of an SQL
+   * table. Finally stores the row `note`, which marks the migration as complete. A failure is only
+   * logged, so that the broker can start even if the disk is full.
    */
   async #save(senders: string[], note: MessageRecordRow): Promise<void> {
     let writes: BirthWrites[] = [];
@@ -164,8 +164,8 @@ export class Births {
   }
 
   /**
-   * Keeps a Sparkplug birth message in memory, in place of the sender's previous one. To store it
-   * too, use the writes from `writesFor`.
+   * Caches a Sparkplug birth message in memory, replacing the sender's previous one. This does not
+   * write to storage; use `writesFor` for that.
    */
   remember(topic: string, packed: Uint8Array): void {
     const known = this.#births.get(readSparkplugTopic(topic).sender);

@@ -2,7 +2,10 @@
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import type { SparkplugMetric } from "./sparkplug_schema.ts";
 
-/** The estimated memory of one metric in the lookup maps, without its name. */
+/**
+ * The estimated memory use of one Sparkplug metric definition, in bytes. The metric's name is
+ * counted separately.
+ */
 const BYTES_OF_A_METRIC = 200;
 
 /**
@@ -51,7 +54,10 @@ export class Declarations {
     }
   }
 
-  /** Reads the result of `packDeclarations`. */
+  /**
+   * Decompresses the metric definitions of a Sparkplug birth message. `packed` comes from
+   * `packDeclarations`.
+   */
   static unpack(packed: Uint8Array): Declarations {
     return new Declarations(JSON.parse(new TextDecoder().decode(inflateRawSync(packed))));
   }

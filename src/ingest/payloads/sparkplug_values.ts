@@ -1,7 +1,10 @@
 /** Converts the protobuf fields of a Sparkplug B value to a JavaScript value. */
 import type { Properties, Valued } from "./sparkplug_schema.ts";
 
-/** The width in bits of each signed data type. Sparkplug transmits these as unsigned numbers. */
+/**
+ * Maps the code of each signed Sparkplug integer type to its width in bits. Sparkplug transmits
+ * signed values as unsigned numbers.
+ */
 const SIGNED_BITS = new Map([[1, 8], [2, 16], [3, 32], [4, 64]]);
 
 /**

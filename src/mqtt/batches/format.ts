@@ -18,12 +18,14 @@ export const BATCH_TOPIC = "$b";
 
 export const BatchMode = { Plain: 0, Deflated: 1 } as const;
 
-/** The size in bytes above which a receiver refuses the unpacked records of one batch. */
+/**
+ * The maximum size of one unpacked message batch, in bytes. The receiver refuses a larger batch.
+ */
 export const MOST_UNPACKED_BYTES = 64 * 1024;
 
 /**
- * The bits of a message's delivery flags in a batch. In addition, bits 0 and 1 hold the QoS on this
- * connection, and bits 4 and 5 hold the QoS of the original publish.
+ * The flag bits of one message in a batch. The same byte also holds two QoS values: the QoS of this
+ * delivery in bits 0 and 1, and the QoS of the original publish in bits 4 and 5.
  */
 export const DeliveryFlag = { Retain: 4, Dup: 8, Properties: 64 } as const;
 

@@ -20,8 +20,9 @@ import {
 } from "./format.ts";
 
 /**
- * The maximum length of a trail, the list of brokers that a message has passed through. A batch
- * sends a trail only when it changes, but each unpacked message repeats it.
+ * The maximum length of a message's trail, which lists the brokers that the message has passed
+ * through. The limit is needed because a trail is sent once but copied into every following message
+ * of a batch.
  */
 const LONGEST_TRAIL = 512;
 

@@ -43,8 +43,9 @@ const FIXED_BYTES = 64;
 const UUID_7 = /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}$/;
 
 /**
- * Collects the messages that one turn of the event loop sends to another saguin broker, and writes
- * them as one batch. Any other packet ends the batch first, so the order of packets is kept.
+ * Batches the messages that are sent to another saguin broker. All messages of one event-loop turn
+ * are written as one batch. Before any other kind of packet is sent, the batch is written out, to
+ * keep the packet order.
  */
 export class BatchWriter {
   /** The size in bytes of the largest batch that was written. The caller may reset it. */
@@ -157,7 +158,10 @@ export class BatchWriter {
     this.#records.uint8(value);
   }
 
-  /** Writes the open batch to the connection's output, if there is one. */
+  /**
+   * Writes the current batch of messages to the connection's output. Does nothing if the batch is
+   * empty.
+   */
   readonly flush = (): void => {
     const records = this.#records.take();
     if (records === undefined) return;

@@ -184,9 +184,9 @@ export function readDeclaredLevel(
 }
 
 /**
- * Rejects a CONNECT that has a reserved flag set in its first byte, unless it is MQTT 3.1, whose
- * clients may set these flags. Does nothing if `body` is still too short to tell the version from
- * the protocol name.
+ * Rejects a CONNECT whose first byte has a reserved flag set. MQTT 3.1 is exempt, because its
+ * clients may set these flags. The check is skipped while `body` is too short to show the protocol
+ * name.
  */
 export function checkConnectHeaderFlags(
   reader: PacketReader,

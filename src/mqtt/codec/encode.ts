@@ -62,8 +62,7 @@ export class PacketWriter {
   /** The number of packets written but not yet added to the metrics. The caller resets it to 0. */
   uncounted = 0;
   /**
-   * The connection under which these packets appear in a packet trace. Undefined if they cannot be
-   * traced.
+   * The connection that a packet trace names for these packets. Undefined if they cannot be traced.
    */
   traced: TracedConnection | undefined = undefined;
 

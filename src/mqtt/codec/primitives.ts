@@ -24,8 +24,9 @@ export class PacketReader {
   at = 0;
   end = 0;
   /**
-   * The connection's protocol level, and whether the current packet is its CONNECT. Each decoding
-   * error carries both, because they decide the error reply.
+   * `level` is the connection's protocol level. `inConnect` is true while the CONNECT is being
+   * decoded. Every decoding error includes both values, because the reply to the client depends on
+   * them.
    */
   level: number | undefined = undefined;
   inConnect = true;

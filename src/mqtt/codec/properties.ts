@@ -135,9 +135,14 @@ const REASONED = ACKNOWLEDGEMENT | S.Disconnect | S.Auth;
 const REASONED_BY_SERVER = REASONED | S.Connack | S.Suback | S.Unsuback;
 
 /**
- * All MQTT 5 properties (table 2-4 of the standard). Each row has the identifier, field name, name
- * in the standard and data type. Two bit masks follow: the packets in which a client, and a server,
- * may send the property.
+ * All MQTT 5 properties (table 2-4 of the standard). The columns are:
+ *
+ * - the identifier
+ * - the field name
+ * - the name in the standard
+ * - the data type
+ * - a bit mask of the packets in which a client may send the property
+ * - the same bit mask for a server
  */
 const TABLE: readonly [number, keyof PacketProperties, string, PropertyType, number, number][] = [
   [P.PayloadFormat, "payloadFormat", "Payload Format Indicator", "flag", MESSAGE, S.Publish],
@@ -372,9 +377,9 @@ function unknownProperty(reader: PacketReader, id: number): never {
 }
 
 /**
- * Rejects a property that a client must not send in this type of packet (MQTT 5, section 2.2.2.2).
- * If only a server may send it there, the reason code is Protocol Error. Otherwise it is Malformed
- * Packet.
+ * Throws for a property that a client must not send in this type of packet (MQTT 5, section
+ * 2.2.2.2). The reason code is Protocol Error if a server could send the property there, and
+ * Malformed Packet in all other cases.
  */
 function misplaced(reader: PacketReader, row: PropertyRow, section: number): never {
   if ((row.server & section) !== 0) {

@@ -85,8 +85,8 @@ const LOOKUPS_SKIPPED = 1024;
 export class TopicCache {
   #topics: string[] | undefined = undefined;
   /**
-   * The position in the topic cache at which `keep` will store the topic of the last `find` call.
-   * It is -1 if that topic must not be cached.
+   * The cache index for the topic that `find` last looked up. The method `keep` stores the topic
+   * there. The index is -1 if the topic must not be cached.
    */
   #slot = -1;
   #misses = 0;

@@ -10,9 +10,9 @@ import type { Identify, NewConnection } from "../handshake.ts";
 import { answerBusy } from "./busy.ts";
 
 /**
- * How long a new connection waits for a free slot when `limits.max_connections` is reached. If no
- * slot becomes free, the connection is refused. `UNADMITTED_MS` limits the total time for this wait
- * and for sending the refusal.
+ * Time limits for a new connection when `limits.max_connections` is reached. The connection waits
+ * up to `WAIT_MS` for a free slot, and is refused if it gets none. `UNADMITTED_MS` covers both the
+ * wait and the sending of the refusal.
  */
 const WAIT_MS = 50;
 const UNADMITTED_MS = 100;
@@ -101,8 +101,10 @@ export class OpeningConnection {
 
   /**
    * Waits briefly for a free slot under `limits.max_connections`. Returns true if the connection
-   * got a slot, or if it stays open only to be sent a "server busy" CONNACK. Otherwise closes the
-   * socket and returns false.
+   * got a slot.
+   *
+   * Without a slot, it returns true if the client is to get a "server busy" CONNACK. If not, it
+   * closes the socket and returns false.
    */
   async #waitForSlot(): Promise<boolean> {
     const { timers } = this.context.broker.context;
@@ -135,8 +137,8 @@ export class OpeningConnection {
   }
 
   /**
-   * Adds the connection to the metric and the list of refused connections. Only the first call
-   * counts, because a cancelled TLS or WebSocket handshake can report the connection again.
+   * Records a refused connection in the metrics and in the list of refusals. Repeated calls do
+   * nothing, because a cancelled TLS or WebSocket handshake can report the same refusal again.
    */
   #count(code: ReasonCode, reason: string, address = this.accepted.address): void {
     if (this.#counted) return;

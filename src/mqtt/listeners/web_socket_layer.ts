@@ -41,8 +41,8 @@ export function webSocketLayer(rules: () => OriginRules): Layer {
 }
 
 /**
- * Maps the HTTP status of a refused WebSocket upgrade to an MQTT reason code, for the metric of
- * refused connections.
+ * Returns the MQTT reason code under which a refused WebSocket upgrade is counted in the metrics.
+ * `status` is the HTTP status of the refusal.
  */
 function codeOf(status: number): ReasonCode {
   if (status === 403) return Reason.NotAuthorized;

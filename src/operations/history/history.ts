@@ -47,9 +47,9 @@ interface Sample {
 }
 
 /**
- * A batch of statistics samples for the web page's charts, in its stored form: one array of values
- * for each time series. The sample times are stored as offsets from one timestamp, so only that
- * timestamp must be corrected if the system clock jumps.
+ * A stored batch of samples for the web page's charts, with one array of values per time series.
+ * Sample times are relative to one timestamp. If the system clock jumps, only that timestamp needs
+ * to be corrected.
  */
 interface Columns {
   readonly agesMs: readonly number[];

@@ -76,7 +76,7 @@ export function readerRows(broker: Broker, bridges: readonly BridgeRow[]): Itera
   }));
 }
 
-/** The maximum number of topic filters that the details of a session list. */
+/** The maximum number of topic filters shown in a session's details. */
 const MOST_FILTERS_SHOWN = 200;
 
 /**

@@ -14,11 +14,10 @@ const LONGEST_FILTER = 1_024;
 const ROWS_A_STEP = 256;
 
 /**
- * The maximum number of rows that are sorted while a list is still being collected. This early sort
- * saves memory, because the rows after the requested page can be discarded.
+ * A list is sorted early only if the requested page ends within this many rows.
  *
- * If the requested page ends beyond this many rows, there is no early sort, because it would block
- * the event loop.
+ * An early sort runs while rows are still being collected. It saves memory, because rows after the
+ * requested page can be discarded. With more rows, it would block the event loop.
  */
 export const DEEPEST_SORT = 10_000;
 
@@ -30,7 +29,7 @@ export interface Shape {
    * the list can be sorted by them.
    */
   readonly texts: readonly string[];
-  /** The names of the non-text fields of a row by which the list can be sorted. */
+  /** The fields that the list can be sorted by, apart from its text fields. */
   readonly figures: readonly string[];
   /**
    * The fields by which the list is sorted by default. They also break ties in a requested sort
@@ -141,8 +140,8 @@ export class Listing<T extends object = object> {
   }
 
   /**
-   * Counts a row that matches the user's search, and keeps the row if it may belong on the
-   * requested page.
+   * Adds a row that matches the user's search. Every row is counted, but a row is stored only if it
+   * could appear on the requested page.
    */
   keep(row: T): void {
     this.matched++;

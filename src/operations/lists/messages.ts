@@ -20,8 +20,8 @@ const SHAPE = {
 };
 
 /**
- * The maximum number of bytes of one payload that the web page searches, or shows when the user
- * opens a single message.
+ * The web page uses at most this many bytes of a payload, both in a search and when it shows a
+ * single message.
  */
 const WHOLE_BYTES = 1024 * 1024;
 

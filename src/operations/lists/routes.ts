@@ -1,9 +1,9 @@
 /**
  * The handlers of the HTTP routes from which the web page loads its data, by path.
  *
- * Each path begins with the public API's path for the same data. For example, `sessions/list`
- * begins with `sessions`. Permissions apply to path prefixes, so the web page needs no separate
- * permissions.
+ * The web page needs no permissions of its own. A permission applies to a path prefix, and each
+ * path here extends a path of the public API. For example, the permission for `sessions` also
+ * covers `sessions/list`.
  */
 import { ACTION_NAMES, ACTIONS, MESSAGES, scopesReach } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";

@@ -29,7 +29,7 @@ export interface ScrapeOptions {
   readonly timers: { readonly fired: number; readonly lateMs: number };
   /** Waits for one turn of the event loop. */
   readonly turn: () => Promise<void>;
-  /** The metrics of optional features, which follow the core metrics. */
+  /** The metrics of optional features. `/metrics` lists them after the core metrics. */
   readonly extensions?: () => readonly Family<Scrape>[];
 }
 

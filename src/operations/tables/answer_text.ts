@@ -24,7 +24,8 @@ export interface Presentation {
 }
 
 /**
- * Returns the response for a query result, and takes over the duty to dispose the result.
+ * Returns the HTTP response for a query result. The caller must not dispose the result afterwards;
+ * that is done here.
  *
  * A result in a temporary file is formatted while the client reads. A result in memory is formatted
  * at once, because its text takes much less memory than its rows.

@@ -18,8 +18,8 @@ export interface KeyedTable {
 }
 
 /**
- * The maximum number of characters of a number that a query's equality condition compares
- * numerically. A longer number could lose digits, so it is compared as text.
+ * A query compares a number for equality numerically only if it has at most this many characters. A
+ * longer number could lose digits, so it is compared as text.
  */
 const LONGEST_EXACT = 15;
 

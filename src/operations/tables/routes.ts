@@ -50,16 +50,16 @@ export class TableRoutes {
   ) {}
 
   /**
-   * The buffer for HTTP response bodies that wait to be sent. It is created at first use, because
-   * the setting for its folder may only appear after a configuration reload.
+   * Holds HTTP response bodies until they are sent. It is created at first use, because a
+   * configuration reload may add the setting that names its folder.
    */
   get #spool(): Spool {
     return this.#madeSpool ??= new Spool(this.tablesNow()?.queries.folder);
   }
 
   /**
-   * The HTTP route that reads or deletes rows of an ingest table (an SQL table of published
-   * messages). It serves `ingest/<table>`, and `last`, `series` and `misfits` below it.
+   * The HTTP route that reads or deletes rows of an SQL table of published messages. It serves
+   * `ingest/<table>` and all paths below it, such as `ingest/<table>/last`.
    */
   readonly tables: HttpRoute = {
     methods: ["GET", "DELETE"],

@@ -38,8 +38,8 @@ const SAMPLE_RECORDS = 20;
 const SAMPLE_BYTES = 64 * 1024;
 
 /**
- * The memory in bytes that one request about a topic needs for a batch of messages, the chart
- * points and the response.
+ * The memory in bytes that is reserved for one HTTP request about a topic. It covers a batch of
+ * messages, the chart points and the response.
  */
 const WORK_BYTES = 4 * 1024 * 1024;
 
@@ -67,8 +67,8 @@ function messageFields({ payload, atMs, ...rest }: ShownMessage, most = Infinity
 }
 
 /**
- * Sets memory aside for one request.
- * @throws HttpError if there is no room
+ * Reserves memory for one HTTP request.
+ * @throws HttpError if not enough memory is available
  */
 function reserve(bytes: number) {
   const reservation = memory.reserve("topic_answers", bytes, "broker", "page");

@@ -17,10 +17,7 @@ const PAGE_BYTES = 256 * 1024;
 /** The number of records that are processed in one turn of the event loop. */
 const TURN_RECORDS = 16;
 
-/**
- * How many offsets at the end of the log are read in the first step of a search for a topic's
- * newest messages.
- */
+/** The search for a topic's newest messages first reads this many offsets at the end of the log. */
 const FIRST_WINDOW = 64;
 
 /** A time range in Unix milliseconds. It includes `from` and excludes `to`. */
@@ -30,8 +27,9 @@ export interface TimeRange {
 }
 
 /**
- * Returns the time at which a message was received, in Unix milliseconds. For a message that came
- * over a bridge, this is the time at the first broker, so that a backlog keeps its times.
+ * Returns the time at which a message was received, in Unix milliseconds. For a bridged message, it
+ * is the time at which the first broker received it. Messages that a bridge delivers late thus keep
+ * their original times.
  */
 export function receivedMs(message: Message): number {
   return Math.min(toMilliseconds(adjustForClockStep(message.timestamp)), firstReceivedMs(message));
@@ -92,8 +90,8 @@ export class TopicRecords {
 
   /**
    * Returns the newest `count` records below the offset `before`, newest first. A log can only be
-   * read forwards, so the search reads ever larger parts from the log's end.
-   * @param keep converts a record into the small value that is kept
+   * read forwards. The search therefore starts near the end, and moves back in growing steps.
+   * @param keep converts a record into the smaller value to return
    * @throws StorageFailure
    */
   async newest<T>(count: number, keep: (record: StoredRecord) => T, before = Infinity) {

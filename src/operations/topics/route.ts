@@ -33,8 +33,8 @@ const BATCH = 128;
 const BATCH_BYTES = 256 * 1024;
 
 /**
- * How long the first request for the web page's topic tree waits for stored messages to be loaded
- * into the tree. After this time, the request is answered with the topics loaded so far.
+ * How long the first request for the web page's topic tree waits while stored messages are loaded.
+ * After this time, it returns the topics loaded so far.
  */
 const PATIENCE_MS = 50;
 

@@ -25,10 +25,10 @@ const TOPIC_BYTES = 344;
 const SILENT_SECONDS = 600;
 
 /**
- * The largest payload that the dashboard's topic list keeps in full. All long payloads together
- * must also stay below `LONG_PAYLOADS_BYTES`.
+ * The maximum size of a payload that the dashboard's topic list keeps in full.
+ * `LONG_PAYLOADS_BYTES` limits the total size of large payloads.
  *
- * Exception: for the topic that an operator opened last, the payload is kept in full at any size.
+ * Neither limit applies to the topic that an operator opened most recently.
  */
 const WHOLE_BYTES = 16 * 1024;
 const LONG_PAYLOADS_BYTES = 4 * 1024 * 1024;
@@ -55,9 +55,11 @@ export class SeenTopic {
    */
   publisher = "";
   /**
-   * The number of messages on this topic since the broker started. The next two fields count
-   * messages per minute. `inMinute` is for the minute of the topic's last message, and
-   * `inMinuteBefore` for the minute before it.
+   * Message counts for this topic:
+   *
+   * - `messages`: since the broker started
+   * - `inMinute`: in the minute in which the last message arrived
+   * - `inMinuteBefore`: in the minute before that
    */
   messages = 0;
   inMinute = 0;
@@ -163,9 +165,8 @@ export class SeenTopics {
   }
 
   /**
-   * Records a message loaded from storage as the last message of its topic, unless the topic has
-   * had a publish since startup. Returns false if the topic is new and the memory limit leaves no
-   * room for it.
+   * Records a message from storage as the last message of its topic. A message published since
+   * startup is never replaced. Returns false if there is no memory for a new topic.
    */
   stored(topic: string, payload: Uint8Array, ageSeconds: number): boolean {
     const seen = this.topics.get(topic) ?? this.#admit(topic);

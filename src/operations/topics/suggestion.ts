@@ -61,8 +61,8 @@ function hasOneOf(item: PayloadObject, ...keys: string[]): boolean {
 }
 
 /**
- * Returns the fields of a payload as a JSON object. If the payload had to be repaired to be parsed,
- * the repair adds a copy of the original payload. That copy is left out.
+ * Returns the fields of a payload as a JSON object. When the parser repairs invalid JSON, it adds a
+ * field with the original payload. This function removes that field.
  */
 function ownValues(payload: Uint8Array): PayloadObject {
   const document = (parsedPayload(payload) ?? {}) as PayloadObject;

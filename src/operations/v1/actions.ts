@@ -218,8 +218,8 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
 
 /**
  * Deletes the stored read offset of a client, consumer group or bridge in a channel. Returns false
- * if there is no such offset. Throws if the reader is still active, because it would store its
- * offset again.
+ * if there is no such offset. Throws if that reader is still active, because an active reader would
+ * store its offset again.
  */
 async function forgetReader(
   { broker, bridges }: DashboardDependencies,

@@ -3,8 +3,8 @@ import type { ShareGroup } from "../../broker/share/group.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 
 /**
- * The maximum number of consumer groups that are reported, both by the HTTP route `groups` and in
- * each Prometheus metric. A limit is needed because clients can create any number of groups.
+ * The maximum number of consumer groups in the HTTP route `groups` and in each Prometheus metric. A
+ * limit is needed because clients can create any number of groups.
  */
 const MOST_GROUPS = 1_000;
 

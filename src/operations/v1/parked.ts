@@ -40,8 +40,8 @@ export function retryParked(deps: DashboardDependencies, bridge: string, topic?:
 }
 
 /**
- * Skips the message that the remote broker refused and that blocks a bridge's topic. Can also skip
- * all waiting messages of the topic. Returns the number skipped.
+ * Unblocks a bridge's topic by skipping the message that the remote broker refused. With `all`, it
+ * skips all waiting messages of the topic. Returns the number of skipped messages.
  */
 export async function skipParked(
   deps: DashboardDependencies,

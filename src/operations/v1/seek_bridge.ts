@@ -24,9 +24,11 @@ interface BridgeSeek {
 }
 
 /**
- * Moves a bridge's read positions, so that it resends or skips stored messages. Calls `done` for
- * each moved position. The bridge also sends the retained messages and last values that the remote
- * broker may lack.
+ * Moves a bridge's read positions, so that the bridge resends or skips stored messages. Calls
+ * `done` for each moved position.
+ *
+ * The bridge also resends the current value of each topic, such as a retained message, if the
+ * remote broker may lack it.
  */
 export async function seekBridge(
   { broker, seekable }: DashboardDependencies,

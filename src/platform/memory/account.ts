@@ -37,30 +37,31 @@ const [NORMAL, SHORT, SLOWING, REFUSING, FULL] = BEGINS_AT.keys();
 const HYSTERESIS = 0.02;
 
 /**
- * The most that memory reservations can raise the threshold for refusing all new work, as a
- * fraction of the memory limit. A reservation is for a large task that ends soon, so it should not
- * cause other clients to be refused.
+ * The maximum extra memory that is allowed for reservations, as a fraction of the memory limit.
+ *
+ * A large, short task reserves its memory in advance. Such a task should not cause other clients to
+ * be refused. So the threshold for refusing all new work rises by the reserved amount, up to this
+ * maximum.
  */
 const MOST_RESERVED_PEAK = 0.04;
 
 /**
- * The broker accepts small requests until memory use reaches this multiple of the limit. This
- * margin does not apply to the largest memory users. It protects small clients while others have
- * pushed memory use over the limit, until the next cleanup ends.
+ * The broker accepts small requests until memory use reaches this multiple of the limit. The margin
+ * keeps small clients working until the next cleanup, when other clients have used up the memory.
+ * The largest memory users get no such margin.
  */
 const SMALL_WORK_UNTIL = 1.05;
 const SMALL_WORK_BYTES = 4 * 1024;
 
 /**
- * When memory is low, the broker first refuses new work only for the clients and queues that use
- * the most. Above this fraction of the memory limit, it does so for all that hold a noticeable
- * amount.
+ * Above this fraction of the memory limit, the broker refuses new work for every client and queue
+ * that holds a noticeable amount of memory. Below it, only the largest memory users are refused.
  */
 const ALL_ARE_LARGE_AT = 0.9;
 
 /**
- * When memory is low, the broker looks for the clients, queues or components that cause the
- * shortage. It ignores any group of them that holds less than this fraction of the limit.
+ * The smallest memory use that can count as the cause of a memory shortage, as a fraction of the
+ * memory limit. It applies to the total of a group of clients, queues or broker components.
  */
 const LEAST_CAUSE = 0.01;
 
@@ -77,8 +78,8 @@ const MEASURE_EVERY_BYTES = 512 * 1024;
 const MEASURE_EVERY_MS = 250;
 
 /**
- * Limits how fast the broker reads from sockets when memory is low. Within this time, all
- * connections together may send as many bytes as the memory limit.
+ * Sets the total read rate of all connections when memory is low. The rate is the memory limit
+ * divided by this time.
  */
 const SLOW_FILL_MS = 20_000;
 
@@ -133,13 +134,13 @@ export class MemoryAccount {
   /** The monotonic time at which the list of the largest memory users must be recomputed. */
   #chooseAt = 0;
   /**
-   * The peak of the broker's estimated memory use since it last freed memory, in bytes. The
-   * estimate is the sum over all components.
+   * The highest estimate of the broker's total memory use since the last cleanup, in bytes. Each
+   * estimate is the sum of what the broker's components report.
    */
   #counted = 0;
   /**
-   * The monotonic time at which the last read pause ends. The broker pauses reading from
-   * connections when memory is low.
+   * When memory is low, the broker pauses reading from connections. This is the monotonic time at
+   * which the last of these pauses ends.
    */
   #readAgainAt = 0;
   readonly #reserved = { bytes: 0, onHeap: 0 };
@@ -261,8 +262,8 @@ export class MemoryAccount {
   }
 
   /**
-   * Slows down reading when memory is low. Given the size of a socket read, returns how many
-   * milliseconds the connection must wait before handling those bytes. Small reads never wait.
+   * Returns how many milliseconds a connection must wait before it handles a socket read of `bytes`
+   * bytes. The wait slows down reading when memory is low. Small reads never wait.
    */
   restAfter(bytes: number): number {
     this.grew(bytes);

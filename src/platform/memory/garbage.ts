@@ -21,8 +21,9 @@ export function collectGarbage(): void {
 }
 
 /**
- * Returns a function that a worker thread calls after each request. The function frees the buffers
- * of finished requests, which an idle thread would otherwise keep until its next large request.
+ * Returns a function that frees the buffers of a worker thread's finished requests. Call that
+ * function after each request. Without it, an idle thread would keep the buffers until its next
+ * large request.
  */
 export function bufferCollector(): () => void {
   let kept = 0;

@@ -2,14 +2,15 @@ import type { Clock } from "../clock.ts";
 import type { MemoryReading, ProcessMemory } from "./process_memory.ts";
 
 /**
- * The fraction of the JavaScript heap limit at which the broker treats the heap as full. The rest
- * is left for garbage, and for the temporary objects needed to load the same data after a restart.
+ * The broker treats the JavaScript heap as full at this fraction of the heap limit. The rest is
+ * left for garbage. It also ensures that a restart, which needs extra temporary objects, can load
+ * the same data again.
  */
 const USABLE_HEAP = 0.75;
 
 /**
- * When the broker estimates its real memory use, it assumes that a measurement includes at most
- * this much garbage. The value is a fraction of the memory limit.
+ * The most garbage that the broker subtracts from a memory measurement to estimate its real memory
+ * use. The value is a fraction of the memory limit.
  */
 const ASSUMED_GARBAGE = 0.05;
 
@@ -32,8 +33,9 @@ const GROWTH_PER_CLEANUP = 0.04;
 const CLEAN_AT_ONCE_FROM = 0.95;
 
 /**
- * Limits the time spent freeing memory. Each cleanup pauses the broker. The next cleanup normally
- * waits at least the length of that pause multiplied by this number.
+ * The minimum time between two memory cleanups, as a multiple of the pause that the last cleanup
+ * caused. It limits the time that the broker spends freeing memory. Urgent cleanups can come
+ * sooner.
  */
 const PAUSES_BETWEEN_CLEANUPS = 4;
 
@@ -89,16 +91,17 @@ export class MemoryGauge {
    * The estimated memory use without garbage, as a fraction of the limit. The broker uses it to
    * decide whether to refuse work.
    *
-   * The estimate counts only a small part of the last measurement as garbage, because data can
-   * arrive faster than garbage collection frees memory.
+   * The estimate is never far below the last measurement, because data can arrive faster than
+   * garbage collection frees memory.
    */
   get pressure(): number {
     return Math.max(this.#fill, this.fillWith(0, 0) - ASSUMED_GARBAGE);
   }
 
   /**
-   * Returns the fraction of the memory limit that would be in use if `bytes` were added to the last
-   * measurement. `onHeap` is how many of those bytes are on the JavaScript heap.
+   * Predicts the memory use after allocating `bytes` more bytes, as a fraction of the memory limit.
+   * It starts from the last measurement.
+   * @param onHeap how many of the new bytes are on the JavaScript heap
    */
   fillWith(bytes: number, onHeap: number): number {
     const { resident, heap, heapLimit } = this.reading;

@@ -39,9 +39,11 @@ export interface MemoryHolder {
   /** Frees everything that can be read or computed again. Only a cache has this method. */
   drop?(): void;
   /**
-   * Frees memory by aborting the unfinished and unacknowledged work of the largest memory users. It
-   * is called regularly while the broker refuses work for lack of memory, so that a stalled client
-   * cannot keep its memory.
+   * Frees memory by aborting work of the largest memory users. Only work that is unfinished and not
+   * yet acknowledged is aborted.
+   *
+   * The broker calls this regularly while it refuses work for lack of memory. Otherwise a stalled
+   * client could keep its memory forever.
    */
   giveUp?(): void;
 }
@@ -68,8 +70,8 @@ export interface Holdings {
    */
   readonly owners: readonly OwnerBytes[];
   /**
-   * For each part of the broker, the total bytes of the clients, queues and other memory users that
-   * are too small to be listed individually.
+   * The combined bytes of all small memory users, for each broker component. These are the clients,
+   * queues and other users that are too small to be listed individually.
    */
   readonly small: ReadonlyMap<string, number>;
 }

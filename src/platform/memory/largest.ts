@@ -1,15 +1,16 @@
 import { type Holdings, ownerKey, type OwnerKind } from "./holders.ts";
 
 /**
- * When memory is low, the broker can throttle individual clients and queues that use the most. It
- * does so only if they together hold at least this fraction of the estimated memory.
+ * When memory is low, the broker throttles the clients and queues that use the most memory. It does
+ * so only if all clients and queues together hold at least this fraction of the estimated memory
+ * use.
  */
 const LEAST_SHARE_OF_OWNERS = 0.1;
 
 /**
- * If the broker throttles this many medium-sized clients or queues within one component, it
- * throttles the whole component. This stops memory growth that comes from many new owners, such as
- * a stream of new client ids. Each of those alone is small enough to be admitted.
+ * The broker throttles a whole component, such as `sessions`, once it throttles this many
+ * medium-sized clients or queues in it. Otherwise a stream of new client ids could fill the memory,
+ * because each one alone is small enough to be accepted.
  */
 const MANY_OWNERS = 16;
 
@@ -22,9 +23,9 @@ export class LargestUsers {
   readonly #holders = new Set<string>();
 
   /**
-   * Selects the clients, queues and other owners that use the most memory, until they add up to the
-   * fraction `share` of the estimated total. If they add up to less, it also selects whole broker
-   * components that have many small owners.
+   * Selects the largest memory users. Clients, queues and other owners of memory are selected
+   * first, largest first. If they are not enough, whole broker components are selected too.
+   * @param share the fraction of the estimated memory use that the selection should cover
    * @param leastBytes a group of owners with fewer bytes than this is not treated as the cause of a
    *   memory shortage
    */

@@ -11,14 +11,14 @@ import { collectGarbage } from "./garbage.ts";
 const COLLECT_FROM = 0.7;
 
 /**
- * Sets how often garbage is collected at startup. After a collection, some memory is free below the
- * limit. The next collection runs when this fraction of that free memory has been used.
+ * Sets how often garbage is collected at startup. A collection runs when the broker has used this
+ * fraction of the memory that was free after the previous collection.
  */
 const GROWTH_OF_ROOM = 0.5;
 
 /**
- * At startup, resident memory must grow by at least this fraction between two forced garbage
- * collections. The fraction is larger above the memory limit, so that collections do not take most
+ * The minimum growth of resident memory between two forced garbage collections at startup, as a
+ * fraction. Above the memory limit, more growth is required, so that collections do not take most
  * of the startup time.
  */
 const LEAST_GROWTH = { withinLimit: 0.03, aboveLimit: 0.25 };

@@ -22,17 +22,20 @@ export interface ProcessMemory {
   trim(): Promise<void>;
 }
 
-/** The time that a worker thread needs to end after its last message. */
+/** How long a worker thread takes to exit after it has posted its last message, in milliseconds. */
 const THREAD_END_MS = 40;
 
-/** The share of the available memory that the default limit leaves to the operating system. */
+/**
+ * The fraction of the available memory that is left to the operating system when no memory limit is
+ * configured.
+ */
 const DEFAULT_MARGIN = 0.15;
 
 /**
  * Returns the default of `broker.limits.memory`. It is the machine's memory or the process's cgroup
  * limit, whichever is lower, minus a margin.
  *
- * The limit of a parent cgroup is ignored. To read it from /proc or /sys, the broker would need all
+ * The limit of a parent cgroup is ignored, because reading it from /proc or /sys would need all
  * Deno permissions.
  */
 export function defaultMemoryLimit(): number {

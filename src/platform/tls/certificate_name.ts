@@ -49,12 +49,12 @@ const ATTRIBUTE_NAMES: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Returns the certificate's first Common Name, or else its first DNS name, exactly as written.
- * Returns undefined if it has neither or cannot be parsed.
+ * Returns the name in a certificate, exactly as written. Returns undefined if there is no name or
+ * the certificate cannot be parsed.
  *
  * @param der one certificate, as in `getPeerCertificate().raw`
- * @param from with `common_name`, a DNS name does not count. With `subject`, the result is the
- *   whole subject.
+ * @param from which name to return. `auto` is the first Common Name, or else the first DNS name.
+ *   `common_name` is only the first Common Name. `subject` is the whole subject.
  */
 export function certificateName(
   der: Uint8Array,

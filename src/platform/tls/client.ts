@@ -58,9 +58,9 @@ export class UntrustedCertificate extends Error {
 }
 
 /**
- * Records whether each TLS server, by `host:port`, has proved that it has its certificate's private
- * key. Only servers with an X.509 version 1 certificate are listed, because Deno does not check the
- * key for those. The map stays small, because all servers come from the configuration.
+ * The result of the private key check for each TLS server, by `host:port`. The broker makes this
+ * check only for X.509 version 1 certificates, because Deno skips it for them. The map stays small,
+ * because all servers come from the configuration.
  */
 const hasProvedKey = new Map<string, boolean>();
 
@@ -123,12 +123,12 @@ async function connectWithKeyProof(options: TlsClientOptions): Promise<TLSSocket
 }
 
 /**
- * Connects to a server without checking that it owns its certificate's private key. This is the
- * fallback for a server that has an X.509 version 1 certificate and supports only TLS 1.3. For such
- * a certificate, the check works only in TLS 1.2.
+ * Connects to a server without checking that it has its certificate's private key. This is needed
+ * for a server with an X.509 version 1 certificate that supports only TLS 1.3. The check for such
+ * certificates requires TLS 1.2.
  *
- * The connection is refused if the same server has passed the check before. Otherwise an impostor
- * could avoid the check by offering only TLS 1.3.
+ * If the server has passed the check before, the connection is refused. This stops an impostor from
+ * avoiding the check by offering only TLS 1.3.
  */
 async function connectWithoutKeyProof(
   server: string,

@@ -40,8 +40,8 @@ export type Verdict =
    */
   | { readonly path: readonly Certificate[]; readonly fault?: undefined }
   /**
-   * A failed verification. `fault` is the reason, worded to follow "the certificate" in an error
-   * message.
+   * A failed verification. `fault` is the reason. An error message puts the words "the certificate"
+   * in front of it.
    */
   | { readonly path?: undefined; readonly fault: string };
 

@@ -13,8 +13,8 @@ import { schemaFault } from "../sqlite/workers/schema.ts";
 const MIB = 1024 * 1024;
 
 /**
- * The file name suffix of an unfinished database backup. It is removed when the backup is complete,
- * checked and flushed to disk.
+ * The file name suffix of an unfinished database backup. The file loses the suffix when the backup
+ * is complete, checked and flushed to disk.
  */
 export const PARTIAL = ".partial";
 

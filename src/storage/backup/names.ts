@@ -28,8 +28,8 @@ export function backupName(provider: string, sequence: number, ms: number): stri
 const NAME = /^(.+)-(\d{6,15})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.db$/;
 
 /**
- * Returns the backups of the database named `provider` that are among the file names `names`,
- * oldest first.
+ * Finds the backups of one database in a list of file names. Returns them oldest first.
+ * @param provider the database's name in the configuration
  */
 export function backupsAmong(names: readonly string[], provider: string): BackupName[] {
   return names.flatMap((name) => {

@@ -223,10 +223,7 @@ class DatabaseCheck {
     findings.end();
   }
 
-  /**
-   * Checks that no work queue still contains a message that has already been moved to its dead
-   * letters.
-   */
+  /** Checks that no message is both in a work queue and among that queue's dead letters. */
   #checkDeadLetters(channels: readonly CheckedChannel[]): void {
     const job = this.database.prepare("SELECT 1 FROM queue_items WHERE channel = ? AND offset = ?");
     for (const { name, kind, next } of channels) {
@@ -254,8 +251,8 @@ interface EntryRow extends SizedRow {
   readonly props: string | null;
   readonly qos: number;
   /**
-   * The number of delivery attempts. This field and the next two are read only for the messages of
-   * a work queue.
+   * The delivery history of a message in a work queue. `attempts` counts its deliveries. `first`
+   * and `last` are 1 if the time of the first or last delivery is stored.
    */
   readonly attempts: number;
   readonly first: 0 | 1;

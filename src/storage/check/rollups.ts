@@ -16,18 +16,18 @@ export const STORED_ROLLUPS =
   "SELECT name, definition, up_to, since FROM saguin_rollups ORDER BY 1";
 
 /**
- * How many leading characters of a GROUP BY value are compared between a source table and its table
- * of aggregates. The aggregates store long values truncated, so whole values would not match. This
- * number must be less than the length at which they are truncated.
+ * The check compares only this many leading characters of each GROUP BY value. A table of
+ * aggregates truncates long values, so they would differ from those in the source table. Keep this
+ * number below the truncation length.
  */
 const COMPARED_CHARACTERS = 512;
 
 type Row = readonly unknown[];
 
 /**
- * The row counts of one time bucket in a source table, used to verify its table of aggregates.
- * `groups` has one entry for each GROUP BY group. For each aggregated column, the entry counts the
- * rows that have a number in that column.
+ * The number of source rows in one time bucket, for comparison with a table of aggregates. `groups`
+ * maps each GROUP BY key to a list with one count per aggregated column. Only rows that have a
+ * number in that column are counted.
  */
 export interface CountedBucket {
   readonly start: number;
@@ -84,8 +84,9 @@ export class RollupCheck {
   }
 
   /**
-   * Returns true if the rollup (a table of aggregates) and its source table both have all the
-   * needed columns. If the rollup is no longer configured, a table or column may have been dropped.
+   * Returns true if the rollup (a table of aggregates) and its source table have all the columns
+   * that the check needs. An operator may have dropped columns after removing the rollup from the
+   * configuration.
    */
   canCompare(ofTable: readonly string[], ofRollup: readonly string[]): boolean {
     const { time, by, values } = this.#definition;
@@ -94,8 +95,8 @@ export class RollupCheck {
   }
 
   /**
-   * Returns an SQL query for the rows of the source table that are already included in the
-   * aggregates, ordered by time.
+   * Returns an SQL query that selects the source rows which have already been aggregated. The rows
+   * are ordered by time.
    */
   rowsSql(readable = "true"): string {
     const { of, time, by, values } = this.#definition;

@@ -14,8 +14,8 @@ const FILTERS = "SELECT client, filter, json_valid(options) AS readable " +
   "FROM saguin_subscriptions JOIN sessions USING (client)";
 
 /**
- * The SQL query that selects each session's topic filters in a database with schema version 20.
- * That version stores all subscriptions of a session in one JSON column.
+ * The SQL query for each session's topic filters in schema version 20. That version stores all
+ * subscriptions of a session in one JSON column.
  */
 const FILTERS_OF_20 =
   "SELECT client, value ->> 'filter' AS filter, json_valid(subscriptions) AS readable " +

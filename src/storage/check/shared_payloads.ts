@@ -1,7 +1,7 @@
 /**
- * Checks stored retained messages that share one copy of their payload. Each must refer to a valid
- * payload record in the log that stores the sessions' pending messages. `../shared_payload.ts`
- * describes the format.
+ * Checks the references to shared payloads. When a retained message is queued for many sessions,
+ * its payload is stored only once. Each queued message must refer to a valid record with that
+ * payload. `../shared_payload.ts` describes the format.
  */
 import { BROADCAST_LOG } from "../contract.ts";
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
@@ -15,13 +15,13 @@ import type { CheckFindings } from "./report.ts";
 export interface PayloadReference {
   readonly offset: Offset;
   /**
-   * The text that a stored message has in place of its shared payload. If valid, it is the decimal
-   * offset of the record that holds the payload.
+   * The reference to a shared payload, which a stored message has instead of its own payload. A
+   * valid reference is a decimal number: the offset of the record that holds the payload.
    */
   readonly digits: string;
   /**
-   * Whether the record that a message refers to really is a shared payload (one stored once for
-   * several messages). Undefined if that record is missing.
+   * True if this reference points to a shared payload, and false if it points to another kind of
+   * record. Undefined if the record is missing.
    */
   readonly namesPayload: boolean | undefined;
   readonly inFlight: boolean;
@@ -30,8 +30,8 @@ export interface PayloadReference {
 /**
  * Checks a stored message that refers to a shared payload, and reports any damage.
  *
- * A missing payload counts as damage only if the message is in flight. For a message that is still
- * queued it is normal, because full storage deletes such payloads.
+ * A missing payload is damage only if the message is in flight. The payload of a queued message may
+ * be missing, because the broker deletes such payloads when storage is full.
  */
 export function checkReference(reference: PayloadReference, findings: CheckFindings): void {
   const { offset, digits, namesPayload, inFlight } = reference;

@@ -23,8 +23,8 @@ export interface StoredSubscription {
    */
   readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
   /**
-   * The first offset that this subscription may receive from the log of messages for offline
-   * sessions. It is the offset at which that log ended when the client subscribed.
+   * The end offset of the log of messages for offline sessions when the client subscribed. The
+   * subscription receives only messages from this offset on.
    */
   readonly logOffset: Offset;
 }
@@ -100,11 +100,11 @@ export interface InFlight {
    */
   readonly group: string;
   /**
-   * The name of the channel (a configured message store) that holds the delivered message. It is
-   * absent if the message is in the log of messages for offline sessions.
+   * The name of the channel that stores the delivered message. It is absent if the message is in
+   * the log for offline sessions instead. If the field `offset` is 0, the message is not stored.
    *
-   * The session store does not check that a channel has the message, because the channel may be in
-   * another database. An `offset` of 0 means that there is no stored message.
+   * The channel may be in another database, so the session store does not check that it has the
+   * message.
    */
   readonly channel?: string;
 }
@@ -117,9 +117,9 @@ export interface SessionImage {
    */
   readonly cursor: Offset;
   /**
-   * The ranges of offsets whose messages were already sent to the session, whether acknowledged or
-   * not. The session skips them when it resumes reading. The unacknowledged ones are resent from
-   * `inFlight`.
+   * The ranges of offsets that the session skips when it resumes reading, because their messages
+   * were already sent. Despite the field's name, some may be unacknowledged. Those are resent from
+   * the list `inFlight`.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   readonly inFlight: readonly InFlight[];
@@ -150,9 +150,9 @@ export interface WindowChange {
    */
   readonly cursor?: Offset;
   /**
-   * The ranges of offsets after the read position `cursor` whose messages were already sent. The
-   * session skips them when it resumes. An update that sets `cursor` always replaces the stored
-   * ranges with these.
+   * The ranges of messages that were already sent, beyond the read position `cursor`. The session
+   * skips them when it resumes. Whenever an update sets `cursor`, this field replaces the stored
+   * ranges.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   /**
@@ -161,9 +161,9 @@ export interface WindowChange {
    */
   readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
   /**
-   * The requeued messages that this session takes over from shared subscription groups. A message
-   * is requeued when a group member leaves without acknowledging it. This update removes each
-   * message from its group's list of requeued messages.
+   * The messages that this session takes over from other members of a shared subscription group.
+   * Those members left without acknowledging them. This update removes each message from its
+   * group's list of requeued messages.
    */
   readonly taken?: readonly { readonly group: string; readonly offset: Offset }[];
 }
@@ -175,13 +175,16 @@ export interface SubscriptionChange {
   readonly put: readonly StoredSubscription[];
   readonly drop: readonly string[];
   /**
-   * The shared subscription groups to create. The next field, `end`, names the groups to delete.
+   * Changes to shared subscription groups. `found` lists the groups to create, and `end` names the
+   * groups to delete.
    */
   readonly found: readonly GroupImage[];
   readonly end: readonly string[];
 }
 
-/** A part of the stored sessions, in the database's order of client ids. */
+/**
+ * Selects one page of the stored sessions to load. The database sorts the sessions by client id.
+ */
 export interface SessionPage {
   /** The maximum number of sessions in the page. */
   readonly most: number;

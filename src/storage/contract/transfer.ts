@@ -25,9 +25,8 @@ export interface ChannelImage {
   /** The messages of a work queue, in ascending order of offset. */
   readonly jobs: Listed<Job>;
   /**
-   * The offset at which each consumer continues to read this message store. For the store of
-   * messages that wait for MQTT sessions, the sessions' offsets are exported with the sessions
-   * instead.
+   * The offset at which each consumer continues to read this message store. The offsets of MQTT
+   * sessions in the log of offline messages are not included. They are exported with the sessions.
    */
   readonly positions: readonly Position[];
   /** QoS 2 publishes that were answered with PUBREC and wait for PUBREL. */
@@ -47,9 +46,8 @@ export interface ChannelImage {
 export interface StorageImage {
   readonly channels: readonly ChannelImage[];
   /**
-   * The exported MQTT sessions. They are exported together with the log of messages for offline
-   * sessions. In any other part of an export, this list and `groups` (the shared subscription
-   * groups) are empty.
+   * The exported MQTT sessions and shared subscription groups. Both lists are empty, except in the
+   * part of the export that contains the log of messages for offline sessions.
    */
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];

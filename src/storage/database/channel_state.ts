@@ -33,8 +33,8 @@ export class ChannelState {
 }
 
 /**
- * Reports which messages the database deleted to make space, by passing their offsets to the
- * channel's `evicted` callback. Only the log of messages for offline sessions has that callback.
+ * Tells the channels which messages the database deleted to make space. Each channel's `evicted`
+ * callback gets the offsets. Only the log of messages for offline sessions has that callback.
  */
 export function reportEviction(states: readonly ChannelState[], { evicted }: Eviction): void {
   if (evicted !== undefined) { for (const state of states) state.evicted?.(evicted); }

@@ -2,9 +2,9 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { PublishEntry } from "../contract.ts";
 
 /**
- * Used to detect a client that sends retained messages one at a time, so that its commits are not
- * delayed. Such a client publishes again within this many milliseconds of each acknowledgement. The
- * value leaves time for a delayed TCP ACK (40 ms).
+ * The maximum gap between an acknowledgement and the next publish, for a client that sends retained
+ * messages one at a time. The broker detects such clients so that it can commit their messages
+ * without delay. The value allows for a delayed TCP ACK (40 ms).
  */
 const PROMPT_MS = 150;
 
@@ -20,10 +20,11 @@ export class CommitInterval {
   #timer: Timer | undefined;
   #over = false;
   /**
-   * Counts each client's retained QoS 1 and 2 publishes that wait for the next commit.
+   * For each client, the number of its retained publishes (QoS 1 or 2) that wait for the next
+   * commit.
    *
-   * The counts detect a client that sends one message at a time. If a client had exactly one such
-   * publish in the last commit (see `#answered`), its next publish is committed without delay.
+   * A count of exactly one suggests that the client sends one message at a time. That client's next
+   * publish is then committed without delay (see `#answered`).
    */
   #announced = new Map<string, number>();
   #answered: Map<string, number> | undefined;
@@ -67,8 +68,9 @@ export class CommitInterval {
   /**
    * Resets the commit delay for the next batch of publishes. Call it when a transaction starts.
    *
-   * Call the returned function after the commit. It records which clients had retained messages in
-   * the transaction. A client that sends such messages one at a time then gets no commit delay.
+   * Call the returned function after the commit. It records which clients published retained
+   * messages in the transaction. The record is used to skip the delay for a client that publishes
+   * retained messages one at a time.
    */
   next(): () => void {
     this.#timer?.cancel();

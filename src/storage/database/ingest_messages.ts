@@ -8,9 +8,9 @@ import type { IngestedRow, IngestPlace, IngestQuery, IngestScan, RollupChange } 
 export interface IngestRead extends Omit<IngestQuery, "table"> {
   readonly table: string;
   /**
-   * The SQL indexes that the query may use. The map goes from a comma-separated list of columns to
-   * the name of their index. A query is split into several read requests, and only the first
-   * request fills this map.
+   * The SQL indexes that the query may use. Each key is a comma-separated list of columns, and its
+   * value is the index name. A query consists of several read requests, and the map is empty in all
+   * but the first.
    */
   readonly indexes: ReadonlyMap<string, string>;
   /** The maximum number of rows to examine, newest first. */

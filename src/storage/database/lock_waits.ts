@@ -93,8 +93,8 @@ export class LockWaits {
   }
 
   /**
-   * Retries the writes that wait for a locked table one last time. After this call, writes no
-   * longer wait for locks.
+   * Stops waiting for locked tables. Each waiting write is tried one last time. Later writes do not
+   * wait for locks.
    */
   stop(): void {
     if (this.#stopped) return;

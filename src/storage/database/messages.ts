@@ -46,8 +46,8 @@ export const RowKind = {
 } as const;
 
 /**
- * A bit flag that marks where a new publish begins in a serialized batch of writes. It is added to
- * the `RowKind` code of the publish's first write.
+ * A bit flag that marks the first write of each publish in a serialized batch. The flag is added to
+ * the write's `RowKind` code.
  */
 export const FIRST_OF_ENTRY = 16;
 
@@ -138,9 +138,9 @@ export type Write =
     readonly page?: SessionPage;
     readonly now: Nanoseconds;
     /**
-     * True if this is a retry of loading the sessions, after the disk was full. In such a retry,
-     * PostgreSQL skips one update that needs disk space. That update stores `now` as the disconnect
-     * time of sessions that were still connected.
+     * True if loading the sessions is being retried because the disk was full. PostgreSQL then
+     * skips an update that needs disk space: storing `now` as the disconnect time of sessions that
+     * were still connected.
      */
     readonly diskFull?: true;
   }
@@ -200,7 +200,7 @@ export type Read =
   | { readonly op: "oldest"; readonly store: number }
   | { readonly op: "value"; readonly store: number; readonly topic: string }
   | {
-    /** Reads the values of several topic filters at once. */
+    /** Reads the latest message of each topic, for several topic filters in one request. */
     readonly op: "valueSets";
     readonly store: number;
     readonly filters: readonly ScanFilter[];
@@ -232,9 +232,9 @@ export type Read =
   | { readonly op: "dueValues" } & ValueScanStep & RemovalCutoffs
   | {
     /**
-     * Asks which ranges of topic names may contain the messages that a scan looks for. The scan can
-     * then skip all other topics. Send this request on the database's write connection, because
-     * only it has the index of these ranges.
+     * Returns the ranges of topic names in which a search may find messages. The search can skip
+     * all other topics. Only the database's write connection has the index of these ranges, so send
+     * this request there.
      */
     readonly op: "valueRanges";
     readonly store: number;
@@ -289,8 +289,8 @@ export interface MatchingAnswer {
   /** The records that a batch of reads found, concatenated in the order of the reads. */
   readonly records: RecordPack;
   /**
-   * The number of records found by each read of a batch. The field `nexts` has the offset at which
-   * each read continues.
+   * The results of a batch of reads. For each read, `counts` has the number of records found, and
+   * `nexts` has the offset at which to continue.
    */
   readonly counts: readonly number[];
   readonly nexts: readonly Offset[];
@@ -303,9 +303,8 @@ export interface MatchingAnswer {
 export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };
 
 /**
- * A request for one step of a scan over a store that keeps the latest message of each topic. The
- * step reads the ranges of topic names in `ranges`, in order. If a range has more than `rows`
- * messages, the step stops within that range.
+ * A request for the next step in scanning the latest messages of topics. The step reads the ranges
+ * of topic names in `ranges`, in order. It stops early if a range has more than `rows` messages.
  */
 export interface ValueScanStep {
   readonly store: number;
@@ -314,8 +313,8 @@ export interface ValueScanStep {
 }
 
 /**
- * Selects the messages that a scan looks for in a store that keeps the latest message of each
- * topic. It selects either by topic filter, or by age in order to remove old messages.
+ * The search criteria for a store that keeps the latest message of each topic. They are either a
+ * topic filter, or age limits that find old messages to remove.
  */
 export type Sought = { readonly filter: string; readonly from: Offset } | RemovalCutoffs;
 
@@ -370,8 +369,8 @@ export type WriteRequest = PackedPublishes | WriteGroup | ResetLog;
 /** A connection to the database, in a worker thread or over a socket. */
 export interface Link<Request> {
   /**
-   * Sends a request, and calls the callback `answered` as soon as the reply arrives. If the
-   * connection ends first, the callback gets no reply, but the error as its second argument.
+   * Sends a request, and calls `answered` with the reply. If the connection ends before the reply
+   * arrives, `answered` gets the error as its second argument instead.
    */
   ask<WorkerReply>(
     request: Request,
@@ -448,9 +447,9 @@ export interface PublishAnswer extends Eviction {
   readonly counters: StoreCounters;
   readonly failure?: Failure;
   /**
-   * The errors of individual publishes, set only if the batch had to be split into several
-   * transactions. The other publishes of the batch may have been stored. Each key is the index of
-   * the failed publish's first row in the batch.
+   * The error of each publish that failed, keyed by the index of the publish's first row in the
+   * batch. The other publishes may have been stored. This field is set only if the batch was split
+   * into several transactions.
    */
   readonly failures?: ReadonlyMap<number, Failure>;
   /**
@@ -487,7 +486,7 @@ export interface LoadedSessions {
 }
 
 /**
- * The result of adding message stores to a database that is already open: each new store's counters
- * and its consumers' read offsets.
+ * Describes the message stores that were just added to an open database. It has each store's
+ * counters and its consumers' read offsets.
  */
 export type AddedStores = Pick<OpenedContents, "counters" | "positions">;

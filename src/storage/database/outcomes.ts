@@ -35,8 +35,8 @@ export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageF
 }
 
 /**
- * Subtracts one publish's deliveries (`reach`) from the number of deliveries allowed in this
- * event-loop turn. Returns true if more deliveries are still allowed.
+ * Counts one publish against the limit of deliveries per event-loop turn. Returns true if the limit
+ * is not reached yet. `reach` is the number of sessions that receive the publish.
  */
 export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
   if (reach !== undefined) turn.reach -= reach;

@@ -48,16 +48,16 @@ function flagsOf(message: Message): number {
 export class Packer {
   #messages: Message[] = [];
   /**
-   * Four numbers for each message in the batch, in one flat list. They are the arguments `kind`,
-   * `tag`, `extra` and `size` of `add`, which the receiving thread gets unchanged.
+   * The numbers that are sent with each message of the batch, in one flat list. Each message has
+   * four: `kind`, `tag`, `extra` and `size`, as passed to the method `add`.
    */
   #numbers: number[] = [];
   #heldAt: bigint[] = [];
   #payloadBytes = 0;
   #client = "";
   /**
-   * The number of messages in a row that came from the same client, counted across batches. It is
-   * used to detect that only one client is publishing.
+   * The number of consecutive messages from the same client, counted across batches. It is used to
+   * detect that only one client is publishing.
    */
   streak = 0;
 
@@ -321,8 +321,8 @@ export function payloadLength(row: MessageRow): number {
 }
 
 /**
- * A serialized batch of stored messages with their offsets, which a worker thread sends to the
- * event loop.
+ * A serialized batch of stored messages and their offsets. A worker thread sends it to the main
+ * thread.
  */
 export interface RecordPack extends Pack {
   readonly offsets: Float64Array;

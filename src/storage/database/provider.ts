@@ -113,8 +113,8 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   abstract abandon(): Promise<void>;
   protected abstract measure(): Measured;
   /**
-   * Adds message stores to the open database: each is loaded if it exists, or else created. Store
-   * indexes in the result count from 0 and cover only the added stores.
+   * Loads or creates more message stores in the open database. The result covers only the added
+   * stores, and numbers them from 0.
    */
   protected abstract loadStores(stores: readonly StoreSpec[]): Promise<AddedStores>;
   /**

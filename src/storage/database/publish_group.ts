@@ -13,7 +13,7 @@ import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "./messages.ts";
 import { errorOf, goesOn, type PendingOutcome, type SettleBudget } from "./outcomes.ts";
 import { type Pack, Packer } from "./packing.ts";
 
-/** A message store in a database that exposes its cached offsets and size. */
+/** A database message store whose cached offsets and size can be read from the field `state`. */
 export interface StateHolder {
   readonly state: ChannelState;
 }
@@ -41,8 +41,8 @@ export class PublishGroup implements PendingOutcome {
   #forming: { state: ChannelState; size: number }[] = [];
   #decision: GroupResult | undefined;
   /**
-   * The number of publishes in the batch that have been told their result. `#row` is the number of
-   * database rows of those publishes. One publish can write several rows.
+   * The number of publishes in the batch whose result has been reported. The next field, `#row`,
+   * counts their database rows, because one publish can write several rows.
    */
   #told = 0;
   #row = 0;

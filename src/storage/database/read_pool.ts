@@ -3,11 +3,14 @@ import { Fifo } from "../../platform/fifo.ts";
 import type { Timers } from "../../platform/timers.ts";
 import type { Link, Read, ReadRequest, WorkerReply } from "./messages.ts";
 
-/** The first read worker starts when the write connection has run this many reads in one second. */
+/**
+ * The number of reads per second at which reads move from the database's write connection to a
+ * worker thread.
+ */
 const MOST_WRITER_READS = 200;
 /**
- * If one read on the write connection takes this long, the first read worker is started to take
- * over the reads.
+ * The duration at which a database read counts as slow. Reads first run on the write connection.
+ * After a slow read, a worker thread is started to take over the reads.
  */
 const SLOW_READ_MS = 100;
 /** If the first read worker fails to start, the next attempt waits this long. */
@@ -28,8 +31,8 @@ export interface ReadPoolOptions {
    */
   readonly most: number;
   /**
-   * The connection of the first read worker, already open. If it is undefined, a worker is started
-   * for the first read.
+   * An open connection to the first worker thread for reads. If it is undefined, the pool starts
+   * that worker on demand.
    */
   readonly reader: Link<ReadRequest> | undefined;
   /** Starts another read worker and opens its connection. */

@@ -35,14 +35,14 @@ export function mayUseReserve(write: Write): boolean {
 }
 
 /**
- * How much of the disk reserve a write may use. The disk reserve is space that is set aside so that
- * a full disk can still be emptied.
+ * How much of the reserved disk space a write may use. This space is set aside so that data can
+ * still be deleted when the disk is full.
  */
 export type ReserveShare = "none" | "half" | "all";
 
 /**
- * Returns how much of the disk reserve a write may use. The reserve is space that is set aside for
- * emptying a full disk.
+ * Returns how much of the reserved disk space a write may use. This space is set aside so that data
+ * can still be deleted when the disk is full.
  *
  * - All of it: deletions, and writes that are needed to deliver pending messages.
  * - Half of it: new sessions and subscriptions, because clients can add any number of them.

@@ -10,8 +10,9 @@ const WRITES_PER_GROUP = 8;
  */
 const TURNS_IN_A_ROW = 4;
 /**
- * If at least this many session writes of disconnected clients are queued, they get every second
- * write batch. They must not pile up, because each one keeps a closed connection in memory.
+ * The number of queued session writes for disconnected clients at which these writes get more
+ * priority. Every second batch is then used for them. They must not pile up, because each one keeps
+ * a closed connection in memory.
  */
 const MANY_DEPARTED = 512;
 
@@ -44,8 +45,8 @@ export class SessionTurns {
   };
   #counts: Record<Priority, number> = { answering: 0, departed: 0, connected: 0 };
   /**
-   * For each client id, the number of packets whose reply waits for storage. The writes of these
-   * clients get the highest priority.
+   * For each client id, the number of packets that cannot be answered until a storage write
+   * completes. The writes of these clients get the highest priority.
    */
   #marks = new Map<string, number>();
   /**

@@ -53,8 +53,8 @@ export async function sweepPositions(
 }
 
 /**
- * Loads the QoS 2 publishes that waited for PUBREL when the broker stopped. A publish is deleted if
- * its channel is no longer in this database, or if the callback `keep` returns false.
+ * Loads the QoS 2 publishes that were waiting for PUBREL when the broker stopped. A publish is
+ * deleted if its channel is no longer in this database, or if the callback `keep` returns false.
  */
 export async function recoverHolds(
   { reads, writes, stores }: SweepDependencies,

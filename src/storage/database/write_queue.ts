@@ -56,9 +56,8 @@ export interface WriteQueueOptions {
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
   /**
-   * A flag in shared memory that is nonzero while publishes or other non-session writes are queued.
-   * The database's writer thread then ends its transaction of session writes early, so that those
-   * writes wait less.
+   * A flag in shared memory that asks the database's writer thread to commit its session writes
+   * early. It is nonzero while other writes, such as publishes, are waiting.
    */
   readonly publishWaits?: Int32Array;
   /**
@@ -71,15 +70,15 @@ export interface WriteQueueOptions {
    * batch. The database then never waits for the event loop.
    */
   readonly runsAhead?: boolean;
-  /** The time for which a write waits for an ingest table that another database user has locked. */
+  /** How long a write waits if another database user has locked a table of published messages. */
   readonly lockPatienceMs?: number;
   readonly timers: Timers;
   /** Called when a transaction has committed, before any caller gets its result. */
   committed(): void;
   /**
-   * An optional hook that delays the acknowledgement of publishes, for example until they are
-   * flushed to disk. The hook calls its callback argument when the committed publishes may be
-   * acknowledged. Without a hook, they are acknowledged right after the commit.
+   * An optional hook that delays the acknowledgement of committed publishes, for example until they
+   * are flushed to disk. The hook must call `then` to allow the acknowledgement. Without a hook,
+   * publishes are acknowledged right after the commit.
    */
   readonly answerable?: ((then: (failure: StorageFailure | undefined) => void) => void) | undefined;
   looked?(sizes: Sizes): void;
@@ -135,9 +134,9 @@ export class WriteQueue {
   commits = 0;
   entries = 0;
   /**
-   * The number of committed batches of publishes, for each cause of a commit. Examples of a cause
-   * are a full batch and the end of the commit interval. `publishRecords` counts the publishes in
-   * all these batches.
+   * Counts the committed batches of publishes by the reason for the commit, such as a full batch or
+   * the end of the commit interval. The next field, `publishRecords`, counts the publishes in all
+   * batches.
    */
   readonly publishCommits: Record<ClosedBy, number> = {
     records: 0,

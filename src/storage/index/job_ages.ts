@@ -58,8 +58,8 @@ export class JobAges {
   }
 
   /**
-   * Marks the summaries of all job ranges as outdated, because their timestamps are wrong after the
-   * system clock has jumped.
+   * Marks all cached summaries of the queue's jobs as outdated. Call it after the system clock has
+   * jumped, because the timestamps in the summaries are then wrong.
    */
   restamp(): void {
     for (const stretch of this.#stretches) stretch.stale = true;

@@ -58,8 +58,8 @@ export class Segment {
   }
 
   /**
-   * Returns true if the hashes indexed for the record at `offset` agree with `topic`. If they do
-   * not, a search by topic filter may miss the record.
+   * Returns true if the record at `offset` is correctly indexed under `topic`. If it is not, a
+   * search by topic filter may miss the record.
    */
   has(offset: Offset, topic: string): boolean {
     return hashes.subarray(0, hashLevels(topic, hashes)).every((hash, level) => {

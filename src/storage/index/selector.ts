@@ -26,9 +26,9 @@ export interface IndexedLog<Row> {
   /** The offset after the log's newest record. */
   readonly end: Offset;
   /**
-   * Returns the topic index segment with the given number. A segment covers a fixed range of
-   * offsets. Its records below offset `end` are indexed first if necessary, and `read` in the
-   * result counts the records read for that.
+   * Returns one segment of the topic index. Each segment covers a fixed range of offsets. If the
+   * segment stops before offset `end`, the missing records are indexed first. The result's `read`
+   * is the number of those records.
    */
   segment(number: number, end: Offset): { readonly segment: Segment; readonly read: number };
   /**

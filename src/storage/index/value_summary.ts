@@ -3,9 +3,8 @@ import type { Offset } from "../record.ts";
 import { HASHED_LEVELS, hashLevels, type Literal } from "./levels.ts";
 
 /**
- * The number of topics in one block of the index for stores that keep the latest message of each
- * topic. The index has a summary of each block, so that a scan can skip blocks without reading
- * them.
+ * The number of topics in one block of an index of latest values. The index keeps a summary of each
+ * block, so that a scan can skip blocks without reading them.
  */
 export const SUMMARY_VALUES = 128;
 
@@ -27,9 +26,9 @@ export interface RemovalCutoffs {
 }
 
 /**
- * The size in bits of a Bloom filter. Each block of stored messages has one, to record which topic
- * levels occur in the block. With three hash probes and two unique levels per topic, about 1 lookup
- * in 200 is a false positive.
+ * The size in bits of the Bloom filter that records which topic levels occur in a block of stored
+ * messages. About 1 lookup in 200 is a false positive, with three hash functions and two unique
+ * levels per topic.
  */
 const BLOOM_BITS = 4096;
 const PROBES = 3;
@@ -76,9 +75,9 @@ export class ValueSummary {
   }
 
   /**
-   * Returns true if this block of values may contain a match for a topic filter.
+   * Returns true if this block of stored messages may contain a match for a topic filter.
    * @param literals the filter's levels that are not wildcards
-   * @param from the lowest offset that a matching value may have
+   * @param from the lowest offset that a matching message may have
    */
   mayHave(literals: readonly Literal[], from: Offset): boolean {
     if (this.highestOffset < from) return false;

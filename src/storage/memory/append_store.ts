@@ -280,8 +280,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
 
   /**
    * Chooses the oldest records to delete in order to free `bytes` bytes. Returns their offsets, or
-   * undefined if not enough can be freed. It never chooses a record that is in flight, or one that
-   * holds the payload of such a record.
+   * undefined if not enough can be freed. In-flight messages and the shared payloads that they
+   * refer to are never chosen.
    */
   oldest(bytes: number, inFlight: ReadonlySetLike<Offset>): readonly Offset[] | undefined {
     const offsets: Offset[] = [];
@@ -297,8 +297,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   /**
-   * Returns true if any record at one of `offsets` takes its payload from the record at offset
-   * `payload`.
+   * Returns true if a record in `offsets` refers to a shared payload.
+   * @param payload the offset of the record that stores the shared payload
    */
   #isNamedBy(offsets: ReadonlySetLike<Offset>, payload: Offset): boolean {
     return Iterator.from(offsets.keys()).some((offset) => {

@@ -41,9 +41,9 @@ export class ByteCount {
   }
 
   /**
-   * Counts `bytes` against the memory limit, or returns false if they do not fit. The last
-   * `reserveBytes` of the limit are only for writes that replace stored data. A write that is no
-   * larger than the data that it replaces always fits.
+   * Adds `bytes` to the used memory, or returns false if that would exceed the limit. The last
+   * `reserveBytes` of the limit are only for writes that replace stored data. A write always fits
+   * if it does not increase the stored size.
    * @param freed the size of the replaced data. The caller must subtract it from the count
    *   afterwards.
    */

@@ -114,8 +114,8 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   }
 
   /**
-   * Rebuilds the summaries that scans use to skip blocks of values. Their timestamps are wrong
-   * after the system clock has jumped.
+   * Updates the index of stored messages after the system clock has jumped. The index has a summary
+   * of each block of messages, and the timestamps in these summaries are now wrong.
    */
   restamp(): void {
     for (const block of this.#values.blocks(() => true)) block.summarize();

@@ -21,8 +21,9 @@ export class LogIndex {
   constructor(private readonly walk: HeadWalk) {}
 
   /**
-   * Returns the index segment with the given number, after indexing its records below offset `end`.
-   * It also returns the segment's newest timestamp, and how many records had to be read.
+   * Returns one segment of the log's topic index, with the segment's newest timestamp. If the
+   * segment stops before offset `end`, the missing records are indexed first. The result's `read`
+   * is the number of those records.
    */
   segment(number: number, end: Offset): { segment: Segment; newest: Nanoseconds; read: number } {
     const known = this.#known.get(number) ?? { segment: new Segment(number), newest: 0n };

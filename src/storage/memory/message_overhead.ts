@@ -5,9 +5,9 @@ export const MESSAGE_BYTES = 700;
 const HEADER_BYTES = 120;
 
 /**
- * Estimates the memory that a message object uses in addition to its payload, topic and other
- * counted bytes. The messages of `append` channels are stored as bytes and not as objects, so they
- * have no such overhead.
+ * Estimates the memory overhead of one message object, beyond its data such as the payload and
+ * topic. Messages in `append` channels have no such overhead, because they are stored as encoded
+ * bytes.
  */
 export function messageOverhead(message: Message): number {
   return MESSAGE_BYTES + HEADER_BYTES * message.headers.length;

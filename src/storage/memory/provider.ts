@@ -69,8 +69,9 @@ export class MemoryProvider implements Provider {
   #entries = 0;
   #snapshots: SnapshotStore | undefined;
   /**
-   * The number of QoS 2 publishes that waited for PUBREL and were dropped while the snapshots were
-   * loaded. It is reported once at startup and then reset.
+   * The number of unfinished QoS 2 publishes that were dropped when the snapshots were loaded.
+   * These publishes were still waiting for PUBREL. The count is reported once at startup and then
+   * reset.
    */
   #abandonedHolds = 0;
   readonly #additions = new Serial();
@@ -192,8 +193,8 @@ export class MemoryProvider implements Provider {
   }
 
   /**
-   * Always throws, because in-memory storage has no AMQP store. A durable AMQP queue would not
-   * survive a crash in memory.
+   * Always throws, because in-memory storage cannot hold durable AMQP queues. They would be lost in
+   * a crash.
    */
   amqp(): never {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no AMQP tables`);
@@ -418,7 +419,7 @@ export class MemoryProvider implements Provider {
 }
 
 /**
- * Adds up the sizes of the rows before `rows[at]` that go to the same store as that row. One
+ * Returns the bytes that the earlier rows of a publish add to the same store as `rows[at]`. One
  * publish can write several rows to a store, and the size check must count them all.
  */
 function pendingIn(rows: readonly RecordRow[], at: number): number {

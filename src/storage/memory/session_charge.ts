@@ -3,10 +3,9 @@ import type { SessionRecord, StoredWill } from "../contract.ts";
 import { utf8Length } from "../record.ts";
 
 /**
- * The estimated memory use of one session in bytes, which counts against the size limit of
- * in-memory storage. It includes the session's objects in all parts of the broker, as do the other
- * estimates in this file. Subscriptions are counted separately. In-flight messages are not counted,
- * because Receive Maximum limits them.
+ * The estimated memory of one session in bytes, summed over all parts of the broker. It counts
+ * against the size limit of in-memory storage. Subscriptions have their own estimates below, made
+ * in the same way. In-flight messages are not counted, because Receive Maximum limits them.
  */
 const SESSION_BYTES = 3_500;
 const FILTER_BYTES = 800;

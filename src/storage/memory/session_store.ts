@@ -23,9 +23,9 @@ interface StoredSession {
    */
   record: SessionRecord;
   /**
-   * The session's current subscriptions, by topic filter. SUBSCRIBE and UNSUBSCRIBE change only
-   * this map, to avoid copying the subscription list in `record`. The map is undefined if that list
-   * has no pending changes.
+   * The session's current subscriptions by topic filter, if they differ from the list in `record`.
+   * Undefined if that list is up to date. SUBSCRIBE and UNSUBSCRIBE change only this map, to avoid
+   * copying the list.
    */
   changed?: Map<string, StoredSubscription>;
   bytes: number;

@@ -81,9 +81,9 @@ export class DatabaseExport implements StorageExport {
   readonly names: readonly string[];
   readonly #channels = new Map<string, SourceChannel>();
   /**
-   * The database from which the export reads the tables `channels` and `positions`. Normally it is
-   * the exported file itself. If that file has an older schema, it is an upgraded in-memory copy of
-   * the two tables.
+   * The database from which the export reads the tables `channels` and `positions`. Normally this
+   * is the file being exported. If that file has an older schema, an upgraded in-memory copy of the
+   * two tables is used instead.
    */
   readonly #current: DatabaseSync;
 

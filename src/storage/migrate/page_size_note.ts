@@ -13,8 +13,8 @@ import { pragma } from "../sqlite/workers/connection.ts";
 export const NOTE_FILE = "saguin.page_size";
 
 /**
- * Returns a line of text that records a SQLite database's page size, for a migration. Returns
- * undefined if the database has the default page size.
+ * Returns a note that records a SQLite database's page size, so that a migration does not lose it.
+ * Returns undefined if the database has the default page size.
  */
 export function pageSizeNote(database: DatabaseSync): string | undefined {
   const size = Number(pragma(database, "page_size").page_size);

@@ -309,9 +309,9 @@ async function checkChannel(
 }
 
 /**
- * Reports each of the given messages that is missing from its channel's search index (by topic and
- * time). Messages newer than the end of the stored index are not reported, because indexing lags
- * behind.
+ * Checks that the given messages are in their channel's topic and time index, and reports each
+ * missing one. Messages after the end of the stored index are skipped, because they may not be
+ * indexed yet.
  */
 async function checkSegments(
   runner: Runner,

@@ -46,9 +46,9 @@ const PREPARE_EVERY_MS = 10_000;
 export interface LockWaitOptions {
   readonly signal?: AbortSignal;
   /**
-   * True if the PostgreSQL server has just come back from an outage. This standby broker then gives
-   * the active broker time to reconnect to PostgreSQL, because the MQTT and AMQP clients are still
-   * connected to that broker.
+   * True if the PostgreSQL server has just recovered from an outage. This standby broker then gives
+   * the active broker time to reconnect, because the active broker still has the MQTT and AMQP
+   * clients.
    */
   readonly afterOutage?: boolean;
   /**
@@ -58,8 +58,8 @@ export interface LockWaitOptions {
    */
   readonly reconnectMs?: number;
   /**
-   * This broker's configured lease time on the PostgreSQL schema. It is assumed as the active
-   * broker's lease time if a database failover has lost the stored lease.
+   * This broker's configured lease time on the PostgreSQL schema. A database failover can lose the
+   * active broker's stored lease. This value is then used in its place.
    */
   readonly leaseMs?: number;
   /**
@@ -79,7 +79,10 @@ export interface LockWaitOptions {
   prepare?(): Promise<void>;
 }
 
-/** A snapshot of which broker holds the lease and the advisory lock on a PostgreSQL schema. */
+/**
+ * Describes which broker holds the lease and the advisory lock on a PostgreSQL schema, at the time
+ * of one read.
+ */
 export interface SchemaLease {
   /**
    * The fencing token of the broker that owns the schema: a number that is new for each owner. It

@@ -22,8 +22,8 @@ const MOST_CONTENT_BYTES = 1_024;
 
 /**
  * A temporary file that this broker keeps locked while it is the only writer of a PostgreSQL
- * schema. A standby on the same machine can tell from the lock that this process has ended, and
- * take over sooner.
+ * schema. If the lock is free, a standby broker on the same machine knows that this process has
+ * ended. The standby can then take over sooner.
  */
 export class OwnerFile {
   #file: Deno.FsFile | undefined;
@@ -53,8 +53,8 @@ export class OwnerFile {
   }
 
   /**
-   * Returns `holder` with the name of this process's lock file appended. `holder` is the text by
-   * which PostgreSQL records which broker owns the schema.
+   * Appends the name of this process's lock file to `holder`, and returns the result.
+   * @param holder the text that is stored in PostgreSQL to identify the broker that owns the schema
    */
   namedIn(holder: string): string {
     return `${holder}, file ${this.name}`;
@@ -112,14 +112,17 @@ export function removeFileOf(holder: string): void {
 }
 
 /**
- * Returns the text that identifies the broker holding the lease, for use in a log or error message.
- * The name of that broker's lock file is removed from it.
+ * Returns the name of the broker that holds the lease, for a log or error message. The stored text
+ * `holder` also names that broker's lock file, and this part is removed.
  */
 export function holderText(holder: string): string {
   return holder.replace(IN_HOLDER, "");
 }
 
-/** Returns a text that differs between a file and every copy of the file on this machine. */
+/**
+ * Returns a unique id for a file on this machine, made of its name, device and inode. A copy of the
+ * file has a different id.
+ */
 function identityOf(name: string, file: Deno.FsFile): string {
   const { dev, ino } = file.statSync();
   return `${name} ${dev} ${ino}`;

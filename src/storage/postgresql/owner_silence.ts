@@ -12,7 +12,7 @@ export class OwnerSilence {
   #seen: SchemaLease | undefined;
   #seenAt = 0;
   #since = 0;
-  /** The time at which the database last responded again after a stall. */
+  /** The time when the most recent database stall ended. */
   #resumedAt = -Infinity;
   /** True from a database stall or outage until the next heartbeat of the active broker. */
   #interrupted: boolean;
@@ -24,8 +24,8 @@ export class OwnerSilence {
   }
 
   /**
-   * True if the lease read from PostgreSQL is up to date about which broker owns the schema. After
-   * a database failover, the lease can be outdated until the owning broker reconnects.
+   * True if the lease that was read from PostgreSQL names the schema's current owner. After a
+   * database failover, the lease can be outdated until the owning broker reconnects.
    */
   get isCurrent(): boolean {
     return !this.#afterOutage || this.#seen?.owner === 0;

@@ -27,8 +27,8 @@ import { rowsOf, type Runner } from "./statement.ts";
 const LONGEST_PAUSE_MS = 500;
 
 /**
- * How long to wait for a response from PostgreSQL during startup, when creating the tables can be
- * slow. After startup, the timeout is the configured duration of the broker's lease on the schema.
+ * The timeout for a response from PostgreSQL during startup, when creating the tables can be slow.
+ * After startup, the configured lease time is used as the timeout.
  */
 const SILENCE_AT_START_MS = 10_000;
 

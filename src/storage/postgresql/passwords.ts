@@ -21,9 +21,9 @@ export interface ServerLogin {
  * Returns the credentials to try, in order. The password file is read for each connection, so a
  * changed password needs no restart.
  *
- * For SCRAM, PostgreSQL normalises a password with SASLprep (RFC 4013). PostgreSQL uses the
- * unchanged password for other methods, and if SASLprep prohibits a character of the password. The
- * result therefore has both forms if they differ.
+ * The result can hold the password twice: normalised with SASLprep (RFC 4013), and unchanged.
+ * PostgreSQL expects the normalised form for SCRAM, unless SASLprep prohibits one of the
+ * characters. In all other cases it expects the unchanged form.
  */
 export function credentialsOf(url: PostgresqlUrl, file: string | undefined): ServerLogin[] {
   const password = file === undefined

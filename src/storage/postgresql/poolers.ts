@@ -8,9 +8,9 @@ import { rowsOf, type Runner } from "./statement.ts";
 const ROUNDS = 3;
 
 /**
- * Detects a connection pooler in transaction mode. Such a pooler lets several connections share one
- * PostgreSQL backend process. Returns true if `second` gets the backend of `first`, or if the
- * backend of `first` changes.
+ * Returns true if the connections go through a connection pooler in transaction mode. Such a pooler
+ * shares PostgreSQL backend processes between connections. It is detected if both connections
+ * report the same backend, or if the backend of `first` changes.
  */
 export async function shareSessions(first: Runner, second: Runner): Promise<boolean> {
   const sessionOf = async (runner: Runner) =>

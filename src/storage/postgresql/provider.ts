@@ -99,8 +99,9 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
    */
   #stalled = false;
   /**
-   * The callback that will acknowledge the last committed batch of writes. Under load, it waits
-   * here until the next batch has been sent to PostgreSQL. Batches are still acknowledged in order.
+   * The callback that will acknowledge the last committed batch of writes. Under load, the call is
+   * delayed until the next batch has been sent to PostgreSQL. Batches are still acknowledged in
+   * order.
    */
   #telling: (() => void) | undefined;
   /** The batch of writes that was last sent to the server. */

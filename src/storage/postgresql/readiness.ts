@@ -1,4 +1,6 @@
-/** Prepares a waiting standby, so that its takeover is quick and does not fail. */
+/**
+ * Prepares a standby broker while it waits, so that it can take over quickly and without errors.
+ */
 import type { StoreSpec } from "../contract.ts";
 import type { IngestTable } from "../ingest.ts";
 import { type ConnectionOptions, PostgresqlConnection, type Target } from "./connection.ts";

@@ -46,8 +46,8 @@ function fence(check: string): string {
  */
 export class PostgresqlTransactions implements Runner {
   /**
-   * After a lost connection, the broker keeps checking whether its last transaction committed. This
-   * is the latest error from that check.
+   * The latest error from checking whether the last transaction committed. The broker repeats that
+   * check after it has lost its PostgreSQL connection.
    */
   unsettled: unknown;
   #connection: PostgresqlConnection | undefined;
@@ -74,9 +74,9 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs `writes` and then `reads` as one transaction in one round trip, and returns the rows of
-   * `reads`. If the transaction commits but its response is lost, only `reads` are repeated, to get
-   * those rows.
+   * Runs one transaction in one round trip: first the statements in `writes`, then those in
+   * `reads`. Returns the results of `reads`. If the transaction commits but its response is lost,
+   * only the reads are repeated.
    */
   send(writes: readonly Statement[], reads: readonly Statement[]): Promise<Rows[]> {
     return this.#attempt(async (connection) => {

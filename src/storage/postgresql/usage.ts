@@ -22,8 +22,8 @@ const ROW_BYTES = 96;
 export const IS_WRITER = "saguin.is_writer";
 
 /**
- * Returns SQL for the number of bytes by which the broker has grown a table since startup. If
- * `table` is an empty string, the SQL gives the total for all tables.
+ * Returns SQL for the number of bytes that the broker's writes have added to a table since startup.
+ * If `table` is an empty string, the SQL gives the total for all tables.
  */
 function grown(table: string): string {
   return `coalesce(${current("saguin_growth", `name = '${table}'`, "bytes")}, 0)`;
@@ -68,9 +68,8 @@ const COUNTERS = `SELECT relname, ARRAY(SELECT quote_ident(attname) FROM pg_attr
   WHERE relnamespace = ${THIS_SCHEMA} AND relkind IN ('r', 'p')`;
 
 /**
- * The bytes that a table uses are recorded in several counter rows. This SQL replaces them by one
- * row with their sum, for each table named in `$1`. It deletes the counter rows of all other
- * tables.
+ * SQL that merges the rows which count each table's stored bytes. Each table named in `$1` gets one
+ * row with the sum. The rows for all other tables are deleted.
  */
 const MERGE = `WITH was AS (DELETE FROM saguin_usage RETURNING name, bytes),
     grown AS (DELETE FROM saguin_growth RETURNING name, bytes)
@@ -78,9 +77,9 @@ const MERGE = `WITH was AS (DELETE FROM saguin_usage RETURNING name, bytes),
   WHERE name = ANY($1) GROUP BY name`;
 
 /**
- * Returns the statements that install the triggers which count the stored bytes, on the broker's
- * own tables and the tables in `ingest`. If `bounded` is false, the storage has no size limit, and
- * the statements remove those triggers.
+ * Returns the SQL that installs the triggers for counting stored bytes. The triggers cover the
+ * broker's own tables and the tables in `ingest`. If the storage has no size limit (`bounded` is
+ * false), the SQL removes the triggers instead.
  */
 export async function countUsage(
   runner: Runner,

@@ -131,8 +131,8 @@ function encodeMessage(out: ByteWriter, message: Message): void {
 }
 
 /**
- * The bytes that say that a message has none of the five optional MQTT publish properties: one zero
- * byte for each. This is the common case.
+ * The encoding of a message's five optional MQTT properties when all are absent, which is the
+ * common case. Each absent property is one zero byte.
  */
 const FIVE_ABSENT = new Uint8Array(5);
 

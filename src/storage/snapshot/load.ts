@@ -43,9 +43,9 @@ export interface LoadedSnapshot {
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
   /**
-   * The number of QoS 2 publishes awaiting PUBREL that were dropped because their snapshot file is
-   * older than the last shutdown. Their clients might have reused the packet ids since that file
-   * was written.
+   * The number of unfinished QoS 2 publishes that were dropped while loading. A publish is dropped
+   * if its snapshot file is older than the last shutdown, because its client may have reused the
+   * packet id since then.
    */
   readonly abandonedHolds: number;
   /** The time of the last shutdown, or 0n if there are no snapshots. */

@@ -55,8 +55,8 @@ export function checkChannel(channel: ChannelSnapshot): void {
 }
 
 /**
- * The broadcast log (the stored messages for offline sessions), as loaded from its snapshot. The
- * loaded sessions are checked against it.
+ * The log of messages for offline sessions, as loaded from a snapshot file. It is used to validate
+ * the loaded sessions.
  */
 export interface LoadedLog {
   readonly next: Offset;

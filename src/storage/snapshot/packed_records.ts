@@ -10,8 +10,8 @@ import { decodeRecord, SMALLEST } from "./decode_record.ts";
 const PIECE_BYTES = 256 * 1024;
 
 /**
- * The minimum capacity in bytes of a new buffer for encoded records. Normally, a new buffer gets a
- * quarter of the size of all stored records.
+ * The minimum capacity in bytes of a new buffer for encoded records. Above this minimum, the
+ * capacity is normally a quarter of the total size of the stored records.
  */
 const SMALLEST_PIECE = 1024;
 
@@ -116,8 +116,8 @@ export class PackedRecords {
 
   /**
    * Appends a copy of an encoded record.
-   * @param held the approximate total size of the stored records. If a new buffer is needed, its
-   *   size is chosen from this.
+   * @param held the approximate total size of the stored records. It is used to choose the size of
+   *   a new buffer.
    */
   push(record: Uint8Array, held: number): void {
     const open = this.#open;

@@ -57,9 +57,9 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the manifest, which lists the snapshot files of this shutdown. If `files` includes the
-   * file of messages that wait for sessions, the sessions file is listed too. Those two files are
-   * always saved together.
+   * Writes the manifest, which lists the snapshot files of this shutdown. The sessions file is
+   * always saved together with the file of the sessions' pending messages. It is therefore added to
+   * the list if `files` includes that file.
    */
   manifest(files: readonly ChannelsFile[]): Promise<void> {
     const entries = files.map(manifestEntry);
@@ -74,8 +74,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the sessions file. Call it after writing the broadcast log (the stored messages for
-   * offline sessions), because a sessions file without that log makes the next start fail.
+   * Writes the snapshot file of the sessions. The file of messages for offline sessions must be
+   * written first. If that file is missing and the sessions file exists, the next start fails.
    */
   sessions(sessions: readonly SessionImage[], groups: readonly GroupImage[]): Promise<void> {
     const encode = (out: ByteWriter) => encodeSessions(out, sessions, groups);
@@ -135,9 +135,9 @@ function manifestEntry({ file, stores }: ChannelsFile): ManifestEntry {
 }
 
 /**
- * Returns a channel in the form in which it is written to a snapshot file. A last-value store
- * (`latest` channel) has its messages sorted by offset. The internal log of messages for offline
- * sessions has the sessions' read positions added.
+ * Prepares a channel for writing to a snapshot file. For a `latest` channel, it sorts the messages
+ * by offset. For the log of messages that wait for offline sessions, it adds each session's read
+ * position.
  */
 function asStored(channel: ChannelSnapshot, { sessions }: ProviderState): ChannelSnapshot {
   if (channel.kind !== "latest") return withSessionCursors(channel, sessions);

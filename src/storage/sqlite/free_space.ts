@@ -7,7 +7,7 @@
 export const LOW_SPACE_BYTES = 512 * 1024 * 1024;
 
 export interface FreeSpace {
-  /** The free bytes on the file system that any user may write. */
+  /** The free disk space in bytes that is available to every user, not only to root. */
   readonly available: number;
   /** The additional free bytes that only the root user may write. */
   readonly forRoot: number;

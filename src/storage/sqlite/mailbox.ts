@@ -21,8 +21,8 @@ const MAILBOX_BYTES = 64 * 1024;
 const AWAITED_ROWS = 32;
 
 /**
- * The writer thread's reply to a batch of publishes begins with this many numbers. They report
- * sizes, such as the database's page count.
+ * The count of size values, such as the database's page count, that the writer thread reports after
+ * a batch of publishes. They come first in its reply.
  */
 const SIZE_NUMBERS = 3;
 

@@ -1,7 +1,7 @@
 /**
- * The default page size in bytes of a new database at a written `file_path`. A commit of one small
- * message writes three whole pages, so small pages spare an SD card. Pages of 1024 bytes would cost a
- * fifth of the highest message rate.
+ * The default page size in bytes of a new database, if `file_path` is set in the configuration.
+ * Small pages reduce the wear on an SD card, because even one small message writes three whole
+ * pages. Pages of 1024 bytes would lower the maximum message rate by a fifth.
  */
 export const PAGE_SIZE = 2048;
 

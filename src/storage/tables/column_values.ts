@@ -71,8 +71,9 @@ export class RowValues {
 }
 
 /**
- * When the broker repairs invalid JSON, it renames the top-level key `payload` to `_payload`.
- * Returns `path` with that renaming applied, or undefined if the path is not affected.
+ * Returns the JSON path that a value has after the broker has repaired an invalid payload. The
+ * repair renames the top-level key `payload` to `_payload`. Returns undefined if this does not
+ * change `path`.
  */
 export function repairedPath(path: DocumentPath): DocumentPath | undefined {
   return path[0] === "payload" && path.length > 1 ? path.with(0, REPAIRED_PAYLOAD) : undefined;

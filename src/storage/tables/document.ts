@@ -15,8 +15,8 @@ const DEEPEST = 256;
 const LONGEST_REPAIRED = 1024 * 1024;
 
 /**
- * The JSON key for a device's own `payload` field, after the broker has repaired the device's
- * invalid JSON. The field is renamed because the broker stores the original text under `payload`.
+ * The new name of the key `payload` in invalid JSON that the broker has repaired. The key is
+ * renamed because the broker stores the original text under `payload`.
  */
 export const REPAIRED_PAYLOAD = "_payload";
 
@@ -81,8 +81,8 @@ export function documentOf(payload: Uint8Array): Document {
 /**
  * Repairs a payload that is almost JSON, and returns it as a JSON object. Returns undefined if the
  * repair fails.
- * @param original the text of a JSON object whose only field holds the unrepaired payload. That
- *   field is added to the result, so that the original is kept.
+ * @param original the unrepaired payload, wrapped in a JSON object with one field. The result
+ *   includes this field, so that the original is kept.
  */
 function repaired(text: string, original: string): Document | undefined {
   let json = repairedJson(text).trim();

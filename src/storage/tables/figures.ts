@@ -24,8 +24,8 @@ const FIELDS = ["count", "sum", "min", "max", "first", "first_at", "last", "last
 export const BUCKET = "_bucket";
 
 /**
- * Returns the columns in which the aggregates of each column in `values` are stored, such as
- * `temp_count` and `temp_sum`. The order is the order of the cells in a stored row.
+ * Returns the table columns that store aggregates, in row order. Each name in `values` gives
+ * several columns. For example, `temp` gives `temp_count`, `temp_sum` and so on.
  */
 export function figureColumns(values: readonly string[]): { name: string; whole: boolean }[] {
   return values.flatMap((value) =>
@@ -55,9 +55,9 @@ export function figuresOf(n: number, at: number): Figures {
 }
 
 /**
- * Merges two sets of aggregates (count, sum, minimum and so on) by updating `into`. The rows behind
- * `later` must have been stored after the rows behind `into`. That order decides the `first` and
- * `last` aggregates when timestamps are equal.
+ * Merges the aggregates (count, sum, minimum and so on) of `later` into `into`. The source rows of
+ * `later` must have been stored after those of `into`. If timestamps are equal, this order decides
+ * which value is `first` or `last`.
  */
 export function merged(into: Figures | undefined, later: Figures | undefined): Figures | undefined {
   if (into === undefined || later === undefined) return into ?? later;

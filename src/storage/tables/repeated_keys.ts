@@ -21,7 +21,10 @@ function keysIn(value: unknown): number {
   return count;
 }
 
-/** Counts the colons that may follow a key. The count is fast, but may include colons in strings. */
+/**
+ * Returns a quick upper bound on the number of keys in a JSON text. It counts colons, and may also
+ * count some that are inside strings.
+ */
 function possibleKeys(doc: string): number {
   let count = 0;
   for (let at = doc.indexOf(":"); at >= 0; at = doc.indexOf(":", at + 1)) {

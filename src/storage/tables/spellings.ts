@@ -12,8 +12,8 @@ interface Span {
 }
 
 /**
- * Finds the values of a valid JSON document as the publisher spelled them. `JSON.parse` would turn
- * `2024.10` into 2024.1, and would round long integers.
+ * Looks up the original text of values in a valid JSON document. `JSON.parse` loses that text: it
+ * turns `2024.10` into 2024.1, and rounds long integers.
  */
 export class Spellings {
   readonly #root: Span;

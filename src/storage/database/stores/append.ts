@@ -129,8 +129,8 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   }
 
   /**
-   * Returns true if retention has records to remove. The size check needs no database read, and the
-   * age check reads only the first record.
+   * Returns true if the log has records to delete because of its age or size limit. The size check
+   * needs no database read, and the age check reads only the first record.
    */
   async #hasSomethingToTrim(
     before: Nanoseconds,

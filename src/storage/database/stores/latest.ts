@@ -71,9 +71,9 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   /**
-   * Deserializes a batch of topics' latest messages. Large payloads are not in the batch, so they
-   * are read separately. If a topic has received a newer message before its large payload is read,
-   * the newer message is returned.
+   * Deserializes a batch that holds the latest message of several topics. Large payloads are not in
+   * the batch, so they are read separately. If a topic gets a newer message in the meantime, the
+   * newer message is returned.
    */
   async #whole(pack: RecordPack, deletions: boolean): Promise<StoredRecord[]> {
     const page = this.unpack(pack);

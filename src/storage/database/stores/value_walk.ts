@@ -3,9 +3,9 @@ import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 
 /**
- * The number of rows in the first database read of a scan over each topic's latest message. Most
- * scans need only this read. A longer scan looks up which topics it can skip, and then reads
- * `LATER_ROWS` rows at a time.
+ * The number of rows that a scan of topics' latest messages reads first. Most scans need no more
+ * rows. A longer scan looks up which topics it can skip, and then reads `LATER_ROWS` rows at a
+ * time.
  */
 const FIRST_ROWS = 256;
 const LATER_ROWS = 1024;
@@ -19,8 +19,8 @@ export class ValueWalk {
   /** The topic ranges to read next. */
   #ranges: readonly TopicRange[];
   /**
-   * The topic range that remains to be scanned after the ranges in `#ranges`. The scan will first
-   * ask the database which parts of this range it can skip.
+   * The part of the topic range that the scan has not examined yet. When the ranges in `#ranges`
+   * are read, the scan asks the database which topics of this part it can skip.
    */
   #rest: TopicRange | undefined;
   #rows = FIRST_ROWS;

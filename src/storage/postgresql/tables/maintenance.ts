@@ -51,8 +51,8 @@ export class TableMaintenance {
 
   /**
    * Loads the state of a table of published messages: its range of row ids, its indexes, and the
-   * new columns that are not yet filled in existing rows. Advances the table's id sequence if it is
-   * behind the ids already used. The table must already have its configured columns.
+   * new columns that still need values. It also advances the table's id sequence past the ids
+   * already used. The table must already have its configured columns.
    */
   static async load(runner: Runner, table: IngestTable): Promise<TableMaintenance> {
     const [[[[lowest, highest]], unfilled], indexes] = await Promise.all([

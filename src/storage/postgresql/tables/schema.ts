@@ -44,12 +44,13 @@ const STORED_COLUMNS = "SELECT name, definition FROM saguin_columns WHERE of_tab
 const HUGE_NUMBER = "-?[0-9.]+[eE][+-]?[0-9]{4,}|-?[0-9.]{255}[0-9.eE+-]*";
 
 /**
- * SQL that puts quotes around each number in the JSON payload (`doc`) that may be too large for
- * PostgreSQL.
+ * SQL that turns very large numbers in the JSON payload (`doc`) into strings, because PostgreSQL
+ * may reject them as numbers.
  *
- * It uses two control characters as markers, because valid JSON never contains them. A regular
- * expression puts the markers around each such number, and an empty pair after each JSON string.
- * The empty pairs are removed, and the other markers become quotes.
+ * A regular expression matches each such number and each JSON string, so that digits inside strings
+ * are skipped. It puts a pair of markers around each number, and an empty pair after each string.
+ * The empty pairs are removed, and the other markers become quotes. The markers are control
+ * characters, which valid JSON never contains.
  */
 const WITHOUT_HUGE_NUMBERS = String.raw`CASE WHEN doc::text ~ '[0-9][eE][+-]?[0-9]{4}|[0-9.]{255}'
   THEN translate(replace(regexp_replace(doc::text, '("(?:[^"\\]|\\.)*")|(${HUGE_NUMBER})',

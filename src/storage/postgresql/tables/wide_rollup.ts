@@ -13,9 +13,9 @@ export const ROW_BYTES = 8_160;
 const FIGURES_AN_ARRAY = 128;
 
 /**
- * Returns true if a row of a table of aggregates (a rollup) may be too large for a PostgreSQL page.
- * The estimate counts nine 8-byte numbers and nine bits for each aggregated column, and 32 bytes
- * for each GROUP BY column.
+ * Returns true if a table of aggregates (a rollup) has so many columns that a row may not fit in a
+ * PostgreSQL page. Each aggregated column counts as 73.125 bytes: nine 8-byte numbers and nine
+ * bits. Each GROUP BY column counts as 32 bytes.
  */
 export function isWide({ values, by }: Rollup): boolean {
   return 56 + values.length * 73.125 + by.length * 32 > ROW_BYTES;
@@ -40,8 +40,8 @@ export function averageSql(sum: string, count: string): string {
 }
 
 /**
- * A table of aggregates (a rollup) with very many columns stores them in SQL arrays. Returns the
- * name of each array column, with the names of the aggregates in it.
+ * Returns the array columns of a table of aggregates (a rollup), each with the names of the
+ * aggregates that it holds. Only a rollup with very many aggregates stores them in SQL arrays.
  */
 export function arraysOf({ values }: Rollup): { array: string; figures: string[] }[] {
   const figures = figureColumns(values).map(({ name }) => name);

@@ -36,7 +36,7 @@ export class TableWrites {
     this.#inserts = maintenances.map(inserter);
   }
 
-  /** Appends tables to the list of tables into which this object inserts published messages. */
+  /** Adds more tables to this writer, so that it can insert published messages into them. */
   add(maintenances: readonly TableMaintenance[]): void {
     this.maintenances = [...this.maintenances, ...maintenances];
     this.#inserts = this.maintenances.map(inserter);

@@ -232,10 +232,10 @@ export async function planPublishes(
 }
 
 /**
- * Adds to `statements` the SQL that stores the latest message of each topic in `rows`. An empty
- * payload deletes the topic's stored message.
- * @return the rows that need a new offset. Two kinds of deletion need none: clearing a retained
- *   message, and deleting a topic that has nothing stored.
+ * Builds the SQL that stores the latest message of each topic in `rows`, and adds it to
+ * `statements`. An empty payload deletes the topic's stored message.
+ * @return the rows that need a new offset. A row needs no offset if it clears a retained message,
+ *   or if it deletes a topic that has no stored message.
  */
 async function planValues(
   channel: string,

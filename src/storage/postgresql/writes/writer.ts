@@ -40,9 +40,9 @@ import { planWrite } from "./writes.ts";
 const ROOM_FOR_WRITES = 64 * 1024;
 
 /**
- * SQL that reads the next offset, oldest offset, size and message count of the channels named in
- * `$2`. `$1` holds a number for each of those names, which is returned to identify the channel's
- * row.
+ * SQL that reads the counters of several channels: next offset, oldest offset, size and message
+ * count. `$2` lists the channels' names, and `$1` lists their numbers. Each result row begins with
+ * its channel's number.
  */
 export const COUNTERS_SQL = `SELECT store, counters.*
   FROM unnest($1::int[], $2::text[]) AS given (store, channel),
@@ -225,10 +225,9 @@ export class PostgresqlWriter {
   }
 
   /**
-   * Returns a statement that fails the transaction if it has increased the storage usage beyond the
-   * size limit. The list is empty if no limit is configured.
-   * @param reserve true if the transaction may use the space that is reserved for writes other than
-   *   publishes
+   * Returns the SQL that enforces the storage size limit, or an empty list if there is no limit.
+   * The SQL fails a transaction that grows the storage beyond the limit.
+   * @param reserve true if the transaction may use the reserved space, which publishes cannot use
    */
   #bound(reserve: boolean, more = 0): Statement[] {
     const { maxBytes, reserveBytes } = this.deps;

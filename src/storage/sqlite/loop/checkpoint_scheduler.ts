@@ -13,20 +13,20 @@ const COPY_AFTER_BYTES = 16 * MIB;
  */
 const RESET_AFTER_BYTES = 64 * MIB;
 /**
- * How many bytes the write-ahead log may grow past its restart threshold (normally 64 MiB) while a
- * checkpoint runs. Beyond that, the disk is not keeping up, so writes are paused until the
- * checkpoint ends.
+ * A limit on the growth of the write-ahead log during a checkpoint. If the log exceeds its restart
+ * threshold (normally 64 MiB) by this many bytes, the disk is too slow. Writes are then paused
+ * until the checkpoint ends.
  */
 const HOLD_AFTER_BYTES = 48 * MIB;
 /**
- * A reader in another program can prevent a restart of the write-ahead log. The next attempt is
- * made after the log has grown by this many bytes.
+ * How many bytes the write-ahead log must grow before a failed restart of the log is retried. A
+ * restart can fail because another program is reading the database.
  */
 const RETRY_AFTER_BYTES = 16 * MIB;
 /**
- * Before the write-ahead log is restarted, the writer thread checkpoints the part that background
- * checkpoints have not copied. That blocks all writes, so the part should be at most this size. If
- * it is larger, another background checkpoint runs first, up to `MOST_PASSES` in total.
+ * The most bytes that the writer thread should have to checkpoint itself before it restarts the
+ * write-ahead log. The limit exists because such a checkpoint blocks all writes. If more bytes
+ * remain, another background checkpoint runs first, up to `MOST_PASSES` in total.
  */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;
@@ -85,8 +85,8 @@ export class CheckpointScheduler {
   }
 
   /**
-   * Resets the log sizes at which the next checkpoint and the next log restart are due. Called when
-   * SQLite has begun to write the write-ahead log from its beginning again.
+   * Resets the size thresholds for the next checkpoint and the next restart of the write-ahead log.
+   * Called when SQLite has restarted the log from its beginning.
    */
   #started(): void {
     this.#copiedAtFrames = 0;

@@ -47,8 +47,8 @@ export class LogFlusher {
    */
   #unflushedSince: number | undefined;
   /**
-   * The monotonic time in ms of the first commit that came after the running flush to disk began.
-   * That commit needs another flush.
+   * The time of the oldest commit that the running disk flush does not cover, in monotonic
+   * milliseconds. That commit came after the flush began, so it needs another flush.
    */
   #newerSince: number | undefined;
   #closed = false;

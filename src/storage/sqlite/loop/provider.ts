@@ -29,9 +29,9 @@ import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 
 /**
- * The maximum number of publishes per transaction if the database has ingest tables (tables that
- * store messages as rows) with indexes. Large transactions are cheaper there, because all messages
- * from one device usually change the same index page.
+ * The maximum number of publishes per transaction when messages are stored in indexed SQL tables.
+ * Large transactions are cheaper for such tables, because all messages from one device usually
+ * change the same index page.
  */
 const ENTRIES_WITH_INDEXES = 2048;
 
@@ -42,8 +42,9 @@ const ENTRIES_WITH_INDEXES = 2048;
 const QUERY_WORKERS = 2;
 
 /**
- * Another read worker is started only after this many reads have had to wait. Starting one for a
- * short burst would waste memory, because the burst would be over before the worker is ready.
+ * The number of reads that must have waited for a busy worker thread before another thread is
+ * started. A short burst of reads would be over before the new thread is ready, so that thread
+ * would only waste memory.
  */
 const WAITS_BEFORE_ANOTHER = 1_000;
 

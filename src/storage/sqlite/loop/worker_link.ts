@@ -20,8 +20,8 @@ export class WorkerLink<Request> {
   readonly #waiting = new Fifo<(answer: unknown, death: Error | undefined) => void>();
   #death: Error | undefined;
   /**
-   * The shared memory for passing publishes to the worker thread quickly. Only the writer thread
-   * has such memory, and creates it when the first publishes arrive.
+   * The shared memory for passing publishes to the writer thread quickly. That thread creates the
+   * memory when the first publishes arrive. Undefined for other worker threads.
    */
   #mailbox: Mailbox | undefined;
   #posted = 0;

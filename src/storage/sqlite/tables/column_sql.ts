@@ -27,8 +27,9 @@ const OWN_EXPRESSION =
   /^(CASE WHEN (CAST|upper)\(|nullif\(nullif\(CASE (typeof|WHEN length)\()?(substr\()?(coalesce\()?((CASE json_type|(nullif\()?json_extract)\(doc,'\$\.|json_extract\('\['\|\|replace\(json_quote\(_topic\))/;
 
 /**
- * The length of the JSON text `[<number>,null]` for a number of 19 digits. The SQL extracts numbers
- * in this form, so a text up to this length has at most 19 digits.
+ * The length of the JSON text `[<number>,null]` when the number has 19 digits. The SQL extracts
+ * each number in this form. It compares the length to find numbers that may have more than 19
+ * digits.
  */
 const SHORT_ARRAY = "[,null]".length + 19;
 
@@ -76,9 +77,9 @@ export function storedDefinition(column: string, tableSql: string): string | und
 }
 
 /**
- * Returns the SQL for a column's value, which is NULL if the value does not fit the column's type.
- * Without this check, SQLite would read "29,53" as 29, and `max()` would rank any text above all
- * numbers.
+ * Returns the SQL expression for a column's value. The expression checks the value's type, and
+ * gives NULL if it does not fit the column. Without this check, SQLite would read "29,53" as 29,
+ * and `max()` would rank any text above all numbers.
  */
 function expressionOf({ type, source }: Column, indexed: boolean): string {
   if ("level" in source) return `${LEVELS}'$[${source.level - 1}]')`;
@@ -133,8 +134,8 @@ function digitsOf(listed: string): string {
 }
 
 /**
- * Returns SQL that is true if a number's digits do not fit in a 64-bit integer. The test relies on
- * SQLite casting such digits to the largest integer.
+ * Returns SQL that is true if a number has too many digits for a 64-bit integer. The SQL casts the
+ * digits, and relies on SQLite returning the largest integer on overflow.
  * @param listed SQL for the number's original JSON text inside an array (see `inArray`)
  */
 function isLongNumber(listed: string, number: string): string {
@@ -188,9 +189,9 @@ function stringWithNul(path: string): string {
 }
 
 /**
- * Returns SQL that looks up a JSON path under each way of escaping its keys, and gives the first
- * value found. A publisher may write a key with `\u` escapes or with `\/`, and SQLite before 3.45
- * compares keys literally.
+ * Returns SQL that reads the value at a JSON path. A publisher may write a key with `\u` escapes or
+ * with `\/`, and SQLite before 3.45 compares keys literally. The SQL therefore tries each form of
+ * the path, and uses the first value found.
  * @param read returns the SQL for one lookup
  */
 function firstFound(path: DocumentPath, read: (literal: string) => string): string {
@@ -199,7 +200,10 @@ function firstFound(path: DocumentPath, read: (literal: string) => string): stri
   return tries.length === 1 ? tries[0] : `coalesce(${tries})`;
 }
 
-/** Returns the spellings of a key or a path that the SQL of a column tries. */
+/**
+ * Returns the ways in which a JSON key or path is commonly escaped: plain, with `\u` escapes, and
+ * with `\/`. The SQL of a column tries each of them.
+ */
 export function spellingsOf(text: string): string[] {
   return [text, withEscapes(text), withEscapes(text, true)]
     .flatMap((each) => [each, each.replaceAll("/", "\\/")]);

@@ -1,13 +1,17 @@
 /**
- * Removes unusual escapes from the JSON keys that an index reads. SQLite before 3.45 compares keys
- * literally. It would not find the key `"\u0072"` under the name `r`, and would call the index
+ * Removes unusual escapes from the JSON keys of indexed columns. SQLite before 3.45 compares keys
+ * literally, so it does not recognize `"\u0072"` as the key `r`. It would then report the index as
  * corrupt.
  */
 import { columnsOf, type IngestTable } from "../../../config/ingest_table.ts";
 import { endOfString } from "../../tables/spellings.ts";
 import { indexedColumns, spellingsOf } from "./column_sql.ts";
 
-/** Returns a function that rewrites a valid JSON document of `table`. No value changes. */
+/**
+ * Returns a function that removes unusual escapes from the indexed keys of a JSON payload. Older
+ * SQLite versions would not find such keys. The payload must be valid JSON, and its values are not
+ * changed.
+ */
 export function keyRewriter(table: IngestTable): (doc: string) => string {
   const indexed = indexedColumns(table);
   const keys = columnsOf(table)

@@ -7,8 +7,8 @@ import { Where } from "./where.ts";
 import { arraysOf } from "../workers/connection.ts";
 
 /**
- * The most matching rows for which a query uses the index of a filtered column. Rows found through
- * that index must then be sorted by time, which is too slow for more rows.
+ * A query uses the index of a filtered column only if at most this many rows match. The matching
+ * rows must be sorted by time afterwards, and sorting more rows would be too slow.
  */
 const MOST_INDEXED = 2_000;
 
@@ -65,9 +65,9 @@ export function readIngested(database: DatabaseSync, read: IngestRead): IngestPi
 }
 
 /**
- * Keeps text values from matching a `>` or `>=` comparison with a number. A numeric column of the
- * oldest format may hold text, and SQLite sorts all text after all numbers. This function therefore
- * adds the condition `column < ''`, which only numbers satisfy.
+ * Adds conditions so that text values do not match a numeric `>` or `>=` comparison. A numeric
+ * column of the oldest format may hold text, and SQLite sorts all text after all numbers. The added
+ * condition is `column < ''`, which only numbers satisfy.
  */
 function withoutTexts(conditions: readonly IngestCondition[]): IngestCondition[] {
   const open = conditions.filter(({ is, value }) =>

@@ -1,14 +1,15 @@
 /**
- * Builds the SQL that earlier releases wrote for the columns of an ingest table. The broker
- * recognizes a column that needs an upgrade by this text, so the text must never change.
+ * Builds the SQL column definitions that earlier releases used in tables of published messages. The
+ * broker compares stored definitions with this SQL to find the columns that need an upgrade. The
+ * generated text must therefore never change.
  */
 import type { Column, DocumentPath } from "../../../config/ingest_table.ts";
 import { generated, pathText, whenNumber, withEscapes } from "./column_sql.ts";
 
 /**
  * Rules for guessing the unit of a Unix time from its size: seconds, milliseconds, microseconds or
- * nanoseconds. Each entry is [upper limit, multiplier, divisor]. The last two convert the time to
- * milliseconds.
+ * nanoseconds. Each entry is [upper limit, multiplier, divisor]. The multiplier and divisor convert
+ * the time to milliseconds.
  */
 const EPOCH_UNITS = [[1e11, 1000, 1], [1e14, 1, 1], [1e17, 1, 1e3], [9e18, 1, 1e6]] as const;
 

@@ -50,8 +50,8 @@ export class IngestRows {
   readonly #rewriters: readonly ((doc: string) => string)[];
   #epoch: bigint | undefined;
   /**
-   * One message can produce several table rows. This is the id of the first row of the message now
-   * being inserted.
+   * The id of the first row of the message that is being inserted. One message can produce several
+   * table rows.
    */
   #firstOfMessage: number | bigint = 0;
   readonly #trims: readonly StatementSync[];
@@ -65,8 +65,8 @@ export class IngestRows {
     private readonly database: DatabaseSync,
     private readonly tables: readonly IngestTable[],
     /**
-     * When tables are added, a new object replaces the old one. This is the old object, whose data
-     * for correcting timestamps is copied.
+     * The previous instance, if this one replaces it because tables were added. Its data for
+     * correcting timestamps after a clock jump is copied.
      */
     earlier?: IngestRows,
   ) {
@@ -151,9 +151,9 @@ export class IngestRows {
   }
 
   /**
-   * Prepares the statement that checks whether a new row is a duplicate. Rows of different
-   * messages are duplicates if they are equal in the table's `unique` columns. Returns undefined
-   * until those columns have an index, because each check would scan the whole table.
+   * Prepares the statement that checks whether a new row is a duplicate. Rows of different messages
+   * are duplicates if they are equal in the table's `unique` columns. Returns undefined if those
+   * columns have no index yet, because each check would then scan the whole table.
    */
   #repeatFinder(table: IngestTable): StatementSync | undefined {
     const { unique } = table;

@@ -26,8 +26,8 @@ export interface ScanCursor {
   /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
   /**
-   * The values of the first index columns at the scan's current position. For an index on (device,
-   * time), the list holds the current device. It is empty while the scan looks for the next device.
+   * The index key whose rows the scan is now reading. For an index on (device, time), the list
+   * holds the current device. The list is empty while the scan looks for the next device.
    */
   strand: SqlValue[];
   /**
@@ -36,9 +36,8 @@ export interface ScanCursor {
    */
   finished?: SqlValue;
   /**
-   * The scan's position among the rows that have the same value in the first index column. For an
-   * index on (device, time), it is the time reached for the current device. Undefined until the
-   * scan starts on those rows.
+   * The scan's position within the rows of the current index key. For an index on (device, time),
+   * this is the time reached for the current device. Undefined until the scan starts on that key.
    */
   place?: ScanPosition;
   ended: boolean;
@@ -51,9 +50,9 @@ interface ScanPosition {
    */
   at: SqlValue;
   /**
-   * Tells the scan where to continue when many index entries have the same sort value, usually the
-   * same time. It holds the values of the remaining index columns in the last entry read. It is
-   * empty before the first such entry, and undefined after the last.
+   * The scan's position among index entries that have the same sort value, usually the same time.
+   * The position is the last entry read, given as the values of its other index columns. It is
+   * empty before the first of these entries, and undefined after the last.
    */
   equals: SqlValue[] | undefined;
   stride: number;
@@ -293,8 +292,8 @@ class Walk {
 
 /**
  * Returns the SQL conditions that a row must meet to be in the scan's result.
- * @param leading the columns whose values the index lookup already selects. Their `IN` conditions
- *   and topic filter are left out as unnecessary.
+ * @param leading the columns that the index lookup already filters. These columns need no `IN`
+ *   condition or topic filter.
  */
 function chosen(scan: Omit<IngestScan, "table" | "columns">, leading: readonly string[]): Where {
   const { time, from = -Infinity, to = Infinity, filter, present, except } = scan;

@@ -187,9 +187,8 @@ class TableMaker {
   }
 
   /**
-   * Keeps a column's old definition if a user's view or index depends on the column, because SQLite
-   * cannot drop such a column. Other columns from an older release are dropped and recreated with a
-   * type check.
+   * Prevents the upgrade of columns that a user's view or index depends on. The upgrade would drop
+   * the column and recreate it with a type check, but SQLite cannot drop a column that is in use.
    */
   #keepWhatOthersUse(): void {
     const sql = this.#tableSql();

@@ -21,8 +21,8 @@ export class IngestStamps {
     private readonly database: DatabaseSync,
     private readonly tables: readonly IngestTable[],
     /**
-     * When tables are added, a new object replaces the old one. This is the old object, whose
-     * recorded row ids are copied.
+     * The previous instance, if this one replaces it because tables were added. The row ids that it
+     * has recorded are copied.
      */
     earlier?: IngestStamps,
   ) {

@@ -189,7 +189,10 @@ export function pragma(database: DatabaseSync, text: string): Record<string, unk
   return database.prepare(`PRAGMA ${text}`).get() ?? {};
 }
 
-/** A set of prepared statements, with the same keys as the object that holds their SQL. */
+/**
+ * The prepared statements for the named SQL texts in `Texts`. Each statement has the same name as
+ * its text.
+ */
 export type Statements<Texts> = { readonly [Name in keyof Texts]: StatementSync };
 
 export function prepareAll<Texts extends Readonly<Record<string, string>>>(

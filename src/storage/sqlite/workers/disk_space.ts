@@ -137,8 +137,9 @@ export class DiskSpace {
   }
 
   /**
-   * Called at startup. On a nearly full disk, it limits the database's size. Otherwise it deletes
-   * the placeholder file, if an earlier run left one to reserve disk space.
+   * Adapts to the free disk space at startup. If the disk is nearly full, it limits the database's
+   * size. If not, it deletes any placeholder file that an earlier run created to reserve disk
+   * space.
    * @param low true if the disk is nearly full
    */
   start(low: boolean): void {
@@ -278,9 +279,9 @@ export class DiskSpace {
   }
 
   /**
-   * Corrects the estimate of free disk space after a write failed on a full disk. The estimate
-   * includes the blocks reserved for root if the broker runs as root. In a container, even root may
-   * be unable to use those blocks, so this method removes them from the estimate.
+   * Lowers the estimate of free disk space after a write has failed on a full disk. A broker that
+   * runs as root counts the blocks reserved for root as free. In a container, even root may be
+   * unable to use those blocks, so this method stops counting them.
    */
   #learnDenied(): void {
     const { available, forRoot } = measureSpace(this.filePath);

@@ -79,8 +79,8 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
 }
 
 /**
- * Adds channels to an open database in one transaction. Each is loaded if it exists, or else
- * created. Channel indexes in the result count from 0 and cover only the added channels.
+ * Loads or creates more channels in an open database, in one transaction. The result covers only
+ * the added channels, and numbers them from 0.
  * @throws Error if a stored channel has a different type than the configured one. No channel is
  *   added then.
  */
@@ -213,9 +213,8 @@ function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
 }
 
 /**
- * Counts the messages in a queue and adds up their sizes, at startup. These totals are not stored.
- * Counting again is enough, because a queue's table holds only the messages that are still
- * unfinished.
+ * Counts the messages in a queue and adds up their sizes, at startup. These totals need not be
+ * stored, because a queue's table holds only the unfinished messages.
  */
 function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
   const rows = database.prepare(
@@ -242,8 +241,8 @@ function countValues(database: DatabaseSync, channel: StoredChannel): void {
 }
 
 /**
- * The columns that are needed to compute a row's size, with the length of the payload in place of
- * the payload.
+ * The fields that are needed to compute a stored message's size. The payload itself is left out,
+ * because its length is enough.
  */
 export interface SizedRow {
   readonly topic: string;

@@ -85,8 +85,9 @@ function dropRepeats(values: SQLInputValue[], common: number): void {
 }
 
 /**
- * Builds an INSERT for `rows` rows whose first `common` columns are equal and are bound only once.
- * Numbered parameters would be simpler, but are slower in this runtime.
+ * Builds an INSERT for `rows` rows. The first `common` columns are equal in all rows, so their
+ * values are bound only once. The SQL avoids numbered parameters, which would be simpler but are
+ * slower in this runtime.
  */
 function insertOf(rows: number, common: number): string {
   const times = (count: number, text: string) => new Array(count).fill(text).join(", ");

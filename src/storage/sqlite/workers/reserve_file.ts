@@ -2,8 +2,8 @@ import { removeIfThere } from "../../../platform/files.ts";
 import { sizeOf } from "./connection.ts";
 
 /**
- * The placeholder file that reserves disk space is filled with random data in pieces of this size.
- * It is the most that `getRandomValues` accepts in one call.
+ * The number of random bytes per write to the placeholder file that reserves disk space. It is the
+ * most that `getRandomValues` accepts in one call.
  */
 const PIECE_BYTES = 64 * 1024;
 

@@ -164,11 +164,10 @@ export function upgradeSchema(
 }
 
 /**
- * Makes new shared subscriptions start no earlier than the current end of each message log
- * (`append` channel). Otherwise they would receive the messages from before the schema upgrade
- * again.
+ * Prevents a schema upgrade from delivering old messages to shared subscriptions again. It stores
+ * the current end of each `append` channel as the earliest start for new shared subscriptions.
  *
- * Call this only for a database's first upgrade, from the oldest schema version.
+ * Call this only when upgrading from the oldest schema version.
  */
 function markGroupStarts(database: DatabaseSync): void {
   const channels = database.prepare("SELECT name, kind, next, floor FROM channels")
@@ -225,9 +224,9 @@ function rfc3339(ms: number): string {
 }
 
 /**
- * Returns the SQL that selects the offsets which a consumer has acknowledged out of order. They are
- * in the column `beyond` of the table `positions`. Before schema version 21 the column does not
- * exist, so the SQL selects NULL.
+ * Returns the SQL column expression for the offsets that a consumer has acknowledged out of order.
+ * This is the column `beyond` of the table `positions`. Before schema version 21, that column does
+ * not exist, and the expression is NULL.
  */
 export function rangesColumn(database: DatabaseSync): string {
   return schemaVersion(database) >= 21 ? "beyond" : "NULL AS beyond";

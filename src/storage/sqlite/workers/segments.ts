@@ -73,8 +73,8 @@ export class FormingSegments {
 export class SqliteSegments {
   readonly #sql: Statements<typeof SQL>;
   /**
-   * The cached segments of the topic index, least recently loaded first. The key is the segment
-   * number and the channel name.
+   * The cached segments of the topic index, in the order in which they were loaded. The key is the
+   * segment number and the channel name.
    */
   readonly #cache = new Map<string, Segment>();
   #cachedBytes = 0;

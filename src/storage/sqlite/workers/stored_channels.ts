@@ -153,8 +153,8 @@ export class StoredChannels {
 
   /**
    * Rebalances the in-memory topic indexes of the channels that have gained or lost topics. Call
-   * this only between transactions, because it reads the topics from the database. Inside a
-   * transaction it would miss a deleted topic, which a rollback could then restore.
+   * this only between transactions, because it reads the topics from the database. Otherwise a
+   * rollback could restore a deleted topic that the index no longer lists.
    */
   settleRanges(): void {
     if (this.#unsettled.size === 0) return;

@@ -74,8 +74,8 @@ export class SqliteTransactions {
   }
 
   /**
-   * The configured size limit in pages, if that is what currently limits the database. Undefined if
-   * no limit is configured, or if a nearly full disk sets a lower limit.
+   * The database's configured size limit, in pages. Undefined if no limit is configured, or if a
+   * nearly full disk currently sets a lower limit.
    */
   get boundInForce(): number | undefined {
     return this.#boundInForce;
@@ -131,8 +131,8 @@ export class SqliteTransactions {
   }
 
   /**
-   * Limits the database's page count to what a nearly full disk allows. Without `limits`, removes
-   * that restriction. Call this between transactions.
+   * Limits the database's size because the disk is nearly full. If `limits` is omitted, this limit
+   * is removed. Call this between transactions.
    */
   limitByDisk(limits = NO_DISK_LIMITS): void {
     const { none, half, all } = this.#disk;

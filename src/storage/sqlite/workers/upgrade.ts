@@ -29,8 +29,8 @@ export interface Upgrading {
 }
 
 /**
- * The disk space that every upgrade needs, for the schema's own pages and the root pages of new
- * tables.
+ * The minimum free disk space for a schema upgrade. SQLite needs it to store the schema and the
+ * first page of each new table.
  */
 const LEAST_ROOM = 256 * 1024;
 
@@ -102,8 +102,9 @@ function checkRoom(
 export interface SchemaPart {
   readonly name: string;
   /**
-   * The name of a table whose existence shows that this optional group of tables has been created.
-   * A stored version number cannot show this, because older databases have none.
+   * The name of one table in this optional group of tables. If that table exists, the group has
+   * been created. A version number cannot be used for this test, because older databases store
+   * none.
    */
   readonly knownBy: string;
   /** The SQL statements that create this group of tables at schema version 1. */

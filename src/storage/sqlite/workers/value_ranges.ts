@@ -81,9 +81,8 @@ export class ValueRanges {
   }
 
   /**
-   * Splits the topic ranges of the index that contain too many topics. Call this between
-   * transactions.
-   * @param values the number of values that the channel stores
+   * Splits each range of the topic index that has too many topics. Call this between transactions.
+   * @param values the number of topics for which the channel stores a value
    */
   settle(values: number): void {
     // Deleted topics leave empty ranges behind, so start over when there are too many ranges.
@@ -131,9 +130,9 @@ export class ValueRanges {
   }
 
   /**
-   * Builds the summary that lets searches skip a range of topics, by reading the range from the
-   * database. `at` is the range's position in the list. A range with too many topics is split in
-   * two. Returns true if it was split.
+   * Reads one range of topics from the database and summarizes it, so that searches can skip the
+   * range. A range with too many topics is split in two, and the result is then true.
+   * @param at the range's position in the list of ranges
    */
   #summarize(at: number): boolean {
     const range = this.#ranges[at];

@@ -26,7 +26,10 @@ import { arraysOf } from "./connection.ts";
  */
 const LONGEST_PATTERN = 1024;
 
-/** A filter that covers more stored topics than this is not read together with other filters. */
+/**
+ * The most stored topics that a topic filter may cover to be read in a batch with other filters. A
+ * filter that covers more topics is read separately.
+ */
 const ROWS_PER_SET = 64;
 /** The estimated size in bytes of a stored value without its payload. */
 const ROW_BYTES = 256;
@@ -81,8 +84,8 @@ export class ValueReads {
   }
 
   /**
-   * Returns all values of each filter, in the order of the filters. The result ends before the
-   * first filter whose values exceed the limits of one read.
+   * Reads the latest message of each matching topic, for several topic filters in order. One read
+   * has size limits, so the result includes only the filters that were read completely.
    */
   sets(
     channel: string,

@@ -67,7 +67,7 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
 }
 
 /**
- * Returns the buffers of a reply that can be transferred to the event loop instead of being copied.
+ * Returns the buffers to transfer with a reply to the main thread. A transfer avoids copying them.
  */
 function buffersOf(answer: unknown): Transferable[] {
   const value = (answer as { value?: { records?: { buffer?: ArrayBuffer } } }).value;

@@ -44,9 +44,9 @@ import { countersOf, type StoredChannel, StoredChannels } from "./stored_channel
 const LONGEST_SESSION_TURN_MS = 5;
 
 /**
- * A transaction of session updates commits early when a publish is waiting, but only after it has
- * run for this long. Without this minimum, steady publishing would force one commit per session
- * update, which would delay publishes even more.
+ * The minimum time that a transaction of session updates runs before it commits early for a waiting
+ * publish. Without this minimum, steady publishing would force one commit per session update, which
+ * would delay publishes even more.
  */
 const SHORTEST_SESSION_TURN_MS = 1;
 
@@ -73,16 +73,17 @@ const TRANSACTIONS_PER_MEASURE = 16;
 const FREEING_WRITES = new Set(["trimRecords", "removeRecords", "eraseRecords", "trimIngested"]);
 
 /**
- * A batch of publishes below this size fits in SQLite's page cache, so it is written to disk only
- * at COMMIT. If such a batch gets a "full" error before its COMMIT, the cause cannot be that its
- * pages filled the disk.
+ * The size below which a batch of publishes fits in SQLite's page cache. Such a batch is written to
+ * disk only at COMMIT, so it cannot fill the disk earlier. This helps to find the cause of SQLite's
+ * "full" error.
  */
 const CACHED_BYTES = 256 * 1024;
 
 /**
- * A margin that helps to tell a full disk from a database at its size limit, because SQLite reports
- * both as "full". The size limit is a possible cause only if few bytes remain below it: at most
- * this margin plus four times the size of the messages being written.
+ * A margin for guessing the cause of SQLite's "full" error, which can mean a full disk or a
+ * database at its size limit. The size limit counts as a possible cause only if the database is
+ * close to it. Close means within this margin plus four times the size of the messages being
+ * written.
  */
 const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
 
@@ -107,8 +108,8 @@ interface WriteFault {
    */
   readonly atBound: boolean;
   /**
-   * Tells the two causes of a "full" error apart. True if the disk itself may be out of space.
-   * False if the database only reached `max_page_count`, or if the error was of another kind.
+   * True if the transaction may have failed because the disk is out of space. False for all other
+   * errors, including reaching `max_page_count`, which SQLite also reports as "full".
    */
   readonly noSpace: boolean;
 }
@@ -271,11 +272,11 @@ export class SqliteWriter {
   }
 
   /**
-   * Retries a failed batch of publishes in smaller parts, so that one bad publish does not fail the
-   * others. The batch is halved repeatedly.
+   * Retries a failed batch of publishes by halving it repeatedly, so that one bad publish does not
+   * fail the others.
    *
-   * A batch that failed because the database is full is not halved. Only its QoS 2 publishes whose
-   * PUBREL has arrived are retried, one by one, because they are allowed to use reserved space.
+   * If the database is full, halving does not help. In that case, only QoS 2 publishes that have
+   * received PUBREL are retried, one by one. They are allowed to use reserved space.
    */
   #publishApart(pack: Pack, failure: Failure, touched: Set<StoredChannel>): PublishAnswer {
     const rows = new Unpacker(pack);

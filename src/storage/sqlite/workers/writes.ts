@@ -270,8 +270,8 @@ export class Writes {
   }
 
   /**
-   * Updates a channel's size and its floor after messages were deleted. The floor is the offset of
-   * the oldest stored message, or the next offset to assign if the channel is empty.
+   * Updates a channel's size and oldest offset (`floor`) after messages were deleted. If the
+   * channel is now empty, `floor` becomes the next offset to assign.
    */
   #raiseFloor(channel: StoredChannel, freed: number): void {
     const lowest = this.#lowestRecord.get(channel.name)?.offset as Offset | undefined;
