@@ -217,15 +217,14 @@ export const BRIDGE_KEYS = [
     default: "20s",
     doc: "How long the bridge waits for the next acknowledgement before it reconnects and " +
       "sends its messages again. The bridge waits at most twice `keep_alive`, even if " +
-      "`publish_timeout` is longer. The bridge waits longer than `publish_timeout` for a " +
-      "large message.",
+      "`publish_timeout` is longer. A large message gets extra time on top of this wait.",
   },
   {
     path: "bridges.*.parked_retry_bytes",
     kind: size("1KiB"),
     default: "1MiB",
-    doc: "The number of bytes per day that the bridge may spend on failed retries of refused " +
-      "messages. A topic is parked (paused, with occasional retries) when the remote broker " +
+    doc: "The number of bytes per day that the bridge may spend on failed retries of parked " +
+      "topics. A topic is parked (paused, with occasional retries) when the remote broker " +
       "keeps refusing one of its messages.",
   },
   {

@@ -270,8 +270,8 @@ export const STORAGE_KEYS = [
     path: "broker.retained",
     kind: block,
     why: "retained messages are always kept; deny them to a client in the ACL file",
-    doc: "Settings for ordinary MQTT retained messages. The `broker.retained` settings do not " +
-      "apply to topics that are stored in a channel.",
+    doc: "Settings for ordinary MQTT retained messages. Topics that are stored in a channel " +
+      "use the channel's settings instead.",
   },
   {
     path: "broker.retained.storage",
