@@ -28,8 +28,8 @@ const RECORD_OBJECT_BYTES = 256;
 const UNCOPIED_BYTES = 32 * 1024;
 
 /**
- * If a storage read returns only one record, that record stays cached for at least this many ms. A
- * subscriber is about to get it, so evicting it would only cause a second read.
+ * If a storage read returns only one record, that record is not evicted to free memory for this
+ * many ms. A subscriber is about to get it, so evicting it would only cause a second read.
  */
 const SINGLE_RECORD_MS = 1_000;
 
@@ -84,7 +84,7 @@ export interface PageRequest {
 export class ReadAhead {
   /** The estimated memory of all records that are read ahead from storage, in bytes. */
   bytes = 0;
-  /** An upper bound on the bytes that all running storage reads will return. */
+  /** The sum of the size limits of all running storage reads, in bytes. */
   #expected = 0;
   /**
    * The cached batches of records (pages), oldest first. Each one is still loading or is in use by

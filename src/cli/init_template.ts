@@ -1,4 +1,4 @@
-/** The name of the configuration file that `--init` writes. */
+/** The configuration template and the file names that `--init` uses. */
 
 export const CONFIGURATION_FILE = "saguin.yaml";
 export const USERS_FILE = "users.passwd";

@@ -214,7 +214,7 @@ export interface IngestRoute {
   readonly payload?: "text" | "binary" | "cbor" | "sparkplug" | "senml" | "influx";
   /**
    * The path of a JSON array in the payload. Each item of the array becomes one table row. If the
-   * path is absent, the whole payload becomes one row.
+   * path is absent, each JSON payload becomes one row.
    */
   readonly each?: string;
   /**

@@ -159,8 +159,8 @@ export class DefaultListeners {
 }
 
 /**
- * The error message for an unprotected listener that other machines can reach. It is used when the
- * broker runs without a configuration file and without a user name and password.
+ * The error message for a listener that other machines can reach without a login. It is used if
+ * `SAGUIN_BIND` exposes the listener, or if the broker runs without a configuration file.
  */
 export const NEEDS_LOGIN = "lets other machines connect, and there is no login; set SAGUIN_USER " +
   "and SAGUIN_PASSWORD, or admit everybody with SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS=true";

@@ -140,10 +140,7 @@ function isFirstPasswordFile(running: Block, written: Block): boolean {
   return running.text("password_file") === undefined && written.text("password_file") !== undefined;
 }
 
-/**
- * Returns true if the configuration section, or any section nested in it, has `allow_anonymous:
- * true`.
- */
+/** Returns true if `allow_anonymous` is true in the configuration section or any nested section. */
 function writesAnonymous(block: Block): boolean {
   const below = [...block.blocks.values(), ...[...block.lists.values()].flat()];
   return block.flag("allow_anonymous") === true || below.some(writesAnonymous);

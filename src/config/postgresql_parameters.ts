@@ -1,7 +1,4 @@
-/**
- * The rule for one parameter of a PostgreSQL connection URL: a pattern for the supported values,
- * and a description of them for error messages.
- */
+/** Lists and validates the supported parameters of a PostgreSQL connection URL. */
 
 type ParameterRule = readonly [form: RegExp, wanted: string];
 

@@ -39,8 +39,8 @@ export function atFirstReceipt(message: Message): Message {
 
 /**
  * Prepares `delivery` for sending to another broker. Removes the User Properties that this broker
- * has added. If the message has already expired, adds its expiry time as the User Property
- * `saguin-expires`.
+ * has added. A channel also forwards expired messages. Such a message gets its expiry time as the
+ * User Property `saguin-expires`, so that the receiver does not treat it as valid.
  * @param saguin true if the receiver is a saguin broker. An expired message then also gets a
  *   Message Expiry Interval of 0, for older saguin versions. Other brokers get no interval, because
  *   mosquitto reads 0 as "never expires".
@@ -58,8 +58,11 @@ export function forAnotherBroker(delivery: Delivery, saguin: boolean): Delivery 
 }
 
 /**
- * Adds two User Properties to a bridged message: its original receive time and its expiry time. The
- * sending broker has reported both times. Returns the resulting message.
+ * Returns a bridged message with the times that the sending broker reported, added as User
+ * Properties. Either time may be absent.
+ * @param receivedMs the time at which the message first reached any broker
+ * @param expiredMs the time at which the message expired. If it is given, the Message Expiry
+ *   Interval is set to 0.
  */
 export function withOriginTimes(
   message: Message,

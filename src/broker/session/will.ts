@@ -25,8 +25,8 @@ export class SessionWill {
   unpublished: { readonly will: StoredWill; readonly due: Nanoseconds } | undefined;
   timer: Timer | undefined;
   /**
-   * A promise that resolves when the Will has been published. It is set only while the publication
-   * is in progress.
+   * A promise that resolves when the attempt to publish the Will has finished, even if it failed.
+   * It is set only while that attempt is in progress.
    */
   firing: Promise<void> | undefined;
 }

@@ -115,8 +115,8 @@ export interface ComparisonAnswer {
   /** The total number of stored values that went into the checksums of this answer. */
   readonly count?: number;
   /**
-   * The payload hash and time of each requested topic's stored value. The field is absent if the
-   * list is too long for one answer.
+   * The payload hash and time of each requested topic's stored value. The answer to a `list` query
+   * omits this field if the requested buckets hold too many topics for one answer.
    */
   readonly versions?: readonly TopicVersion[];
   /**

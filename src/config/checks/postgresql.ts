@@ -143,8 +143,8 @@ export function wideTableWarnings({ ingest, storage }: Configuration): string[] 
 }
 
 /**
- * Returns the maximum size in bytes of one table row inside a PostgreSQL page. Long text values do
- * not add to it, because PostgreSQL stores them outside the page.
+ * Returns the maximum size in bytes of one table row inside a PostgreSQL page. A text value counts
+ * with a small fixed size, because PostgreSQL stores longer texts outside the page.
  */
 function widestRow(table: IngestTable): number {
   const columns = columnsOf(table);
