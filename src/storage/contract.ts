@@ -392,8 +392,8 @@ export interface LatestStore extends RecordStore {
   scan(filter: string, from: Offset, deletions: boolean): Scan;
   /**
    * Returns the latest messages for several topic filters in one consistent read. The result has
-   * one list per filter. If a list would exceed `maxBytes` or the size of one read, it and all
-   * later lists are left out.
+   * one list per filter. All lists together must fit into `maxBytes` and into one read. The first
+   * list that does not fit is left out, and so are all later lists.
    *
    * Only databases have this method. It saves them round trips to a thread or a server.
    */

@@ -85,8 +85,8 @@ export class RollupCheck {
 
   /**
    * Returns true if the rollup (a table of aggregates) and its source table have all the columns
-   * that the check needs. An operator may have dropped columns after removing the rollup from the
-   * configuration.
+   * that the check needs. An operator may have dropped a table or column after removing the rollup
+   * from the configuration.
    */
   canCompare(ofTable: readonly string[], ofRollup: readonly string[]): boolean {
     const { time, by, values } = this.#definition;

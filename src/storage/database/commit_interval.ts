@@ -23,8 +23,8 @@ export class CommitInterval {
    * For each client, the number of its retained publishes (QoS 1 or 2) that wait for the next
    * commit.
    *
-   * A count of exactly one suggests that the client sends one message at a time. That client's next
-   * publish is then committed without delay (see `#answered`).
+   * A count of exactly one suggests that the client sends one message at a time. If that client
+   * soon sends another such publish, it is committed without delay (see `#answered`).
    */
   #announced = new Map<string, number>();
   #answered: Map<string, number> | undefined;

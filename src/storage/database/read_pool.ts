@@ -10,7 +10,7 @@ import type { Link, Read, ReadRequest, WorkerReply } from "./messages.ts";
 const MOST_WRITER_READS = 200;
 /**
  * The duration at which a database read counts as slow. Reads first run on the write connection.
- * After a slow read, a worker thread is started to take over the reads.
+ * When one of them has run this long, a worker thread is started to take over the later reads.
  */
 const SLOW_READ_MS = 100;
 /** If the first read worker fails to start, the next attempt waits this long. */

@@ -57,7 +57,8 @@ export interface WriteQueueOptions {
   readonly publishCommit: PublishCommit;
   /**
    * A flag in shared memory that asks the database's writer thread to commit its session writes
-   * early. It is nonzero while other writes, such as publishes, are waiting.
+   * early. It is nonzero while publishes or other non-session writes are queued, so that those
+   * writes wait less.
    */
   readonly publishWaits?: Int32Array;
   /**

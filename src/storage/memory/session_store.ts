@@ -68,8 +68,8 @@ export class MemorySessionStore implements SessionStore {
   ) {}
 
   /**
-   * The offsets of the stored messages that have been sent to a session and are not acknowledged
-   * yet.
+   * The offsets of the unacknowledged messages that were sent from the broadcast log (the stored
+   * messages for offline sessions). Messages from channels are not included.
    */
   get inFlight(): ReadonlySetLike<Offset> {
     return this.#inFlightCounts;

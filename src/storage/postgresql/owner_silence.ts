@@ -24,8 +24,8 @@ export class OwnerSilence {
   }
 
   /**
-   * True if the lease that was read from PostgreSQL names the schema's current owner. After a
-   * database failover, the lease can be outdated until the owning broker reconnects.
+   * False if the lease that was read from PostgreSQL may be outdated. After a database failover,
+   * the new primary can lack the last change of owner until that owner reconnects.
    */
   get isCurrent(): boolean {
     return !this.#afterOutage || this.#seen?.owner === 0;

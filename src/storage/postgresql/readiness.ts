@@ -39,8 +39,8 @@ const DEPENDENTS = `SELECT saguin_raise('${Raised.Refused}', format(
  * Lets a standby broker check that its configured channels and tables are compatible with those in
  * the database. The check writes nothing, so it can run while another broker owns the schema.
  *
- * The check does not wait for a locked table, because the standby must keep watching the active
- * broker's lease. It is repeated later.
+ * The check ends early without an error if a table stays locked, because the standby must keep
+ * watching the active broker's lease. The check is repeated later.
  * @throws Error with the same message that a takeover would fail with
  */
 export async function checkAhead(

@@ -61,8 +61,8 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
 
   /**
    * Deserializes a batch of records, and loads the large payloads that the batch left out. Returns
-   * undefined if a record with such a payload was deleted in the meantime. The caller must then
-   * repeat the read.
+   * undefined if a record with such a payload was deleted or erased in the meantime. The caller
+   * must then repeat the read.
    */
   async #whole(pack: RecordPack): Promise<StoredRecord[] | undefined> {
     const records = await this.withLargePayloads(

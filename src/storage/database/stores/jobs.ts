@@ -21,8 +21,8 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
   );
 
   /**
-   * The offsets of the finished queue jobs that will be deleted together in one write. The promise
-   * `deleted` resolves when that write is done.
+   * The offsets of the finished jobs whose deletion has not been queued yet. They will be deleted
+   * together in one write. The promise `deleted` resolves when that write is done.
    */
   #finished: { readonly offsets: Offset[]; readonly deleted: Promise<void> } | undefined;
 

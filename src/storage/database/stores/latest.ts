@@ -72,8 +72,8 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
 
   /**
    * Deserializes a batch that holds the latest message of several topics. Large payloads are not in
-   * the batch, so they are read separately. If a topic gets a newer message in the meantime, the
-   * newer message is returned.
+   * the batch, so they are read separately. If a message with a large payload was replaced in the
+   * meantime, the newer message is returned.
    */
   async #whole(pack: RecordPack, deletions: boolean): Promise<StoredRecord[]> {
     const page = this.unpack(pack);
