@@ -64,7 +64,7 @@ interface MeasuredHosts {
 
 /**
  * Registers the queues and connections of all virtual hosts with the broker's memory accounting, so
- * that they count towards the memory limit.
+ * that the broker can tell which of them use the most memory.
  */
 export function countAmqp(hosts: MeasuredHosts): void {
   const ofConnections = (name: string, bytes: (each: MeasuredConnection) => number) =>

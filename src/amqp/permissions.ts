@@ -224,8 +224,8 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether `exchange` may be used as a dead-letter exchange or an alternate exchange. The check
-   * runs for each message, because another user can declare `exchange` later.
+   * Whether the user `declaredBy` may use `exchange` as a dead-letter or alternate exchange. The
+   * check runs for each message, because another user can declare `exchange` later.
    * @param declaredBy the owner of the queue or exchange that forwards the message
    */
   passesOn(declaredBy: string | null, exchange: string, key?: string): boolean {

@@ -182,10 +182,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.#publishes.flushConfirms();
   }
 
-  /**
-   * Whether the channel only publishes, without confirms: publisher confirms are off, and no
-   * delivery is unacknowledged.
-   */
+  /** True if publisher confirms are off and the channel has no unacknowledged deliveries. */
   get onlyPublishes(): boolean {
     return !this.#publishes.confirming && this.deliveries.allSettled;
   }

@@ -21,10 +21,7 @@ export class AmqpChannels {
     return [...this.#open.values()];
   }
 
-  /**
-   * Whether the client only publishes, without confirms. That is, no channel uses publisher
-   * confirms, and none has unacknowledged deliveries.
-   */
+  /** True if no channel uses publisher confirms and none has unacknowledged deliveries. */
   get onlyPublish(): boolean {
     return this.#open.values().every((channel) => channel.onlyPublishes);
   }

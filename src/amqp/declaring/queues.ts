@@ -71,7 +71,8 @@ export function declareQueue(
 
 /**
  * Adds `x-queue-type: quorum` to a queue.declare that names no type, if the virtual host's default
- * queue type is quorum. An existing queue keeps its type.
+ * queue type is quorum. This applies only to a durable, named queue that is neither exclusive nor
+ * auto-delete. An existing queue keeps its type.
  */
 function withDefaultType(host: VirtualHost, request: Declare): Declare {
   if (host.definitions.settings.default_queue_type !== "quorum") return request;

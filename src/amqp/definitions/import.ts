@@ -32,7 +32,7 @@ export interface NotCarried {
 export interface ImportOptions {
   /**
    * The virtual host to import into, if the file is the export of a single host. Such an import
-   * cannot contain users or permissions.
+   * skips any users and permissions in the file.
    */
   readonly into?: VirtualHost;
   /** True if AMQP logins are controlled by a password file or an ACL file. */

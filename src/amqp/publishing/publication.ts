@@ -88,8 +88,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   /** The name of a destination queue that is among the largest users of memory, if any. */
   largeQueue: string | undefined;
   /**
-   * The queues that have already dead-lettered this message. To prevent a loop, the message must
-   * not enter them again. Set this field before calling `offer()`.
+   * The queues that have dead-lettered this message since a client last published or rejected it.
+   * To prevent a loop, the message must not enter them again. Set this field before `offer()`.
    */
   diedIn: QueueEntry["diedIn"];
   /**

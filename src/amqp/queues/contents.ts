@@ -14,8 +14,8 @@ const BATCH_MESSAGES = 256;
 const BATCH_BYTES = 512 * 1024;
 
 /**
- * The size limit in bytes for one read from storage while memory is short or the message cache of
- * all queues is full.
+ * The size limit in bytes for one read from storage. It applies while memory is short, or while the
+ * queues together have reached the memory limit for read-ahead.
  */
 const SMALL_BATCH_BYTES = 16 * 1024;
 

@@ -48,8 +48,7 @@ export class FrameWriter {
   /** The maximum frame size that the client accepts. It is updated after connection.tune-ok. */
   frameMax = FRAME_MIN_BYTES;
   /**
-   * A callback that is called for each AMQP method that is sent. It is set only while packet
-   * tracing is on.
+   * A callback for each AMQP method that is sent. It is called only while packet tracing is on.
    */
   traced: ((channel: number, name: MethodName, args: object) => void) | undefined = undefined;
 
