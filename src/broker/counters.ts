@@ -169,8 +169,8 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
 
   /**
    * Counts a message that a shared subscription dropped before queueing it. The message is counted
-   * as both "queued" and "dropped". This keeps the formula for monitoring correct: backlog = queued
-   * - sent - dropped.
+   * as both "queued" and "dropped". This keeps the formula for monitoring correct:
+   * `backlog = queued - sent - dropped`.
    */
   shareDropped(cause: ShareDropCause): void {
     this.sharesHeld++;

@@ -108,7 +108,8 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Returns true if the session has been sent every message up to the given position in its queues.
+   * Returns true if the session has been sent every message before the given position in its
+   * queues.
    */
   hasSent({ queued, logEnd }: Mark): boolean {
     return this.#taken >= queued && this.#logHasSent(logEnd);

@@ -29,8 +29,8 @@ const RELEASE_BATCH = 500;
 const BUSY_RELEASE_MS = 3_000;
 
 /**
- * Delivered messages are deleted at once when the log has grown by this many bytes since the last
- * deletion. Otherwise they could fill storage, and undelivered messages would be evicted.
+ * Once the log has grown by this many bytes since the last deletion, the next flush deletes the
+ * delivered messages. Otherwise they could fill storage, and undelivered messages would be evicted.
  */
 const BUSY_RELEASE_BYTES = 64 * 1024;
 

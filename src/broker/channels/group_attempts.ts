@@ -59,9 +59,9 @@ export class GroupAttempts {
   }
 
   /**
-   * Returns true if the group member `session` may get another record now. After a member has
-   * failed, records are sent one at a time to find the one that caused the failure. During that
-   * time, a member with a record in flight gets no other.
+   * Returns true if the group member `session` may get another record now. If attempts are limited
+   * and a member has failed, records are sent one at a time to find the cause. During that time, a
+   * member with a record in flight gets no other.
    */
   admits(session: Session): boolean {
     return this.#suspects === 0 || !this.#inFlight.has(session);

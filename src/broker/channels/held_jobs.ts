@@ -40,8 +40,8 @@ export class LeasedJob {
    */
   counting: Timer | undefined;
   /**
-   * True if this job is blamed for the loss of its worker's connection. The delivery then counts as
-   * a failed attempt.
+   * True if this delivery counts as a failed attempt when the job returns to the queue because its
+   * worker's connection has ended.
    */
   blamed = false;
   /** True while a transaction commits the job's acknowledgement. The job cannot time out then. */
@@ -56,8 +56,8 @@ export class LeasedJob {
   /** The time at which the worker last asked for more time for this job (the `extend` response). */
   extendedAt = -Infinity;
   /**
-   * True if the worker received this job in advance (prefetch). The job's timeout then restarts
-   * whenever the worker makes progress on another job.
+   * True if the job's worker uses prefetch. The job's timeout then restarts when the client
+   * responds to an earlier job, or to a job of the same batch.
    */
   prefetched = false;
   batch!: JobBatch;

@@ -18,8 +18,8 @@ interface Follower {
 /**
  * Periodically saves the read positions of subscribers that have caught up with a channel.
  *
- * Normally a position is saved only when the subscriber acknowledges a record. So the stored
- * position of an idle subscriber gets old, and retention may delete the records there. After a
+ * Normally a position is saved only when the subscriber acknowledges a record. If no record matches
+ * its filters for a long time, retention may delete the record at its stored position. After a
  * crash, the broker would wrongly conclude that the subscriber had lost records, and would end its
  * session.
  */

@@ -168,8 +168,8 @@ export class AddedChannels {
 
   /**
    * Waits for the writes of all retained messages that were published before the call of `route`.
-   * It does so by submitting an empty write and waiting for that one, because storage completes
-   * writes in order.
+   * Storage completes writes in order. So this method submits one more write that changes nothing,
+   * and waits for it.
    */
   #earlierPublishes(): Promise<unknown> {
     const { publisher, retained: store, retainedProvider } = this.deps;

@@ -45,8 +45,8 @@ export class Disconnects {
 
   /**
    * Discards the session's Will as soon as a normal DISCONNECT is read. The rest of the disconnect
-   * handling runs later, after the client's earlier publishes are stored. If the Will still existed
-   * then, a quick reconnect would count as a session takeover and publish it.
+   * handling waits until the client's earlier publishes are stored. If the Will were kept during
+   * that wait, a reconnect would count as a session takeover and publish it.
    */
   announced(session: Session, link: ClientLink, how: DisconnectCause): void {
     if (session.link === link && how.kind === "clean" && !how.will) {

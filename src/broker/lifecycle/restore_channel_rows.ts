@@ -173,8 +173,8 @@ class ChannelRestoration {
    * Restores a session's read position in an `append` channel at startup.
    *
    * The stored position may be out of date, so it is corrected with `rows`, the stored
-   * unacknowledged deliveries. Messages are sent in order. So an older message that is not listed
-   * in `rows` has been acknowledged.
+   * unacknowledged deliveries. Messages are sent in order. So a message before the last of `rows`
+   * has been acknowledged, unless it is in `rows` itself.
    */
   async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
     const position = await channel.store.position(sessionReader(session.clientId));
