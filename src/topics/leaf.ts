@@ -24,6 +24,7 @@ const MOST_SUBSCRIPTIONS = 16;
  * with the same ending share one string.
  */
 const SHARED_SUFFIXES = 1_024;
+/** The length of the longest filter ending that is cached. */
 const LONGEST_SHARED_SUFFIX = 128;
 
 /**

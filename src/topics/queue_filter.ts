@@ -2,7 +2,6 @@
  * The prefix of the topic filter with which an MQTT worker subscribes to a work queue. The queue's
  * name follows it.
  */
-
 export const QUEUE_FORM = "$saguin/queue/";
 
 /**

@@ -28,9 +28,9 @@ function catchUp(table: string, column: string, least = "0", owner = table): Sta
 export const CATCH_UP_SUBSCRIPTIONS = catchUp("saguin_subscriptions", "place");
 
 /**
- * Returns a statement that advances a table's id sequence past every row id already used, even by
- * deleted rows. Ids must not be reused, because aggregation skips all ids up to the highest one
- * that it has processed.
+ * Returns a statement that advances a table's id sequence past the ids of its stored rows. The
+ * sequence also passes the ids of deleted rows that a rollup (a table of aggregates) has counted,
+ * because the rollup would skip new rows with those ids.
  * @param owner the table that has the sequence, if `table` is a view
  */
 export function catchUpIds(table: string, owner = table): Statement {

@@ -2,7 +2,6 @@
  * A single value that can be a parameter of an SQL statement. Statements and their parameters are
  * plain data, so that they can be batched and retried.
  */
-
 export type Scalar = string | number | bigint | boolean | null | undefined | Uint8Array;
 export type Value = Scalar | readonly Scalar[];
 export type Statement = readonly [text: string, ...values: Value[]];

@@ -58,8 +58,8 @@ export class SnapshotWriter {
 
   /**
    * Writes the manifest, which lists the snapshot files of this shutdown. The sessions file is
-   * always saved together with the file of the sessions' pending messages. It is therefore added to
-   * the list if `files` includes that file.
+   * always saved together with the file of the sessions' pending messages. If `files` includes the
+   * file of pending messages, the manifest therefore lists the sessions file too.
    */
   manifest(files: readonly ChannelsFile[]): Promise<void> {
     const entries = files.map(manifestEntry);

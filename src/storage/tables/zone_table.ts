@@ -3,7 +3,6 @@
  * zones, so the broker embeds these lists in its SQL. Time conversion in JavaScript uses the same
  * lists.
  */
-
 export const FIRST_YEAR = 1970;
 export const LAST_YEAR = 2100;
 

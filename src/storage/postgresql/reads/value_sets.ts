@@ -24,7 +24,7 @@ const RANGES = `${unnest(3, ["text", "text", "int", "text", "bigint", "int"])}
 /**
  * SQL that reads the latest message of each topic in a list of topic ranges, in list order. Each
  * result row ends with two extra columns. `filter` is the index of the range's topic filter. `fits`
- * is true if the row is within the read's size limits.
+ * is true if the row is within the read's limits on bytes and on rows.
  */
 const VALUE_SETS = `SELECT "offset", ${PAGE_VALUE}, filter, fits FROM (
     SELECT *, sum(size) OVER so_far - size AS earlier,

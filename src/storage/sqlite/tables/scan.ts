@@ -26,8 +26,9 @@ export interface ScanCursor {
   /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
   /**
-   * The index key whose rows the scan is now reading. For an index on (device, time), the list
-   * holds the current device. The list is empty while the scan looks for the next device.
+   * The values of the index's leading columns at the scan's position. For an index on (site,
+   * device, time), the list holds the current site and device. The list is shorter while the scan
+   * looks for the next site or device.
    */
   strand: SqlValue[];
   /**

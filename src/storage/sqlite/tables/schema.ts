@@ -187,8 +187,9 @@ class TableMaker {
   }
 
   /**
-   * Prevents the upgrade of columns that a user's view or index depends on. The upgrade would drop
-   * the column and recreate it with a type check, but SQLite cannot drop a column that is in use.
+   * Keeps a numeric column of the oldest format unchanged if a user's view or index depends on it.
+   * The upgrade would drop the column and recreate it with a type check, but SQLite cannot drop a
+   * column that is in use.
    */
   #keepWhatOthersUse(): void {
     const sql = this.#tableSql();

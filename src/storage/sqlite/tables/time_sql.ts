@@ -45,8 +45,8 @@ export function whenTextIsTime(value: string, options: TimeOptions): string {
 }
 
 /**
- * Returns SQL that rewrites a date and time from the given `format` into the form `2026-01-02
- * 03:04:05`.
+ * Returns SQL that rewrites a date and time from the given `format` into the form
+ * `2026-01-02 03:04:05`.
  */
 function clockOf(text: string, format: TimeFormat): string {
   if (format === ISO_FORMAT) return `substr(${text},1,19)`;
