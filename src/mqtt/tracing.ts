@@ -26,7 +26,7 @@ interface TraceState {
 
 /**
  * The maximum number of packets that a trace remembers per connection. The trace remembers a
- * packet's topic in order to log it with the acknowledgement.
+ * packet's topic, so that a trace of that topic can also show the acknowledgement.
  */
 const MOST_REMEMBERED = 256;
 /** The maximum number of topic filters that are logged for one SUBSCRIBE or UNSUBSCRIBE. */

@@ -191,7 +191,7 @@ export class StatsCollector {
 
 /**
  * Returns the number of messages that are in flight or queued for a session. Unread messages in
- * channels (stored message logs) are not counted.
+ * channels (the broker's message stores) are not counted.
  */
 export function queuedFor(session: Session): number {
   return session.outbox.window.size + (liveQueues.of(session)?.length ?? 0) +

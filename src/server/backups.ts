@@ -13,7 +13,7 @@ import type { BackupNews, BackupRequest } from "../storage/backup/worker.ts";
 
 /**
  * The minimum delay between broker startup and the first backup. Clients reconnect during this
- * time, so the broker is busy.
+ * time, so the broker is busy. If `backup_interval` is shorter, it is the minimum instead.
  */
 const AFTER_START_MS = 60_000;
 

@@ -159,8 +159,8 @@ export class BridgeService {
   }
 
   /**
-   * Returns true if `bridge` can keep running after a configuration reload. It cannot if its
-   * settings have changed, or if a new channel matches one of its rules.
+   * Returns true if `bridge` can keep running after a configuration reload. It cannot if it has
+   * stopped, if its settings have changed, or if a new channel matches one of its rules.
    */
   #runsAs(bridge: Bridge, settings: BridgeConfiguration | undefined): boolean {
     if (bridge.deps.stopped || !isDeepStrictEqual(bridge.deps.settings, settings)) return false;

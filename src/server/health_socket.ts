@@ -1,7 +1,7 @@
 /**
  * Lets `saguin --health` check a standby broker that has no HTTP listener. A standby has no open
  * MQTT listener either, so it answers on an abstract Unix socket (Linux only). The socket is closed
- * when the standby takes over.
+ * when the standby takes over, because an active broker opens only its configured listeners.
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path/posix";

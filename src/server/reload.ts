@@ -130,9 +130,9 @@ export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 
 /**
- * Returns the reload step that changes `broker.log_level`. It must be the last step. While the
- * reload runs, the log uses the old or the new level, whichever is more verbose. The new level
- * applies once the reload has ended.
+ * Returns the reload step that changes `broker.log_level`. The reload itself is logged at the old
+ * or the new level, whichever is more verbose. This step must be last, because it ends by switching
+ * to the new level.
  */
 export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   let level = from.logLevel;

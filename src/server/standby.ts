@@ -49,8 +49,8 @@ type Take = (provider: Provider, stop: AbortSignal) => Promise<void> | undefined
 
 /**
  * Locks each storage backend by calling `take`. Every broker locks them in the same order, so two
- * brokers cannot deadlock. If an error or a stop request interrupts this, the locks already taken
- * are released.
+ * brokers cannot deadlock. If an error or a stop request interrupts this, the time-limited locks
+ * (leases) already taken are released.
  */
 async function takeEach(
   providers: ReadonlyMap<string, Provider>,

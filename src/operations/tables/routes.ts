@@ -51,7 +51,7 @@ export class TableRoutes {
 
   /**
    * Holds HTTP response bodies until they are sent. It is created at first use, because a
-   * configuration reload may add the setting that names its folder.
+   * configuration reload may add the first SQL table, and the spool's folder is unknown until then.
    */
   get #spool(): Spool {
     return this.#madeSpool ??= new Spool(this.tablesNow()?.queries.folder);
@@ -59,7 +59,7 @@ export class TableRoutes {
 
   /**
    * The HTTP route that reads or deletes rows of an SQL table of published messages. It serves
-   * `ingest/<table>` and all paths below it, such as `ingest/<table>/last`.
+   * `ingest/<table>` and the paths `last`, `series` and `misfits` below it.
    */
   readonly tables: HttpRoute = {
     methods: ["GET", "DELETE"],

@@ -8,7 +8,10 @@ import { documentOf } from "../../storage/tables/document.ts";
  * publishes.
  */
 const LONGEST_PARSED_BYTES = 256 * 1024;
-/** A placeholder time for InfluxDB lines that have no timestamp. Any valid time would work here. */
+/**
+ * A placeholder time for InfluxDB lines that have no timestamp. Only its format matters, not its
+ * exact value.
+ */
 const ANY_TIME_MS = 1_700_000_000_000;
 export const DEEPEST = 8;
 const LONGEST_NAME = 200;

@@ -132,8 +132,8 @@ export class SeenTopics {
   }
 
   /**
-   * Returns a topic's entry in the dashboard's topic list. From now on, that topic's payloads are
-   * kept in full and not truncated.
+   * Returns a topic's entry in the dashboard's topic list. That topic's next payloads are kept in
+   * full, until this method is called for another topic.
    */
   watch(topic: string): SeenTopic | undefined {
     const [before, seen] = [this.#watched, this.topics.get(topic)];

@@ -27,8 +27,8 @@ const COLLECT_AT_ONCE_FROM = 0.85;
 const GROWTH_PER_CLEANUP = 0.04;
 
 /**
- * Above this fraction of the memory limit, the broker tries to free memory whenever its use grows,
- * even if the last attempt was very recent.
+ * Above this fraction of the memory limit, growth by `GROWTH_PER_CLEANUP` starts a cleanup even if
+ * the last cleanup was very recent.
  */
 const CLEAN_AT_ONCE_FROM = 0.95;
 

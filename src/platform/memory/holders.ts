@@ -17,7 +17,7 @@ export type OwnerKind =
 
 /**
  * A callback that reports how many bytes of memory one owner, such as a client or a queue, uses.
- * `name` is the client id or the queue name.
+ * `name` identifies the owner, for example by its client id or queue name.
  */
 export type ReportBytes = (bytes: number, kind: OwnerKind, name: string) => void;
 

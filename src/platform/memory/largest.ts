@@ -2,8 +2,8 @@ import { type Holdings, ownerKey, type OwnerKind } from "./holders.ts";
 
 /**
  * When memory is low, the broker throttles the clients and queues that use the most memory. It does
- * so only if all clients and queues together hold at least this fraction of the estimated memory
- * use.
+ * so only if those listed in `Holdings.owners` together hold at least this fraction of the
+ * estimated memory use. This condition is dropped when memory is almost full.
  */
 const LEAST_SHARE_OF_OWNERS = 0.1;
 
