@@ -12,8 +12,9 @@ export interface TimeFormat {
    */
   readonly fields: ReadonlyMap<TimeField, { readonly at: number; readonly width: number }>;
   /**
-   * A pattern that matches an upper-case time in this format, such as `[0-9][0-9][:][0-9][0-9]`. It
-   * is valid both for SQL's GLOB and as a regular expression.
+   * A pattern that matches an upper-case time in this format. For example, `%H:%M` contributes
+   * `[0-9][0-9][:][0-9][0-9]`. The pattern is valid both for SQL's GLOB and as a regular
+   * expression.
    */
   readonly pattern: string;
   readonly length: number;

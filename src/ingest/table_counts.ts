@@ -96,7 +96,8 @@ const LONG_TEXT: Advice = {
 export class TableCounts {
   readonly name: string;
   /**
-   * The number of rows that published messages have added to the table since the broker started.
+   * The number of rows that accepted publishes have produced for the table since the broker
+   * started.
    */
   rows = 0;
   /**

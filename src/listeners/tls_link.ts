@@ -13,8 +13,9 @@ export class TlsLink implements ByteLink {
   #ended = false;
   #closed = false;
   /**
-   * True if this connection frees large buffers of encrypted output explicitly, without waiting for
-   * the garbage collector. It becomes true at the first large write.
+   * True if this connection frees large buffers of encrypted output without waiting for the garbage
+   * collector. It becomes true at the first large write, because small writes leave nothing to
+   * free.
    */
   #freesBlocks = false;
   #wake: (() => void) | undefined;

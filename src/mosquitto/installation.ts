@@ -102,8 +102,8 @@ export class Installation {
    */
   readonly localOnly: boolean;
   /**
-   * True if mosquitto.conf defines no listener. In that case, mosquitto allows anonymous clients by
-   * default.
+   * True if mosquitto.conf has no `listener` line and no key that enables the default listener. In
+   * that case, mosquitto allows anonymous clients by default.
    */
   readonly anonymousByDefault: boolean;
   /**

@@ -93,9 +93,9 @@ function certificatePart(section: Section): "common_name" | "subject" | undefine
 }
 
 /**
- * Filters the CA file `path`, keeping only the CAs whose root certificate is in the same file.
- * mosquitto trusts only those CAs, but saguin would trust every CA in the file. Returns the path of
- * the filtered file, or undefined if no CA is left.
+ * Selects the CAs in the file `path` whose root certificate is in the same file. mosquitto trusts
+ * only those CAs, but saguin would trust every CA in the file. Returns `path` if all CAs qualify,
+ * the path of a filtered copy if some do, and undefined if none does.
  */
 function withRoots(
   path: string,

@@ -119,7 +119,7 @@ function uniqueKeysOf(table: IngestTable): string[] {
   );
 }
 
-/** Wraps a decoder so that it removes exact duplicates among the rows of one message. */
+/** Wraps a decoder so that it removes exact duplicates among the measurements of one message. */
 function withoutRepeats(decode: Decode): Decode {
   return (payload, topic, receivedMs) => {
     const decoded = decode(payload, topic, receivedMs);

@@ -65,9 +65,9 @@ interface SampleRow {
 }
 
 /**
- * Decodes a Sparkplug B payload. If it is a birth message, also saves it in `births`.
+ * Decodes a Sparkplug B payload. If it is a birth message, also caches it in `births`.
  * @param onlyCommands true if the SQL table stores only Sparkplug commands. Their values are then
- *   also stored under the JSON key `metrics`, like measurements.
+ *   also stored under the JSON key `metrics`, because they cannot be mistaken for measurements.
  * @throws Error if the payload is not Sparkplug B
  */
 export function decodeSparkplug(

@@ -1,16 +1,16 @@
 /** The kind of a Sparkplug B message and its sender, as its topic gives them. */
 export interface SparkplugTopic {
-  /** The Sparkplug message type. It is undefined if the topic is not a valid Sparkplug topic. */
+  /**
+   * The Sparkplug message type. It is undefined for any other topic, including the STATE topic of a
+   * host application.
+   */
   readonly kind: "BIRTH" | "DATA" | "DEATH" | "CMD" | undefined;
   /**
-   * Identifies the Sparkplug edge node or device that sent the message. It is the topic without the
-   * message type.
+   * Identifies the Sparkplug edge node or device that sent the message, or that a command is sent
+   * to. It is the topic without the message type.
    */
   readonly sender: string;
-  /**
-   * Identifies the Sparkplug edge node. It equals `sender` if the node itself sent the message, and
-   * not one of its devices.
-   */
+  /** Identifies the Sparkplug edge node. It equals `sender` if the topic names no device. */
   readonly node: string;
 }
 

@@ -43,8 +43,8 @@ const FIXED_BYTES = 64;
 const UUID_7 = /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}$/;
 
 /**
- * Batches the messages that are sent to another saguin broker. All messages of one event-loop turn
- * are written as one batch. Before any other kind of packet is sent, the batch is written out, to
+ * Batches the messages that are sent to another saguin broker. Messages of the same event-loop turn
+ * share a batch until it is full. Before any other packet is sent, the batch is written out, to
  * keep the packet order.
  */
 export class BatchWriter {

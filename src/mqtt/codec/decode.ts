@@ -185,8 +185,8 @@ export function readDeclaredLevel(
 
 /**
  * Rejects a CONNECT whose first byte has a reserved flag set. MQTT 3.1 is exempt, because its
- * clients may set these flags. The check is skipped while `body` is too short to show the protocol
- * name.
+ * clients may set these flags. `body` may be incomplete, so the packet is rejected only once a
+ * received byte differs from the protocol name of MQTT 3.1.
  */
 export function checkConnectHeaderFlags(
   reader: PacketReader,
