@@ -21,8 +21,8 @@ export class BridgeContext {
   perTopic = 1;
   /**
    * True if the remote broker has failed to acknowledge a publish within the last hour. While it is
-   * true, the bridge sends only one message per topic at a time. The exception is a remote broker
-   * that keeps each topic in order itself (`chained`).
+   * true, the bridge sends only one stored message per topic at a time. The exception is a remote
+   * broker that keeps each topic in order itself (`chained`).
    */
   skipping = false;
   /**

@@ -14,9 +14,10 @@ const SHORT_TOPIC = 3;
 export interface PeerAlias {
   readonly number: number;
   /**
-   * True once the remote broker has acknowledged a PUBLISH that set this Topic Alias. Until then,
-   * the bridge also sends the full topic, because the remote broker may have dropped that PUBLISH
-   * without storing the alias.
+   * True once the remote broker has accepted a PUBLISH that set this Topic Alias. Until then, the
+   * bridge also sends the full topic, because the remote broker may have dropped that PUBLISH
+   * without storing the alias. A QoS 0 PUBLISH is never acknowledged, so it counts as accepted when
+   * it is sent.
    */
   known: boolean;
   /** The value of the connection's publish counter at the last use of this Topic Alias. */

@@ -147,8 +147,8 @@ export class Conflicts {
   }
 
   /**
-   * Returns true if the remote broker has sent the same payload on the same topic since the bridge
-   * connected.
+   * Returns true if the same payload on the same topic was among the queued messages that the
+   * remote broker delivered after the bridge connected.
    */
   peerHas({ topic, payload }: Message): boolean {
     return this.#heard.get(topic) === payloadHash(payload);

@@ -24,8 +24,8 @@ const MOST_BYTES = 4 * 1024 * 1024;
  */
 export class ValueCopier {
   /**
-   * Counts the retained messages that the bridge has copied to make both brokers agree: `out` to
-   * the remote broker, and `in` from it.
+   * Counts the retained messages and `latest` values that the bridge has copied to make both
+   * brokers agree. `out` counts those queued for the remote broker, and `in` those fetched from it.
    */
   readonly copied = { out: 0, in: 0 };
   #values = 0;

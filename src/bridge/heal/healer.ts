@@ -14,8 +14,8 @@ import { PeerQueries } from "./queries.ts";
 import { type HealingRound, RuleComparison } from "./rule_comparison.ts";
 
 /**
- * The polling interval in ms at which a bridge checks a condition, such as an empty backlog, while
- * it synchronizes retained messages.
+ * The initial polling interval in ms at which a bridge checks a condition, such as an empty
+ * backlog, while it synchronizes retained messages.
  */
 const POLL_MS = 50;
 /**
@@ -264,7 +264,8 @@ export class Healer {
 
   /**
    * Synchronizes retained messages with a remote broker that cannot compare them by checksum. The
-   * bridge requests the remote messages again, and sends its own again.
+   * bridge requests the remote messages at most once after it starts. It resends its own messages
+   * if they were in a conflict, or if the remote broker may have lost them.
    */
   async #resend(link: HealedLink, round: HealingRound): Promise<void> {
     const { terms: { retains, relays } } = link;

@@ -19,8 +19,8 @@ const MOST_CHANNELS = 1_024;
 interface HandledUpTo {
   readonly offset: number;
   /**
-   * The timestamps of the first and the last message that the bridge has processed from one message
-   * log of the remote broker. They are in ms, on the remote broker's clock.
+   * The earliest and the latest timestamp of the messages that the bridge has processed from one
+   * message log of the remote broker. They are in ms, on the remote broker's clock.
    */
   readonly firstMs: number;
   readonly lastMs: number;

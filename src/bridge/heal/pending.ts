@@ -9,9 +9,9 @@ import type { BridgeSource } from "../outbound/rule.ts";
 export type IsPending = (value: Message) => boolean;
 
 /**
- * Takes a snapshot of the messages in `source` that the bridge has not sent by the time `now`.
- * Returns a function that tests whether a message was unsent at that time. Messages newer than
- * `now` count as unsent.
+ * Takes a snapshot of the messages in `source` that the bridge has not delivered by the time `now`.
+ * Returns a function that tests whether a message was undelivered at that time. Messages newer than
+ * `now` count as undelivered.
  */
 export function pendingIn(source: BridgeSource, now: Nanoseconds): IsPending {
   const topics = source.pendingTopics?.();
@@ -23,8 +23,8 @@ export function pendingIn(source: BridgeSource, now: Nanoseconds): IsPending {
 }
 
 /**
- * Returns a function that tests whether a local message on `topic` has yet to be sent to the remote
- * broker.
+ * Returns a function that tests whether a local message on `topic` was still on its way to the
+ * remote broker at the time of this call.
  * @param source where the bridge reads its outbound messages
  */
 export function pendingOn(source: BridgeSource, topic: string): IsPending {

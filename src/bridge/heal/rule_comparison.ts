@@ -15,8 +15,8 @@ import type { PeerQueries } from "./queries.ts";
 import { localVersion, peerVersion, replaces } from "./versions.ts";
 
 /**
- * The maximum number of topics that the bridge remembers as having no retained message at the
- * remote broker.
+ * The maximum number of topics that the bridge remembers as impossible to compare. The remote
+ * broker does not keep the last message of such a topic, or hides it from the bridge.
  */
 const MOST_VALUELESS = 16_384;
 
@@ -63,8 +63,8 @@ export class RuleComparison {
   readonly #earlierInbound: readonly TopicMapping[];
   readonly #differences: Differences;
   /**
-   * The local topics for which the remote broker returns no retained message. That broker either
-   * stores none, or does not let this bridge read it.
+   * The local topics that comparisons skip, because the remote broker does not keep their last
+   * message or does not let this bridge read it.
    */
   readonly #valueless = new Set<string>();
 

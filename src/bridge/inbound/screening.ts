@@ -12,8 +12,9 @@ import { Note } from "../notes.ts";
 import type { PeerSubscriptions } from "./subscriptions.ts";
 
 /**
- * The maximum number of payload hashes that bridges store to detect duplicates. A hash is stored
- * when a retained message from the remote broker goes into a local message log or job queue.
+ * Bridges store no more payload hashes once their stored state has this many entries of any kind. A
+ * hash is stored to detect duplicates when a retained message from the remote broker goes into a
+ * local message log or job queue.
  */
 const MOST_NOTES = 100_000;
 

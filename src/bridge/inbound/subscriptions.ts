@@ -172,9 +172,9 @@ export class PeerSubscriptions {
   }
 
   /**
-   * True while the remote broker resends retained messages that this broker received before it
-   * restarted. The bridge assumes this when it finds a session at the remote broker but has no
-   * local record of that session.
+   * True while the remote broker resends retained messages that this broker received before its
+   * storage was lost or replaced. The bridge assumes this when it finds a session at the remote
+   * broker but has no local record of that session.
    */
   get inherited(): boolean {
     return this.#refreshing && this.#foundSession;

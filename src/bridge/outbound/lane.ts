@@ -18,7 +18,10 @@ export interface Parcel {
    * are stored in a channel, which are forwarded even after their expiry.
    */
   readonly perishable: boolean;
-  /** Called once, when the remote broker has accepted the message or the bridge has dropped it. */
+  /**
+   * Called once, when the remote broker has accepted the message, or when the bridge has dropped
+   * the message and counted the drop.
+   */
   done(): void;
   /**
    * Asks whether an unsent message can be removed from the send queue, to be read from storage
@@ -105,7 +108,7 @@ export class BridgeLane implements HoldOwner {
   /**
    * True if a single topic may fill the bridge's whole in-flight window, whatever type the remote
    * broker is. This is faster, but later messages can overtake one that the remote broker refuses.
-   * The `inflight_per_topic` setting overrides this flag.
+   * The flag has no effect if the configuration sets `inflight_per_topic`.
    */
   wholeWindow = false;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
@@ -196,7 +199,7 @@ export class BridgeLane implements HoldOwner {
 
   /**
    * Removes a message from the bridge's send queue. Call it when the remote broker has accepted the
-   * message, or when the bridge has dropped it.
+   * message, or when the bridge has dropped it. The caller must count a dropped message.
    */
   finish(parcel: Parcel): void {
     if (parcel.finished) return;

@@ -72,7 +72,7 @@ const BUSY: readonly number[] = [
 const SKIPPED_AFTER_MS = { 4: 1_000, 5: 5_000 };
 /**
  * How long, in ms, a bridge limits each topic to one message in flight. The limit starts when the
- * remote broker ignores a publish but acknowledges a later one.
+ * remote broker leaves a publish unacknowledged for too long.
  */
 const SKIPPING_MS = 3_600_000;
 
@@ -398,8 +398,9 @@ export class BridgeOutbox {
   }
 
   /**
-   * Tests whether a message makes the remote broker close the connection, by resending it when
-   * nothing else is in flight. Returns true if other messages may be sent next.
+   * Resends a message that is suspected of making the remote broker close the connection. It is
+   * sent when nothing else is in flight, so that no other message can be the cause of another
+   * disconnect. Returns true if other messages may be sent next.
    */
   #sendAlone(lane: BridgeLane): boolean {
     if (this.#flights.size > 0 || !this.#hasRoom) return false;
