@@ -12,6 +12,7 @@ import type {
   WriteGroup,
 } from "../database/messages.ts";
 import type { IngestTable } from "../ingest.ts";
+import type { OpenedFile } from "./file_identity.ts";
 
 export interface OpenWriter {
   readonly ask: "open";
@@ -44,6 +45,8 @@ export interface OpenReader {
   readonly ask: "open";
   readonly filePath: string;
   readonly channels: readonly string[];
+  /** The files of the writer thread. The open fails if another file has replaced one of them. */
+  readonly files?: readonly OpenedFile[];
 }
 
 /**

@@ -149,3 +149,29 @@ Deno.test("S113 S18 a read started after a publish was answered sees it", () =>
       }
     })
   ));
+
+Deno.test("S6 a reader thread that starts after the database was replaced leaves the other file alone", () =>
+  inTempDir(async (file) => {
+    const other = new Uint8Array(4096).fill(7);
+    let readers = 0;
+    const run = withProvider(file, SPECS, async ({ provider }) => {
+      await fill(provider, 10, () => 1n);
+      const store = provider.append("readings");
+      await until("a reader thread", async () => {
+        await Promise.all(Array.from({ length: 300 }, () => store.readFrom(1, 10, 1e6)));
+        return readers > 0;
+      });
+    }, {
+      spawn: (name) => {
+        if (name.includes("reader") && readers++ === 0) {
+          Deno.removeSync(file);
+          Deno.writeFileSync(file, other);
+        }
+        const entry = new URL("./support/worker_entry.ts", import.meta.url);
+        return new Worker(entry, { type: "module", name });
+      },
+    });
+    await assert.rejects(run, /another file stands at/);
+    assert.equal(Deno.statSync(file).size, other.length);
+    assert.ok(Deno.readFileSync(file).every((byte) => byte === 7));
+  }));

@@ -1,6 +1,7 @@
 import type { Log } from "../../../platform/log.ts";
 import type { Timer, Timers } from "../../../platform/timers.ts";
 import { StorageFailure } from "../../contract.ts";
+import { identityOf, type OpenedFile } from "../file_identity.ts";
 import type { SyncedFile } from "./log_flusher.ts";
 
 /**
@@ -22,18 +23,14 @@ export interface FileWatchOptions {
   changed(failure: StorageFailure | undefined): void;
 }
 
-interface OpenedFile {
-  readonly path: string;
-  readonly identity: string;
-}
-
 /**
  * Detects that the open database or its write-ahead log was deleted, moved or replaced. Such a file
  * still accepts commits, but the commits are lost when the process exits, so the broker must not
  * acknowledge them. This class only calls `stat`, and never opens the database.
  */
 export class FileWatch {
-  readonly #opened: readonly OpenedFile[];
+  /** The database and its write-ahead log. */
+  readonly opened: readonly OpenedFile[];
   #failure: StorageFailure | undefined;
   #timer: Timer | undefined;
   #closed = false;
@@ -50,7 +47,7 @@ export class FileWatch {
    */
   constructor(private readonly options: FileWatchOptions) {
     const { filePath } = options;
-    this.#opened = [filePath, filePath + "-wal"].map((path) => ({
+    this.opened = [filePath, filePath + "-wal"].map((path) => ({
       path,
       identity: identityOf(Deno.statSync(path)),
     }));
@@ -71,7 +68,7 @@ export class FileWatch {
    */
   async check(): Promise<StorageFailure | undefined> {
     const check = ++this.#checksBegun;
-    const [database, log] = this.#opened;
+    const [database, log] = this.opened;
     // The database is checked last, so that the error names it if both files disappear between the
     // two checks.
     const logMissing = await whyNot(log);
@@ -113,7 +110,7 @@ export class FileWatch {
    * failure if so, or else undefined. Call this after closing the database.
    */
   async lost(): Promise<StorageFailure | undefined> {
-    const [database] = this.#opened;
+    const [database] = this.opened;
     const missing = await whyNot(database);
     return missing === undefined ? undefined : this.#failureOf(missing);
   }
@@ -156,10 +153,6 @@ export class FileWatch {
   #failureOf(missing: string): StorageFailure {
     return new StorageFailure("failed", `storage ${this.options.filePath}: ${missing}`);
   }
-}
-
-function identityOf({ dev, ino }: Deno.FileInfo): string {
-  return `${dev}:${ino}`;
 }
 
 /** Returns an error text if `path` is no longer the file that was opened, or else undefined. */

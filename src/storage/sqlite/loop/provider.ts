@@ -139,7 +139,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     super(options.name, options.log);
     this.#threads = new Threads(
       options,
-      () => this.deps?.watch.missing === true,
+      () => this.deps?.watch,
       (cause) => this.#died(cause),
     );
     if (options.publishCommit.kind === "interval") this.hurry = () => this.opened().writes.hurry();

@@ -3,6 +3,7 @@ import { StorageFailure } from "../../contract.ts";
 import type { WorkerReply } from "../../database/messages.ts";
 import type { CheckpointerRequest, ReaderRequest } from "../file_messages.ts";
 import { workerName, type WorkerRole } from "../worker_name.ts";
+import type { FileWatch } from "./file_watch.ts";
 import { WorkerLink } from "./worker_link.ts";
 
 interface ThreadsOptions {
@@ -22,7 +23,7 @@ export class Threads {
 
   constructor(
     private readonly options: ThreadsOptions,
-    private readonly fileIsMissing: () => boolean,
+    private readonly watch: () => Pick<FileWatch, "missing" | "opened"> | undefined,
     private readonly died: (cause: Error) => void,
   ) {}
 
@@ -57,10 +58,10 @@ export class Threads {
   ): Promise<WorkerLink<ReaderRequest | CheckpointerRequest>> {
     const { filePath } = this.options;
     // Opening a missing file would create a new, empty database.
-    if (this.fileIsMissing()) throw new Error(`there is no file at ${filePath} any more`);
+    if (this.watch()?.missing) throw new Error(`there is no file at ${filePath} any more`);
     const link = this.start<ReaderRequest | CheckpointerRequest>(role);
     try {
-      await this.ask(link, { ask: "open", filePath, channels });
+      await this.ask(link, { ask: "open", filePath, channels, files: this.watch()?.opened });
     } catch (error) {
       this.#discard(link);
       throw error;

@@ -27,7 +27,7 @@ export class Checkpointer {
       }
       case "open":
         this.#filePath = request.filePath;
-        this.#database = openForCheckpoints(request.filePath);
+        this.#database = openForCheckpoints(request.filePath, request.files);
         return undefined;
       case "close":
         this.#database?.close();

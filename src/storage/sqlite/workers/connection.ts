@@ -3,6 +3,7 @@ import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log.ts";
 import { isReadOnly, sqliteCode } from "../../lock.ts";
 import type { Failure } from "../../database/messages.ts";
+import { demandSameFiles, type OpenedFile } from "../file_identity.ts";
 import { PAGE_SIZE } from "../page_size.ts";
 
 /** How long a statement waits when another program holds the write lock. */
@@ -78,8 +79,8 @@ export function openForWriting(filePath: string, pageSize = PAGE_SIZE): Database
 }
 
 /** Opens a read-only connection. Each read worker has one. */
-export function openForReading(filePath: string): DatabaseSync {
-  const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
+export function openForReading(filePath: string, files?: readonly OpenedFile[]): DatabaseSync {
+  const database = openAgain(filePath, files);
   pragma(database, "query_only=1");
   return database;
 }
@@ -166,8 +167,8 @@ export function sizeOf(path: string): number {
 }
 
 /** Opens the checkpointer's connection, which only copies the write-ahead log into the database. */
-export function openForCheckpoints(filePath: string): DatabaseSync {
-  const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
+export function openForCheckpoints(filePath: string, files?: readonly OpenedFile[]): DatabaseSync {
+  const database = openAgain(filePath, files);
   pragma(database, "synchronous=NORMAL");
   pragma(database, "wal_autocheckpoint=0");
   return database;
@@ -201,4 +202,21 @@ export function prepareAll<Texts extends Readonly<Record<string, string>>>(
 ): Statements<Texts> {
   const prepared = Object.entries(texts).map(([name, sql]) => [name, database.prepare(sql)]);
   return Object.fromEntries(prepared);
+}
+
+/**
+ * Opens a further connection to the database that the writer thread has open as `files`. If another
+ * file has replaced the database, SQLite would copy the write-ahead log into that file at the close.
+ * The files are therefore checked before the first read, which is when SQLite opens the log.
+ */
+function openAgain(filePath: string, files: readonly OpenedFile[] = []): DatabaseSync {
+  demandSameFiles(files);
+  const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
+  try {
+    demandSameFiles(files);
+    return database;
+  } catch (error) {
+    database.close();
+    throw error;
+  }
 }
