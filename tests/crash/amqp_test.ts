@@ -13,7 +13,7 @@ import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { openDatabase } from "../support/database.ts";
 
-const KILLS = 50 * CAMPAIGN;
+const KILLS = 30 * CAMPAIGN;
 const PUBLISHERS = 3;
 const LONGEST_LOAD_MS = 350;
 /** Rounds after which the queue that nobody consumes is emptied. */

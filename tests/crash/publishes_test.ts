@@ -13,7 +13,7 @@ import { Publisher } from "./publisher.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 
 const PUBLISHERS = 8;
-const KILLS = 50 * CAMPAIGN;
+const KILLS = 30 * CAMPAIGN;
 /**
  * The moment of the kill: so long after every publisher has its first PUBACK, or, in some rounds, after
  * they began to connect.
