@@ -106,7 +106,7 @@ console.log(`PostgreSQL ${await server.sql("public", "SHOW server_version")}\n`)
 if (parts.includes("publish")) await publish(server);
 // The sizing needs a replica and five brokers, which is too much for a smoke run.
 if (parts.includes("sizing") && !smoke) {
-  console.log(`\n${table(SIZING_COLUMNS, await sizing(8_000))}`);
+  console.log(`\n${table(SIZING_COLUMNS, await sizing(4_000))}`);
 }
 if (parts.includes("hand-over")) {
   const rows = smoke ? await handOver(server, 100, 1) : await handOver(server, 10_000, 3);

@@ -73,6 +73,7 @@ export async function sizing(ms: number): Promise<string[][]> {
     await front.bridge();
     ports.push(front.port);
   }
-  const bridged = await figures(server, "pair", ports, ms);
+  // Front brokers accept messages far faster than their bridges forward them, so this load is short.
+  const bridged = await figures(server, "pair", ports, ms / 8);
   return [...rows, [`${FRONTS} front brokers and a pair`, ...bridged, memory(active)]];
 }
