@@ -58,5 +58,5 @@ async function told(seed: number, schedule: Schedule, { rule }: Failure): Promis
   Deno.writeTextFileSync(path, JSON.stringify({ defect, steps: short.steps }, null, 2) + "\n");
   return `SAGUIN_SEED=${seed} breaks ${rule}: ${defect}\n` +
     short.steps.map((step) => `  ${JSON.stringify(step)}`).join("\n") +
-    `\nis in ${path}; once it is mended, it belongs into tests/model/cases/`;
+    `\nis in ${path}; once it is fixed, it belongs into tests/model/cases/`;
 }

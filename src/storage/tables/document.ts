@@ -63,16 +63,16 @@ export function documentOf(payload: Uint8Array): Document {
     const doc = binaryDocument(payload);
     const isText = payload.length <= LONGEST_REPAIRED &&
       BEGINS_AS_JSON.test(withLatin1(payload.subarray(0, 64)));
-    const mended = isText && repaired(withLatin1(payload), doc);
-    return mended ? { ...mended, latin1: true } : { doc, wrapped: true };
+    const fixed = isText && repaired(withLatin1(payload), doc);
+    return fixed ? { ...fixed, latin1: true } : { doc, wrapped: true };
   }
   const json = text.startsWith("\u{feff}") ? text.slice(1) : text;
   const parsed = parse(json);
   if (parsed === undefined) {
     const doc = textDocument(text);
-    const mended = payload.length <= LONGEST_REPAIRED && BEGINS_AS_JSON.test(text) &&
+    const fixed = payload.length <= LONGEST_REPAIRED && BEGINS_AS_JSON.test(text) &&
       repaired(text, doc);
-    return mended || { doc, parsed: { payload: text }, wrapped: true };
+    return fixed || { doc, parsed: { payload: text }, wrapped: true };
   }
   if (/^[ \t\n\r]*\{/.test(json)) return { doc: json, parsed, text };
   return { doc: `{"payload":${json}}`, parsed: { payload: parsed }, text, wrapped: true };
