@@ -6,6 +6,7 @@ import { Fleet } from "../../../bench/support/fleet.ts";
 import { subscribePacket } from "../../../bench/support/packets.ts";
 import { forEach } from "../../../bench/support/traffic.ts";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
+import { peakMib } from "./loads.ts";
 
 const [DEVICES, RECORDS] = [2_000, 1_000_000];
 const PUBLISH = 3;
@@ -67,9 +68,7 @@ Deno.test("the ordinary load, a reconnect of 2,000 devices and a replay of a mil
     await ordinary;
     for (const device of devices) device.close();
   }
-  const peakKiB = Number(
-    /VmHWM:\s+(\d+)/.exec(Deno.readTextFileSync(`/proc/${broker.pid}/status`))![1],
-  );
-  console.log(`gateway: ${peakKiB >> 10} MiB at most`);
-  assert.ok(peakKiB < 256 * 1024, `${peakKiB >> 10} MiB`);
+  const peak = peakMib(broker.pid);
+  console.log(`gateway: ${Math.floor(peak)} MiB at most`);
+  assert.ok(peak < 256, `${peak} MiB`);
 });
