@@ -139,8 +139,8 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.retry_min",
     kind: milliseconds("10ms", "1d"),
     default: "1s",
-    doc: "The delay after the first failed connection attempt. The delay doubles after each " +
-      "further failure.",
+    doc: "The delay after the first failed connection attempt. The delay between connection " +
+      "attempts doubles after each further failure.",
   },
   {
     path: "bridges.*.retry_max",
@@ -177,7 +177,7 @@ export const BRIDGE_KEYS = [
     default: { says: "16MiB and 7 days, for QoS 1, QoS 2 and retained messages" },
     doc: "The default size of the disk buffer in which outgoing messages wait while the remote " +
       "broker is unreachable. Each rule in `topics` has its own buffer, and can set its own " +
-      "`keep`. The buffer is not needed for topics that are stored in a channel.",
+      "`keep`. Topics that are stored in a channel do not need the `keep` buffer.",
   },
   {
     path: "bridges.*.session_expiry",
@@ -217,7 +217,8 @@ export const BRIDGE_KEYS = [
     default: "20s",
     doc: "How long the bridge waits for the next acknowledgement before it reconnects and " +
       "sends its messages again. The bridge waits at most twice `keep_alive`, even if " +
-      "`publish_timeout` is longer. A large message gets extra time on top of this wait.",
+      "`publish_timeout` is longer. The bridge waits longer for the acknowledgement of a " +
+      "large message.",
   },
   {
     path: "bridges.*.parked_retry_bytes",
@@ -268,8 +269,8 @@ export const BRIDGE_KEYS = [
     kind: keep,
     default: { says: "the bridge's keep" },
     doc: "The size of the disk buffer in which this rule's outgoing messages wait while the " +
-      "remote broker is unreachable. The buffer is not needed for topics that are stored in " +
-      "a channel. When the buffer is full, the oldest messages are dropped.",
+      "remote broker is unreachable. Topics that are stored in a channel do not need the " +
+      "`keep` buffer. When the buffer is full, the oldest messages are dropped.",
   },
   {
     path: "bridges.*.topics.relay",

@@ -135,8 +135,8 @@ export const CHANNEL_KEYS: readonly Key[] = [
     kind: flag,
     default: "false",
     doc: "Whether losing a worker's connection counts as a failed attempt for the worker's " +
-      "oldest unfinished job. A clean close is not a loss. With `true`, a job that keeps " +
-      "crashing its workers becomes a dead letter.",
+      "oldest unfinished job. A connection that is closed cleanly does not count as lost. " +
+      "With `true`, a job that keeps crashing its workers becomes a dead letter.",
   },
   {
     path: "channels.*.retry.backoff",

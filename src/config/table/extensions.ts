@@ -90,8 +90,9 @@ export const EXTENSION_KEYS = [
       "no bound on what is stored",
     ),
     default: "none",
-    doc: "The maximum total size of the ready messages in one AMQP queue. With `none`, only " +
-      "messages that are not stored on disk are limited, to 256MiB per queue.",
+    doc: "The maximum total size of the ready messages in one AMQP queue. With `none`, " +
+      "messages stored on disk have no limit, and other messages are limited to 256MiB per " +
+      "queue.",
   },
   {
     path: "broker.amqp.max_unacked",
@@ -104,9 +105,9 @@ export const EXTENSION_KEYS = [
     path: "broker.amqp.consumer_timeout",
     kind: seconds("1s", undefined, "no timeout"),
     default: "none",
-    doc: "The time that an AMQP client has to acknowledge a delivery. After this time the broker " +
-      "closes the AMQP channel and requeues its messages. A queue's `x-consumer-timeout` " +
-      "argument or `consumer-timeout` policy overrides this key.",
+    doc: "The time that an AMQP client has to acknowledge a delivery. If the timeout expires, " +
+      "the broker closes the AMQP channel and requeues its messages. A queue's " +
+      "`x-consumer-timeout` argument or `consumer-timeout` policy overrides this key.",
   },
   {
     path: "broker.amqp.max_objects",

@@ -44,8 +44,8 @@ function tcpKeys(listener: string, service: keyof typeof DEFAULT_PORTS): readonl
       default: {
         says: `${LOOPBACK_HOST}:${plain}${tls === plain ? "" : `, or port ${tls} with TLS`}`,
       },
-      doc: "The host and port to listen on. A host name means all its IP addresses. " +
-        "An empty host or `*` means all interfaces, and port 0 means " +
+      doc: "The host and port to listen on. With a host name, the broker listens on all IP " +
+        "addresses of that name. An empty host or `*` means all interfaces, and port 0 means " +
         "any free port.",
     },
     {

@@ -123,8 +123,8 @@ export const STORAGE_KEYS = [
     path: "broker.storage.providers.*.max_bytes",
     kind: size("1"),
     doc: "The maximum size of the provider's data. The broker starts to refuse publishes " +
-      "shortly before the data reaches `max_bytes`. The last part of `max_bytes` is " +
-      "reserved for writes that free up storage, such as job acknowledgements.",
+      "shortly before the data reaches `max_bytes`. The broker reserves part of `max_bytes` " +
+      "for writes that free up storage, such as job acknowledgements.",
   },
   {
     path: "broker.storage.providers.*.acknowledge",
@@ -173,7 +173,7 @@ export const STORAGE_KEYS = [
     default: { says: "512 without `file_path`; otherwise 2048, or 4096 with `max_bytes`" },
     only: SQLITE,
     doc: "The page size in bytes for a new database file. Small pages cause less wear on an SD " +
-      "card. Large pages are faster under load.",
+      "card. Large database pages are faster under load.",
   },
   {
     path: "broker.storage.providers.*.flush_interval",
@@ -298,8 +298,8 @@ export const STORAGE_KEYS = [
     default: "1024",
     doc: "The maximum number of QoS 2 publishes per client that are waiting for PUBREL. The " +
       "broker announces `max_inflight_per_client` to MQTT 5 clients as Receive Maximum. " +
-      "MQTT 3.1.1 has no Receive Maximum, so the broker reads at most " +
-      "`max_inflight_per_client` publishes at a time from an MQTT 3.1.1 client.",
+      "MQTT 3.1.1 clients cannot be told this limit, so the broker reads at most " +
+      "`max_inflight_per_client` publishes at a time from each of them.",
   },
   {
     path: "broker.qos2.expires_after",
@@ -328,10 +328,10 @@ export const STORAGE_KEYS = [
     path: "broker.share.max_attempts",
     kind: count(1),
     default: { says: "no limit" },
-    doc: "How often one record of an `append` channel may fail in a consumer group. A failure " +
-      "means that a member crashes or hangs. After a record has failed `max_attempts` " +
-      "times, the broker copies it to `dead_letter_channel`, and the consumer group skips " +
-      "it.",
+    doc: "How many times a consumer group may fail to process one record of an `append` " +
+      "channel. An attempt fails when a member of the consumer group crashes or hangs. " +
+      "After a record has failed `max_attempts` times, the broker copies it to " +
+      "`dead_letter_channel`, and the consumer group skips it.",
   },
   {
     path: "broker.share.dead_letter_channel",
