@@ -6,11 +6,12 @@ import { pathOf } from "./ingest_items.ts";
 import type { DocumentPath } from "./ingest_table.ts";
 
 /**
- * Parses the `each` setting of an ingest route, such as `Messages[*].Payload`. Returns one JSON
- * path for each nested array, outermost first, or undefined if the text is invalid.
+ * Splits the `each` setting of an ingest route into JSON paths, one for each nested array. Returns
+ * undefined if the text is invalid.
  *
- * The first path starts at the payload. Each later path starts at an item of the previous array. A
- * path is empty if its starting point is itself the array.
+ * For example, `Messages[*].Payload` gives two paths. `Messages` is an array in the message, and
+ * `Payload` is an array in each item of `Messages`. An empty path means that the message or the
+ * item is itself the array.
  */
 export function eachPathsOf(text: string): DocumentPath[] | undefined {
   const parts = text.split(/\[\*?\]/);

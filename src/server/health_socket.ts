@@ -1,7 +1,8 @@
 /**
- * Lets `saguin --health` check a standby broker that has no HTTP listener. A standby has no open
- * MQTT listener either, so it answers on an abstract Unix socket (Linux only). The socket is closed
- * when the standby takes over, because an active broker opens only its configured listeners.
+ * An abstract Unix socket on which a standby broker answers `saguin --health` (Linux only).
+ *
+ * A standby opens no MQTT listener, so it needs this socket if it has no HTTP listener. The broker
+ * closes the socket when it becomes active. An active broker opens only its configured listeners.
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path/posix";

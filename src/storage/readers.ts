@@ -43,12 +43,13 @@ export function groupReader(group: string): string {
 }
 
 /**
- * The name of a special stored read position: the earliest offset at which new shared subscriptions
- * may start. No real subscription can have this name, because it contains no topic filter.
+ * The name of a stored marker in a channel. New shared subscriptions never start before the marker.
+ * The marker is stored like a read position. Its name has no topic filter, so no subscription can
+ * have the same name.
  *
- * An upgrade from the oldest storage format stores this position, so that old messages are not
- * delivered again. That format had no read positions for the shared subscriptions of clean
- * sessions.
+ * An upgrade from the oldest storage format writes the marker. That format stored no read positions
+ * for shared subscriptions of clean sessions. Without the marker, these subscriptions would get old
+ * messages again.
  */
 export const GROUP_START = "group:$start";
 

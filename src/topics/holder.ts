@@ -166,9 +166,10 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the owners (such as channels) whose topic filters overlap `filter`, most specific first
-   * and without duplicates. It compares `filter` with every configured filter, so use it for a
-   * SUBSCRIBE and not for each message.
+   * Returns each owner (such as a channel) whose filter has a topic in common with `filter`. Each
+   * owner appears once, and the owner with the most specific filter comes first.
+   *
+   * This method checks every configured filter. Call it for a SUBSCRIBE, not for each message.
    */
   touched(filter: string): T[] {
     const values = new Set<T>();

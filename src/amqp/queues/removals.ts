@@ -51,9 +51,9 @@ export class Removals implements Flushable {
   }
 
   /**
-   * Waits until the first `mark` message deletions and updates are in storage. Returns undefined if
-   * they already are.
-   * @param mark an earlier or current value of the counter `added`
+   * Waits until queued changes (message deletions and updates) are written to storage. Returns
+   * undefined if they are already written.
+   * @param mark a value of the counter `added`. Changes that were queued later are not required.
    * @throws StorageFailure
    */
   gone(mark: number): Promise<void> | undefined {

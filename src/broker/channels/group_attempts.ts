@@ -126,8 +126,8 @@ export interface FailedRecord {
   readonly group: string;
   readonly attempts: number;
   /**
-   * Returns true while the consumer group still needs this record. For example, the group stops
-   * needing it when a client moves the group's read position.
+   * Returns true if the broker should still copy the record to the dead-letter channel. For
+   * example, it returns false after a client has moved the group's read position.
    */
   wanted(): boolean;
 }

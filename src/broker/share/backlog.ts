@@ -281,9 +281,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Notes that `cursor` was saved as the shared subscription's read position. If that position is
-   * already out of date, schedules another write. This can happen when several members save their
-   * sessions at the same time.
+   * Records that storage now holds `cursor` as the group's read position. Schedules another write
+   * if the group has already read further. The stored position can be behind when several members
+   * save their sessions at the same time.
    */
   cursorStored(cursor: Offset): void {
     this.cursor = Math.max(this.cursor, cursor);

@@ -12,8 +12,8 @@ const LARGEST_PACKET = "256MiB";
 const LONGEST_STRING = 65_535;
 
 /**
- * Returns a function that computes the default of a size limit. That default is the smaller or the
- * larger of `max_message_size` and a fixed size.
+ * Returns a function that computes a default size from `max_message_size`. For example, with
+ * `against(Math.min, "100KiB")` the default is 100KiB, or `max_message_size` if that is smaller.
  * @param choose `Math.min` or `Math.max`
  * @param text the fixed size, such as `100KiB`
  */

@@ -37,11 +37,10 @@ const [NORMAL, SHORT, SLOWING, REFUSING, FULL] = BEGINS_AT.keys();
 const HYSTERESIS = 0.02;
 
 /**
- * The maximum extra memory that is allowed for reservations, as a fraction of the memory limit.
+ * How far reserved memory can raise the threshold of the state `full`, as a fraction of the limit.
  *
- * A large, short task reserves its memory in advance. Such a task should not cause other clients to
- * be refused. So the threshold for refusing all new work rises by the reserved amount, up to this
- * maximum.
+ * A short task that needs much memory reserves it in advance. The threshold rises by the reserved
+ * amount, so that this short peak does not make the broker refuse other clients.
  */
 const MOST_RESERVED_PEAK = 0.04;
 

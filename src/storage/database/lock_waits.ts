@@ -15,8 +15,8 @@ export interface LockWaitsOptions {
   /** Fails a publish with `failure`, because it could not be stored. */
   refuse(entry: PublishEntry, failure: StorageFailure): void;
   /**
-   * Reports that publishes were refused because a table is locked. It is called at most once
-   * between two retries of the table.
+   * Reports the database error when a publish is refused because its table is locked. Further
+   * refusals are not reported until the delayed writes have been retried.
    */
   failed(failure: Failure): void;
 }

@@ -205,8 +205,8 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Releases the bytes that the batch reserved against the channels' size limits. Call it when the
-   * database has replied, because the stored messages then count in the size of their channel.
+   * Releases the space that this batch reserved in its channels. Call it after the database has
+   * replied. The size of each channel then includes the messages that were stored.
    */
   discharge(): void {
     for (const { state, size } of this.#forming) state.formingBytes -= size;

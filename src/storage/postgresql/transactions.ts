@@ -66,8 +66,8 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Runs read statements on the writing connection, between two write transactions. Nobody else
-   * writes, so the results are still valid in the next transaction.
+   * Runs queries between two write transactions, on the connection that the broker uses for writes.
+   * No other connection writes, so the results are still valid in the next transaction.
    */
   run(statements: readonly Statement[]): Promise<Rows[]> {
     return this.#attempt((connection) => connection.run(statements));

@@ -18,11 +18,11 @@ const noSession = (client: string) =>
   `NOT EXISTS (SELECT FROM sessions WHERE client = ${client} OFFSET 0)`;
 
 /**
- * Returns the statements that load all stored sessions at startup. They first delete inconsistent
- * rows left by a crash or a migration.
- * @param now the disconnect time for sessions that were still connected when the broker stopped
- * @param diskFull if true, that disconnect time is not stored, because an UPDATE needs space. The
- *   next startup then assigns a new disconnect time.
+ * Returns the statements that load stored sessions at startup. Before the first page is loaded,
+ * the statements delete inconsistent rows that a crash or a migration left.
+ * @param now the disconnect time to give to clients that were connected when the broker stopped
+ * @param diskFull if true, `now` is not written to the database, because an UPDATE needs disk space
+ * @param page selects the sessions to load. Without it, all sessions are loaded.
  */
 export function planLoad(now: bigint, diskFull: boolean, page?: SessionPage): Plan {
   const isFirst = page?.after === undefined;

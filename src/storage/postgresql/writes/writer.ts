@@ -225,9 +225,10 @@ export class PostgresqlWriter {
   }
 
   /**
-   * Returns the SQL that enforces the storage size limit, or an empty list if there is no limit.
-   * The SQL fails a transaction that grows the storage beyond the limit.
-   * @param reserve true if the transaction may use the reserved space, which publishes cannot use
+   * Returns a statement that aborts the transaction if the data has grown and exceeds the size
+   * limit. Returns an empty list if the storage has no size limit.
+   * @param reserve true if the transaction may also use the last `reserveBytes` of the limit
+   * @param more the number of bytes that must still fit after the statement
    */
   #bound(reserve: boolean, more = 0): Statement[] {
     const { maxBytes, reserveBytes } = this.deps;
