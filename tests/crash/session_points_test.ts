@@ -217,8 +217,8 @@ for (const at of ["inside", "before", "after"] as const) {
       using one = await windowed(broker.port, "one");
       for (;;) await one.next();
     });
-    const [{ onWire }] = rows(broker, "SELECT count(*) AS onWire FROM session_inflight");
-    assert.equal(onWire, at === "after" ? 1 : 0);
+    const [{ inFlight }] = rows(broker, "SELECT count(*) AS inFlight FROM session_inflight");
+    assert.equal(inFlight, at === "after" ? 1 : 0);
     await broker.startAgain();
     // The other member first: it gets what the group is owed, and not what is on somebody's wire.
     using two = await windowed(broker.port, "two");

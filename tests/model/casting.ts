@@ -47,11 +47,11 @@ export class Casting {
     return at(facts.groups, filter, () => ({ filter, given: new Map(), owed: new Set() }));
   }
 
-  delivered(session: SessionFacts, publish: Publish, qos: number, onWire: boolean): void {
+  delivered(session: SessionFacts, publish: Publish, qos: number, inFlight: boolean): void {
     if (qos === 0) return;
     const what = `${publish.mark} for ${session.client}`;
     const owed = at(session.owed, publish.mark, (): Owed => ({ state: "owed", ack: undefined }));
-    if (onWire) throw new Broken("D4.6", `${what} came twice on one connection`);
+    if (inFlight) throw new Broken("D4.6", `${what} came twice on one connection`);
     if (owed.state === "released") {
       throw new Broken("18", `${what} was published again after its PUBREL`);
     }

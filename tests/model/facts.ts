@@ -68,7 +68,7 @@ export interface Subscription {
 export interface Consumer {
   readonly acked: Map<number, Ack>;
   /** Delivered and not acknowledged. */
-  readonly onWire: Set<number>;
+  readonly inFlight: Set<number>;
   /** Last offset delivered on this connection. */
   last: number;
   /** Lowest offset it can have begun at. */

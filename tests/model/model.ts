@@ -478,7 +478,7 @@ export class Model {
       }
       consumer.last = Math.max(consumer.last, offset);
       consumer.had.add(offset);
-      if (qos > 0 && unacknowledged()) consumer.onWire.add(offset);
+      if (qos > 0 && unacknowledged()) consumer.inFlight.add(offset);
       else consumer.acked.set(offset, { state: "maybe", at: now });
     }
   }
@@ -495,12 +495,12 @@ export class Model {
   }
 
   /** Time has passed since `since`, long enough: no worker stands idle beside a job (15, 7). */
-  idle(since: number, now: number, onWire: (client: string) => number): void {
+  idle(since: number, now: number, inFlight: (client: string) => number): void {
     if (now - since < MEET_MS + this.slackMs) return;
     for (const session of this.facts.sessions.values()) {
       // No worker: a client below MQTT 5 that took over a worker's session.
       if (session.connection === undefined || session.level < 5) continue;
-      if (onWire(session.client) >= session.window) continue;
+      if (inFlight(session.client) >= session.window) continue;
       for (const { filter, sure } of session.subscriptions.values()) {
         const queue = pinnedQueue(filter);
         if (queue === undefined || !sure) continue;

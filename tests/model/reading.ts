@@ -91,8 +91,8 @@ export class Reading {
     }
     // The position waited for what was on the wire, and is stored with the new one.
     for (const ack of consumer.acked.values()) if (ack.state === "sure") ack.at = now;
-    for (const offset of consumer.onWire) consumer.acked.set(offset, { state: "maybe", at: 0 });
-    consumer.onWire.clear();
+    for (const offset of consumer.inFlight) consumer.acked.set(offset, { state: "maybe", at: 0 });
+    consumer.inFlight.clear();
     consumer.epoch++;
   }
 
@@ -130,7 +130,7 @@ export class Reading {
     if (qos === 0) consumer.acked.set(offset, { state: "sure", at: now });
     else {
       consumer.acked.delete(offset);
-      consumer.onWire.add(offset);
+      consumer.inFlight.add(offset);
     }
   }
 
@@ -143,7 +143,7 @@ export class Reading {
   ): number[] {
     const skipped: number[] = [];
     for (const record of facts.records.get(channel)?.keys() ?? []) {
-      if (record <= consumer.last || record >= offset || consumer.onWire.has(record)) continue;
+      if (record <= consumer.last || record >= offset || consumer.inFlight.has(record)) continue;
       if (consumer.acked.has(record) || !this.#owes(facts, session, channel, record)) continue;
       skipped.push(record);
     }
@@ -165,7 +165,7 @@ export class Reading {
   /** PUBACK or PUBCOMP went for a delivery. */
   acknowledging(session: SessionFacts, channel: string, offset: number, now: number): void {
     const consumer = session.consumers.get(channel);
-    if (consumer === undefined || !consumer.onWire.delete(offset)) return;
+    if (consumer === undefined || !consumer.inFlight.delete(offset)) return;
     // The position waited for it, and is stored with it.
     for (const [above, ack] of consumer.acked) {
       if (above > offset && ack.state === "sure") ack.at = now;
@@ -185,7 +185,7 @@ export class Reading {
   sought(session: SessionFacts, channel: string, offset: number): void {
     const consumer = at(session.consumers, channel, () => newConsumer(offset, offset));
     consumer.acked.clear();
-    consumer.onWire.clear();
+    consumer.inFlight.clear();
     consumer.had.clear();
     consumer.epoch++;
     consumer.doubtful = false;
@@ -199,10 +199,10 @@ export class Reading {
   /** A seek or a SUBSCRIBE was not answered: where the reader stands, nobody knows. */
   unheard(session: SessionFacts, channel: string): void {
     const consumer = at(session.consumers, channel, () => newConsumer(1, Infinity));
-    for (const offset of [...consumer.onWire, ...consumer.acked.keys()]) {
+    for (const offset of [...consumer.inFlight, ...consumer.acked.keys()]) {
       consumer.acked.set(offset, { state: "maybe", at: 0 });
     }
-    consumer.onWire.clear();
+    consumer.inFlight.clear();
     consumer.doubtful = true;
     consumer.base = 1;
     consumer.readTo = Infinity;
@@ -224,7 +224,7 @@ export class Reading {
       if (read && session.connection !== undefined) consumer.readTo = next;
       if (session.connection === undefined) continue;
       if (read) consumer.floorMet = facts.floors.get(channel) ?? 1;
-      const lowest = lowestOf(consumer.onWire);
+      const lowest = lowestOf(consumer.inFlight);
       for (const [offset, ack] of consumer.acked) {
         settle(ack, now - this.slackMs, now, offset < lowest);
       }
@@ -233,8 +233,8 @@ export class Reading {
 
   /** A clean DISCONNECT was answered by the close: every acknowledgement before it is kept. */
   left(session: SessionFacts): void {
-    for (const { acked, onWire } of session.consumers.values()) {
-      const lowest = lowestOf(onWire);
+    for (const { acked, inFlight } of session.consumers.values()) {
+      const lowest = lowestOf(inFlight);
       for (const [offset, ack] of acked) {
         if (ack.state !== "maybe") ack.state = offset < lowest ? "stored" : "sure";
       }
@@ -255,12 +255,12 @@ export class Reading {
   /** The broker is gone: from the lowest record not acknowledged on, everything may come again. */
   stopped(session: SessionFacts, graceful: boolean): void {
     for (const consumer of session.consumers.values()) {
-      const lowest = lowestOf(consumer.onWire);
+      const lowest = lowestOf(consumer.inFlight);
       for (const [offset, ack] of consumer.acked) {
         const kept = ack.state === "stored" || (graceful && ack.state === "sure");
         ack.state = kept && offset < lowest ? "stored" : "maybe";
       }
-      consumer.onWire.clear();
+      consumer.inFlight.clear();
       consumer.last = 0;
     }
   }
@@ -268,7 +268,7 @@ export class Reading {
   /** A position that the broker has for certain, and that is not above this; undefined: none. */
   highestPosition(facts: Facts, session: SessionFacts, channel: string): number {
     const consumer = session.consumers.get(channel)!;
-    let highest = Math.min(consumer.readTo, lowestOf(consumer.onWire));
+    let highest = Math.min(consumer.readTo, lowestOf(consumer.inFlight));
     for (const record of facts.records.get(channel)?.keys() ?? []) {
       if (record >= highest || record < consumer.floorMet || consumer.acked.has(record)) continue;
       if (this.#owes(facts, session, channel, record)) highest = record;
@@ -310,7 +310,7 @@ function mayReach(filter: string, sure: boolean, channel: string): boolean {
 function newConsumer(base: number, readTo: number): Consumer {
   return {
     acked: new Map(),
-    onWire: new Set(),
+    inFlight: new Set(),
     last: 0,
     base,
     readTo,

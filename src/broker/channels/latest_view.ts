@@ -22,7 +22,7 @@ import {
   type OwedDeletions,
   type ScanKind,
 } from "../broadcast/latest_scan.ts";
-import { TopicsOnWire } from "./topics_on_wire.ts";
+import { TopicsInFlight } from "./topics_in_flight.ts";
 import { sendUnstored } from "./unstored.ts";
 import { UnstoredTopics } from "./unstored_topics.ts";
 import { ValuesAhead } from "./values_ahead.ts";
@@ -124,7 +124,7 @@ export class LatestView implements DeliverySource {
    */
   #givenUp: ClientLink | undefined;
   readonly #ahead = new ValuesAhead();
-  readonly #onWire = new TopicsOnWire();
+  readonly #inFlight = new TopicsInFlight();
   /**
    * The topics whose newest value was sent to the client but could not be stored. Storage holds an
    * older value for these topics, and that value must not be sent afterwards. Created on first use.
@@ -243,7 +243,7 @@ export class LatestView implements DeliverySource {
    */
   changed(record: StoredRecord, order: number): void {
     const { topic } = record.message;
-    this.#onWire.changed(topic, order);
+    this.#inFlight.changed(topic, order);
     this.#unstored?.delete(topic);
     if (this.#ahead.reported(topic, order)) return;
     const grant = this.session.grant(record.message);
@@ -360,7 +360,7 @@ export class LatestView implements DeliverySource {
     const waiting = this.#waiting.get(topic);
     const newerWaits = waiting !== undefined && waiting.order > offset;
     // Skip values that are still in flight, because the session's outbox resends those.
-    const sent = scan.kind === "resume" && (this.#onWire.carries(topic, offset) ||
+    const sent = scan.kind === "resume" && (this.#inFlight.carries(topic, offset) ||
       (this.sentBeforeStart?.has(offset) === true &&
         this.session.mayRead(topic, this.channel.name)));
     const newerSent = scan.kind === "changes" && this.#unstored?.has(topic) === true;
@@ -439,7 +439,7 @@ export class LatestView implements DeliverySource {
       this.#tooLarge(record);
       return "skipped";
     }
-    if (qos !== 0) this.#onWire.enter(message.topic, order);
+    if (qos !== 0) this.#inFlight.enter(message.topic, order);
     this.context.counters.delivered++;
     return "sent";
   }
@@ -500,7 +500,7 @@ export class LatestView implements DeliverySource {
   // ------------------------------------------------------------------------------ acknowledgements
 
   acknowledged(entry: WindowEntry): void {
-    this.#onWire.leave(entry.delivery.message.topic);
+    this.#inFlight.leave(entry.delivery.message.topic);
     this.#sender.acknowledged(entry);
   }
 
@@ -519,13 +519,13 @@ export class LatestView implements DeliverySource {
     if (entry.state !== "sent") return true;
     if (this.#closed) return this.#resendLeft(entry);
     const { message } = entry.delivery;
-    const superseded = this.#onWire.supersedes(message.topic, entry.offset);
+    const superseded = this.#inFlight.supersedes(message.topic, entry.offset);
     const readable = this.session.mayRead(message.topic, this.channel.name);
     if (!superseded && readable && !this.channel.isPast(message)) return true;
     if (!readable) this.#mark = Math.min(this.#mark, Math.ceil(entry.offset));
     if (superseded) this.#mark = Math.min(this.#mark, Math.ceil(entry.offset));
     if (endedByRelease(entry)) return true;
-    this.#onWire.leave(message.topic);
+    this.#inFlight.leave(message.topic);
     return false;
   }
 
@@ -603,7 +603,7 @@ export class LatestView implements DeliverySource {
     this.#waiting.clear();
     this.#ahead.clear();
     this.#unstored = undefined;
-    this.#onWire.clear();
+    this.#inFlight.clear();
   }
 }
 

@@ -214,7 +214,7 @@ export class Restoration {
     let owers = 0;
     for (const { session, row } of this.#inFlight.get(offset) ?? []) {
       if (onlyFor !== "" && onlyFor !== session.clientId) continue;
-      this.#onWire(session, record, row);
+      this.#restoreInFlight(session, record, row);
       if (row.group === "") sentToSessions.add(session);
       else sentByGroups.add(row.group);
       owers++;
@@ -233,7 +233,7 @@ export class Restoration {
     return owers + this.#queueForGroups(record, entry.bytes, sentByGroups);
   }
 
-  #onWire(session: Session, record: StoredRecord, row: InFlight): void {
+  #restoreInFlight(session: Session, record: StoredRecord, row: InFlight): void {
     const { message } = record;
     const { window } = logReaders.of(session)!;
     const delivery = {

@@ -293,7 +293,7 @@ export class Outbox implements BurstReader {
       packetId,
       qos: delivery.qos === 2 ? 2 : 1,
       state: "sent",
-      onWire: this.#link !== undefined,
+      inFlight: this.#link !== undefined,
       dup,
       source,
       offset,
@@ -323,7 +323,7 @@ export class Outbox implements BurstReader {
       packetId,
       qos: delivery.qos === 2 ? 2 : 1,
       state: "storing",
-      onWire: false,
+      inFlight: false,
       dup: false,
       source,
       offset,
@@ -397,13 +397,13 @@ export class Outbox implements BurstReader {
    */
   onPuback(packetId: number, refused = false): void {
     const entry = this.window.get(packetId);
-    if (entry === undefined || !entry.onWire || entry.qos !== 1) return;
+    if (entry === undefined || !entry.inFlight || entry.qos !== 1) return;
     this.#finish(entry, refused);
   }
 
   onPubrec(packetId: number, refused: boolean): void {
     const entry = this.window.get(packetId);
-    if (entry === undefined || !entry.onWire || entry.qos !== 2) {
+    if (entry === undefined || !entry.inFlight || entry.qos !== 2) {
       if (!refused) this.#link?.release(packetId, Reason.PacketIdentifierNotFound);
       return;
     }
@@ -432,7 +432,7 @@ export class Outbox implements BurstReader {
 
   onPubcomp(packetId: number): void {
     const entry = this.window.get(packetId);
-    if (entry === undefined || !entry.onWire || entry.qos !== 2 || entry.state === "sent") return;
+    if (entry === undefined || !entry.inFlight || entry.qos !== 2 || entry.state === "sent") return;
     this.#finish(entry);
   }
 
@@ -512,7 +512,7 @@ export class Outbox implements BurstReader {
    */
   dropUnsent(source: WindowSource): void {
     for (const entry of this.window.entries()) {
-      if (entry.source !== source || entry.onWire) continue;
+      if (entry.source !== source || entry.inFlight) continue;
       if (entry.qos === 2 && entry.dup) this.#release(entry);
       else this.window.remove(entry);
     }

@@ -57,7 +57,7 @@ export interface WindowEntry {
    * True if the entry was sent on the current connection. The client can acknowledge only such
    * entries.
    */
-  onWire: boolean;
+  inFlight: boolean;
   /**
    * True if the next PUBLISH of this entry needs the DUP flag, because it may have been sent before
    * (MQTT-3.3.1-1).
@@ -111,7 +111,7 @@ export function restoredEntry(
     packetId,
     qos,
     state: state === "received" ? "released" : "sent",
-    onWire: false,
+    inFlight: false,
     dup: true,
     source,
     offset,
@@ -160,7 +160,7 @@ export class Window {
   #withheldBytes = 0;
   #lastId = 0;
   #order = 0;
-  #onWire = 0;
+  #inFlight = 0;
   #receiveMaximum = LARGEST_PACKET_ID;
 
   /** `maximumBytes` limits the total size of the unacknowledged deliveries. */
@@ -203,7 +203,7 @@ export class Window {
    * exceeding the client's Receive Maximum.
    */
   get mayResend(): boolean {
-    return this.#onWire < this.#receiveMaximum;
+    return this.#inFlight < this.#receiveMaximum;
   }
 
   /**
@@ -240,7 +240,7 @@ export class Window {
     this.#size++;
     entry.order = this.#order++;
     this.#bytes += entry.bytes;
-    if (entry.onWire) this.#onWire++;
+    if (entry.inFlight) this.#inFlight++;
   }
 
   /**
@@ -274,8 +274,8 @@ export class Window {
     this.#places[entry.packetId & (this.#places.length - 1)] = undefined;
     this.#size--;
     this.#bytes -= entry.bytes;
-    if (entry.onWire) this.#onWire--;
-    entry.onWire = false;
+    if (entry.inFlight) this.#inFlight--;
+    entry.inFlight = false;
     if (this.#size === 0 && this.#places.length > KEPT_PLACES) this.#places = NOWHERE;
   }
 
@@ -303,9 +303,9 @@ export class Window {
 
   /** Marks an entry as sent on the current connection. */
   sent(entry: WindowEntry): void {
-    if (entry.onWire) return;
-    entry.onWire = true;
-    this.#onWire++;
+    if (entry.inFlight) return;
+    entry.inFlight = true;
+    this.#inFlight++;
   }
 
   /**
@@ -313,11 +313,11 @@ export class Window {
    * connection gets them with the DUP flag.
    */
   detach(): void {
-    this.#onWire = 0;
+    this.#inFlight = 0;
     for (const entry of this.#places) {
-      if (entry === undefined || !entry.onWire) continue;
+      if (entry === undefined || !entry.inFlight) continue;
       entry.dup = true;
-      entry.onWire = false;
+      entry.inFlight = false;
     }
     if (this.#size === 0) this.#places = NOWHERE;
   }

@@ -64,7 +64,7 @@ export class AckTimeout {
       const { link, outbox } = member.session;
       // An entry in the state `received` waits for the broker's storage and not for the member.
       const entry = outbox.window.entries().find((each) =>
-        each.onWire && each.state !== "received"
+        each.inFlight && each.state !== "received"
       );
       if (link === undefined || entry === undefined) continue;
       const { state } = entry;

@@ -11,7 +11,7 @@ function entry(packetId: number, bytes = 10): WindowEntry {
     packetId,
     qos: 1,
     state: "sent",
-    onWire: true,
+    inFlight: true,
     dup: false,
     source: SOURCE,
     offset: packetId,
@@ -69,9 +69,9 @@ Deno.test("D21.1 a window takes every identifier there is", () => {
 Deno.test("MQTT-3.3.1-1 what was on a wire goes with DUP on the next, what was not goes without", () => {
   const window = new Window(Infinity);
   const sent = entry(1);
-  const stored = { ...entry(2), onWire: false };
+  const stored = { ...entry(2), inFlight: false };
   window.add(sent);
   window.add(stored);
   window.detach();
-  assert.deepEqual([sent.dup, sent.onWire, stored.dup], [true, false, false]);
+  assert.deepEqual([sent.dup, sent.inFlight, stored.dup], [true, false, false]);
 });

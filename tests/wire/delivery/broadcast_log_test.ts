@@ -70,7 +70,7 @@ overBoth(
     using writer = await house.client({ clientId: "w" });
     const payload = "x".repeat(20_000);
     await published(writer, "t/0", payload);
-    const onWire = await connected.expectPublish("t/0");
+    const inFlight = await connected.expectPublish("t/0");
     await house.time.pass(200);
     await house.settled();
     for (let i = 1; i <= 60; i++) await published(writer, `t/${i}`, payload);
@@ -92,7 +92,7 @@ overBoth(
     assert.deepEqual(rest, [...rest].sort((a, b) => a - b));
     assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 60 - rest.length);
     assert.ok(evicted >= 2 * (60 - rest.length) && evicted < 2 * 60, `${evicted} were counted`);
-    await connected.puback(onWire.packetId);
+    await connected.puback(inFlight.packetId);
     const next = await taken(connected);
     assert.ok(Number(next.topic.slice(2)) > 1);
     client.close();

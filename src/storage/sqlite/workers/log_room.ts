@@ -20,14 +20,14 @@ const MESSAGES_PER_REMOVAL = 1000;
  */
 export class LogRoom {
   #oldest: StatementSync;
-  #onWire: StatementSync;
+  #inFlight: StatementSync;
 
   constructor(database: DatabaseSync, private readonly channels: StoredChannels) {
     this.#oldest = database.prepare(
       "SELECT offset, topic, message_id AS messageId, headers, length(payload) AS payloadBytes " +
         "FROM records WHERE channel = ? ORDER BY offset",
     );
-    this.#onWire = database.prepare(
+    this.#inFlight = database.prepare(
       `SELECT offset FROM session_inflight WHERE ${IN_BROADCAST_LOG} UNION ` +
         payloadsInFlightSql("CAST(payload AS TEXT)"),
     );
@@ -40,12 +40,12 @@ export class LogRoom {
   candidates(bytes: number): Offset[] {
     const log = this.channels.named(BROADCAST_LOG);
     if (log === undefined || log.floor === log.next) return [];
-    const onWire = new Set(this.#onWire.all().map((row) => row.offset as Offset));
+    const inFlight = new Set(this.#inFlight.all().map((row) => row.offset as Offset));
     const offsets: Offset[] = [];
     let found = 0;
     for (const row of this.#oldest.iterate(log.name)) {
       const { offset } = row as unknown as { offset: Offset };
-      if (onWire.has(offset)) continue;
+      if (inFlight.has(offset)) continue;
       offsets.push(offset);
       found += storedSize(row as unknown as SizedRow);
       if (found >= bytes || offsets.length === MESSAGES_PER_REMOVAL) break;

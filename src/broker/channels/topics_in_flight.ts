@@ -19,7 +19,7 @@ interface Topic {
  * session is resumed, this shows which values are outdated or already sent. The session's in-flight
  * limit bounds the memory use.
  */
-export class TopicsOnWire {
+export class TopicsInFlight {
   readonly #topics = new TurnoverMap<string, Topic>();
 
   /**
