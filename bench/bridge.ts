@@ -41,7 +41,7 @@ const PAUSES_MS = [0, 1];
 const BATCH = 1_000;
 
 /** Acknowledges every PUBLISH of MQTT 5 at QoS 1, and accepts a CONNECT with `window` as Receive Maximum. */
-class Taker implements Disposable {
+class Receiver implements Disposable {
   #count = 0;
   #wanted = 0;
   #taken = () => {};
@@ -147,14 +147,14 @@ async function timed({ pid }: Process, drain: () => Promise<number>): Promise<nu
 }
 
 /** The backlog leaves in stretches, so that times in which it waits alternate with those in which it drains. */
-async function measure(name: string, gateway: Process, taker: Taker): Promise<void> {
-  const stretch = () => timed(gateway, () => taker.take(STRETCH).then(() => STRETCH));
+async function measure(name: string, gateway: Process, receiver: Receiver): Promise<void> {
+  const stretch = () => timed(gateway, () => receiver.take(STRETCH).then(() => STRETCH));
   const withPublisher = (pauseMs: number) => async () => {
     let rate = 0;
     const draining = await p99(gateway, pauseMs, async () => void ([rate] = await stretch()));
     return [rate, await p99(gateway, pauseMs, () => sleep(STRETCH / rate * 1_000)), draining];
   };
-  await p99(gateway, 0, () => taker.take(ROUNDS * STRETCH));
+  await p99(gateway, 0, () => receiver.take(ROUNDS * STRETCH));
   const runs = await alternating(
     ROUNDS,
     [stretch, ...PAUSES_MS.map(withPublisher)],
@@ -174,18 +174,18 @@ async function measure(name: string, gateway: Process, taker: Taker): Promise<vo
   }
 }
 
-async function farSide(port: number, window = 20): Promise<Taker> {
+async function farSide(port: number, window = 20): Promise<Receiver> {
   using listener = Deno.listen({ hostname: "127.0.0.1", port });
-  return new Taker(await listener.accept(), window);
+  return new Receiver(await listener.accept(), window);
 }
 
 async function subscriber(site: Site, receiveMaximum: number): Promise<void> {
   const conn = await Deno.connect({ hostname: "127.0.0.1", port: site.port });
-  using taker = new Taker(conn, receiveMaximum);
+  using receiver = new Receiver(conn, receiveMaximum);
   const properties = { sessionExpiry: 60, receiveMaximum };
   await conn.write(encodeConnect({ level: 5, clientId: `local-${receiveMaximum}`, properties }));
   await conn.write(encodeSubscribe({ level: 5, subscriptions: [{ filter: "log/#", qos: 1 }] }));
-  await measure(`local subscriber, window ${receiveMaximum}`, site.broker, taker);
+  await measure(`local subscriber, window ${receiveMaximum}`, site.broker, receiver);
 }
 
 /** With its defaults. A bridge of another name begins at the oldest record again. */
@@ -196,8 +196,8 @@ function begin(site: Site, port: number): Promise<void> {
 async function bridge(site: Site, window: number): Promise<void> {
   const port = freePort();
   await begin(site, port);
-  using taker = await farSide(port, window);
-  await measure(`bridge, peer's window ${window}`, site.broker, taker);
+  using receiver = await farSide(port, window);
+  await measure(`bridge, peer's window ${window}`, site.broker, receiver);
 }
 
 async function intoSaguin(site: Site): Promise<void> {
@@ -224,11 +224,11 @@ async function mosquittoBridge(): Promise<void> {
   );
   (await first)[Symbol.dispose]();
   await fill(port, RECORDS);
-  using taker = await farSide(far);
+  using receiver = await farSide(far);
   // It fills the system's buffers while nobody reads, so it is timed in one stretch.
-  await taker.take(STRETCH);
+  await receiver.take(STRETCH);
   const half = Math.floor(RECORDS / 2);
-  const [rate, cost] = await timed(gateway, () => taker.take(half).then(() => half));
+  const [rate, cost] = await timed(gateway, () => receiver.take(half).then(() => half));
   alone.push(["mosquitto's bridge", whole(rate), cost.toFixed(1), mebibytes(gateway)]);
 }
 

@@ -145,21 +145,23 @@ export async function checkChannels(port: number): Promise<void> {
     await viewer.expectSilence(50);
   }
   for (const [name, attempt] of [["returned", "2"], ["untouched", "1"]]) {
-    using taker = await worker(port);
-    const offer = await taker.expectPublish(undefined, name);
+    using workerClient = await worker(port);
+    const offer = await workerClient.expectPublish(undefined, name);
     assert.equal(label(offer, "saguin-attempt"), attempt, name);
-    await taker.publish({
+    await workerClient.publish({
       topic: offer.properties.responseTopic!,
       payload: "ack",
       qos: 1,
       packetId: 7,
       properties: { correlationData: offer.properties.correlationData },
     });
-    for (let packet = await taker.next(); packet.type !== "puback";) packet = await taker.next();
+    for (let packet = await workerClient.next(); packet.type !== "puback";) {
+      packet = await workerClient.next();
+    }
   }
   {
-    using taker = await worker(port);
-    await taker.expectSilence(500);
+    using workerClient = await worker(port);
+    await workerClient.expectSilence(500);
   }
   // The consumer goes on one past its last acknowledgement.
   const { client } = await resumed(port, "reader");

@@ -295,7 +295,7 @@ Deno.test("05 7.6 refused: who was refused at CONNECT or ended for a refusal, mo
   await old.publish({ topic: "$saguin/nothing", qos: 1, packetId: 1 });
   await old.expectClose();
   using taken = await house.client({ clientId: "taken" });
-  using taker = await house.client({ clientId: "taken" });
+  using successor = await house.client({ clientId: "taken" });
   await taken.expectClose(0x8e);
   const body = await ops.json("refused");
   assert.deepEqual([body.returned, body.tracked, body.beyond], [3, 3, 0]);
@@ -318,7 +318,7 @@ Deno.test("05 7.6 refused: who was refused at CONNECT or ended for a refusal, mo
     2,
   );
   assert.equal(metrics.get("saguin_publish_refused_total", { reason: "topic name invalid" }), 1);
-  await taker.disconnect();
+  await successor.disconnect();
 });
 
 Deno.test("05 7.4 position-lost: a reader that comes back to a floor above its position", async () => {
