@@ -405,7 +405,7 @@ export class Runner {
 
   async #pass(ms: number): Promise<void> {
     await this.#settle();
-    this.#letGo();
+    this.#dropClosedSeeks();
     const since = this.#now;
     await this.testBroker.pass(ms);
     await this.#settle();
@@ -420,7 +420,7 @@ export class Runner {
     if (graceful) await this.testBroker.restart(downMs);
     else await this.testBroker.crash(downMs);
     this.#check();
-    this.#letGo();
+    this.#dropClosedSeeks();
     this.#stopping = false;
     this.model.stopped(graceful, this.storage === "sqlite", this.#now - downMs, this.#now);
     this.hearing.stopped();
@@ -430,7 +430,7 @@ export class Runner {
   }
 
   /** Seeks whose connection went before the reply. */
-  #letGo(): void {
+  #dropClosedSeeks(): void {
     for (const [topic, { peer, lost }] of this.#seeks) {
       if (!peer.closed) continue;
       this.#seeks.delete(topic);

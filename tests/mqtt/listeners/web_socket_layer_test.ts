@@ -7,8 +7,8 @@ import { Pipe } from "../../listeners/pipe.ts";
 /** The ws layer over a pipe that has received `request` and takes nothing for now. */
 function layered(request: Uint8Array) {
   const pipe = new Pipe();
-  let letGo!: () => void;
-  pipe.held = new Promise((resolve) => letGo = resolve);
+  let release!: () => void;
+  pipe.held = new Promise((resolve) => release = resolve);
   pipe.receive(request);
   let closings = 0;
   const layer = webSocketLayer(() => ({ sameOrigin: true, allowedOrigins: [] }));
@@ -18,32 +18,32 @@ function layered(request: Uint8Array) {
     listener: "ws",
     closing: () => closings++,
   });
-  return { pipe, carried, letGo, closings: () => closings };
+  return { pipe, carried, release, closings: () => closings };
 }
 
 Deno.test("02a 13.3 a request that is not upgraded has given its place back before it is answered", async () => {
-  const { pipe, carried, letGo, closings } = layered(
+  const { pipe, carried, release, closings } = layered(
     new TextEncoder().encode("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
   );
   await new Promise((resolve) => setTimeout(resolve, 20));
   assert.equal(closings(), 1);
   assert.equal(pipe.written.length, 0);
-  letGo();
+  release();
   assert.equal(await carried, undefined);
   assert.match(new TextDecoder().decode(pipe.written[0]), /^HTTP\/1\.1 426 /);
 });
 
 Deno.test("an upgraded connection keeps its place, its address and its proved name", async () => {
-  const { carried, letGo, closings } = layered(upgradeRequest());
-  letGo();
+  const { carried, release, closings } = layered(upgradeRequest());
+  release();
   const { address, proved } = (await carried)!;
   assert.deepEqual([address, proved, closings()], ["peer", "name", 0]);
 });
 
 Deno.test("a peer that is gone before its answer is nobody's connection", async () => {
-  const { pipe, carried, letGo } = layered(upgradeRequest());
+  const { pipe, carried, release } = layered(upgradeRequest());
   await new Promise((resolve) => setTimeout(resolve, 20));
   pipe.close();
-  letGo();
+  release();
   assert.equal(await carried, undefined);
 });

@@ -151,15 +151,15 @@ Deno.test("a ping is answered with its payload", async () => {
 Deno.test("pings without end to a peer that reads nothing keep one pong, and no frame cuts another", async () => {
   const pipe = new Pipe();
   const link = new WebSocketLink(pipe, NOTHING);
-  let letGo!: () => void;
-  pipe.held = new Promise((resolve) => letGo = resolve);
+  let release!: () => void;
+  pipe.held = new Promise((resolve) => release = resolve);
   const writes = [link.write(bytes(10)), link.write(bytes(20))];
   for (let i = 0; i < 1_000; i++) {
     pipe.receive(clientFrame({ opcode: Opcode.Ping, payload: Uint8Array.of(i >> 8, i & 0xff) }));
   }
   pipe.end();
   await readAll(link);
-  letGo();
+  release();
   await Promise.all(writes);
   const frames = pipe.written.map((each) => parseServerFrame(each)!);
   assert.deepEqual(frames.map(({ opcode, payload }) => [opcode, payload.length]), [
@@ -185,12 +185,12 @@ Deno.test("close says 1000 and then closes the link below", async () => {
 Deno.test("close does not wait for a peer that takes nothing", async () => {
   const pipe = new Pipe();
   const link = new WebSocketLink(pipe, NOTHING);
-  let letGo!: () => void;
-  pipe.held = new Promise((resolve) => letGo = resolve);
+  let release!: () => void;
+  pipe.held = new Promise((resolve) => release = resolve);
   const writing = link.write(bytes(10));
   link.close();
   assert.ok(pipe.closed);
-  letGo();
+  release();
   await assert.rejects(writing);
 });
 
