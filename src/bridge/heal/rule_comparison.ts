@@ -24,7 +24,7 @@ const MOST_VALUELESS = 16_384;
  * The parts of a bridge that are needed to compare local retained messages with those of the remote
  * broker.
  */
-export interface HealingParts {
+export interface HealingDependencies {
   readonly deps: BridgeContext;
   readonly broker: Broker;
   readonly memory: HealingMemory;
@@ -70,12 +70,12 @@ export class RuleComparison {
 
   /** @param outbound the sending side of the rule, or undefined if the rule is only inbound */
   constructor(
-    private readonly parts: HealingParts,
+    private readonly healing: HealingDependencies,
     readonly settings: BridgeRule,
     readonly outbound: OutboundRule | undefined,
   ) {
     const { direction, filter, topic } = settings;
-    const { rules } = parts.deps.settings;
+    const { rules } = healing.deps.settings;
     this.#mapping = new TopicMapping(filter, topic);
     this.#earlierInbound = rules.slice(0, rules.indexOf(settings))
       .filter((rule) => rule.direction !== "out")
@@ -119,7 +119,7 @@ export class RuleComparison {
    * @param wanted returns true for each message that must be sent
    */
   async sendAll(round: HealingRound, wanted: (value: Message) => boolean): Promise<void> {
-    const { broker, copier, memory } = this.parts;
+    const { broker, copier, memory } = this.healing;
     if (this.outbound === undefined) return;
     for await (const { topic } of broker.values.scan(this.settings.filter, true)) {
       await round.room();
@@ -133,7 +133,7 @@ export class RuleComparison {
   async *#local(deletions: boolean) {
     const { direction, filter } = this.settings;
     const scanned = direction === "in" ? this.#mapping.image : filter;
-    for await (const value of this.parts.broker.values.scan(scanned, deletions)) {
+    for await (const value of this.healing.broker.values.scan(scanned, deletions)) {
       if (direction !== "out") yield [value.topic, value] as const;
       else if (this.#mayLeave(value) && !this.#valueless.has(value.topic)) {
         const topic = this.#mapping.map(value.topic);
@@ -143,7 +143,7 @@ export class RuleComparison {
   }
 
   #mayLeave(value: Message): boolean {
-    const { outbound, settings, parts: { deps, broker, memory } } = this;
+    const { outbound, settings, healing: { deps, broker, memory } } = this;
     if (outbound === undefined || !outbound.carries(value.topic)) return false;
     // With `keep: none`, a retained change from an outage is not sent later.
     const ordinary = broker.values.kindOf(value.topic) === "retained";
@@ -170,14 +170,14 @@ export class RuleComparison {
         : this.#mapping.map(theirs.topic);
       if (topic === undefined) continue;
       await round.room();
-      const mine = await this.parts.copier.read(topic);
+      const mine = await this.healing.copier.read(topic);
       if (mine === "changed") round.undecided();
       else if (this.#takes(theirs, topic, mine, peer)) {
         if (this.#discardsOversized(topic, theirs.version!)) continue;
         fetched.push(theirs.topic);
       } else if (mine === undefined || !this.#gives(mine, theirs, peer)) continue;
       else if (round.isPending(mine)) round.undecided();
-      else this.parts.copier.send(this.outbound!, mine, true);
+      else this.healing.copier.send(this.outbound!, mine, true);
       differs = true;
     }
     for (const batch of peer.batches(fetched)) await this.#fetch(batch, peer, round);
@@ -190,7 +190,7 @@ export class RuleComparison {
    */
   #takes(theirs: TopicVersion, topic: string, mine: Message | undefined, peer: PeerQueries) {
     const { direction } = this.settings;
-    const { deps, broker } = this.parts;
+    const { deps, broker } = this.healing;
     if (direction === "out" || theirs.version === undefined) return false;
     if (broker.values.kindOf(topic) === "none") return false;
     if (this.#earlierInbound.some((rule) => rule.matches(theirs.topic))) return false;
@@ -203,7 +203,7 @@ export class RuleComparison {
    * (`theirs`).
    */
   #gives(mine: Message, theirs: TopicVersion, peer: PeerQueries): boolean {
-    const { deps, memory } = this.parts;
+    const { deps, memory } = this.healing;
     if (!this.#mayLeave(mine)) return false;
     if (!leavesValue(theirs.kind, mine)) {
       if (this.#valueless.size < MOST_VALUELESS) this.#valueless.add(mine.topic);
@@ -218,7 +218,7 @@ export class RuleComparison {
   }
 
   async #fetch(topics: string[], peer: PeerQueries, round: HealingRound): Promise<void> {
-    const { deps, broker, copier } = this.parts;
+    const { deps, broker, copier } = this.healing;
     while (topics.length > 0) {
       copier.fetching = new Set(topics.map((topic) => this.#mapping.map(topic)));
       const { values = [] } = await peer.ask({ ask: "read", topics });
@@ -247,7 +247,7 @@ export class RuleComparison {
    * a message is counted as dropped.
    */
   #discardsOversized(topic: string, { bytes = 0 }: ValueVersion): boolean {
-    const { deps, deps: { context: { limits: { maxMessageSize } } } } = this.parts;
+    const { deps, deps: { context: { limits: { maxMessageSize } } } } = this.healing;
     if (bytes <= maxMessageSize) return false;
     const reason = `its ${bytes} bytes are more than limits.max_message_size (${maxMessageSize})`;
     deps.notStored("never_accepted", topic, reason);
@@ -255,7 +255,7 @@ export class RuleComparison {
   }
 
   async #store(topic: string, value: CopiedValue, round: HealingRound): Promise<void> {
-    const { deps, copier } = this.parts;
+    const { deps, copier } = this.healing;
     if (this.#discardsOversized(topic, value.version)) return;
     const refusal = await copier.store(topic, value);
     if (refusal?.storageAway) round.again();
