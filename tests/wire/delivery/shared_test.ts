@@ -329,8 +329,8 @@ rules("shared groups", {
       using writer = await house.client({ clientId: "d9.12w" });
       for (const [id, expiry] of [["d9.12e", 0], ["d9.12d", 50]] as const) {
         const filter = `$share/g/${id}`;
-        const checkpointer = await durableMember(house, `${id}-keeper`, filter, { qos: 2 });
-        checkpointer.close();
+        const stayingMember = await durableMember(house, `${id}-keeper`, filter, { qos: 2 });
+        stayingMember.close();
         await house.away(`${id}-keeper`);
         const { client } = await durable(house, id, {
           expiry,
@@ -385,8 +385,8 @@ rules("shared groups", {
 
   "D9.12 returns that find no room even in the reserve are dropped, and counted": async (house) => {
     using writer = await house.client({ clientId: "d9.12fw" });
-    const checkpointer = await durableMember(house, "d9.12f-keeper", "$share/g/d9.12f");
-    checkpointer.close();
+    const stayingMember = await durableMember(house, "d9.12f-keeper", "$share/g/d9.12f");
+    stayingMember.close();
     await house.away("d9.12f-keeper");
     const client = await durableMember(house, "d9.12f", "$share/g/d9.12f", { expiry: 50 });
     await published(writer, "d9.12f", "lost");
@@ -410,8 +410,8 @@ rules("shared groups", {
     house,
   ) => {
     using writer = await house.client({ clientId: "d9.14w" });
-    const checkpointer = await durableMember(house, "d9.14z", "$share/g/d9.14");
-    checkpointer.close();
+    const stayingMember = await durableMember(house, "d9.14z", "$share/g/d9.14");
+    stayingMember.close();
     await house.away("d9.14z");
     const first = await member(house, "d9.14a", "$share/g/d9.14");
     const second = await member(house, "d9.14b", "$share/g/d9.14");
