@@ -419,7 +419,9 @@ export class Broker {
     const route = this.routes.route(publish.topic);
     if (route.kind !== "control") throw new Error("not a control topic");
     const asked = route.request;
-    if (asked.verb === "compare") return compare(this, this.values, { session, link, publish });
+    if (asked.verb === "compare") {
+      return compare(this, this.values, this.publisher.twoWay, { session, link, publish });
+    }
     const handle = () => this.#control.handle(session, link, asked, publish);
     // A worker's response to a job does not wait for any write of its session.
     return route.request.verb === "response" ? handle() : this.#answering(session, handle);

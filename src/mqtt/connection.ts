@@ -3,7 +3,8 @@ import type { CloseReason, Delivery } from "../broker/session/link.ts";
 import { featuresHeader, featuresIn, NO_FEATURES } from "../broker/publishing/features.ts";
 import { forAnotherBroker } from "../broker/publishing/origin_times.ts";
 import { greets, labelled } from "../broker/publishing/relays.ts";
-import { placeLabel } from "../broker/values/places.ts";
+import { placeLabel, REPLACED_LABEL } from "../broker/values/places.ts";
+import { setsValue } from "../broker/publishing/two_way.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/refusals/reason.ts";
 import { refusedConnection } from "../broker/refusals/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
@@ -209,6 +210,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
         this.#publishes++;
         return this.pacing.stopping || this.#requests!.publish(packet);
       case PacketType.Puback:
+        if (this.#relays) this.#twoWay?.acknowledged(packet.packetId);
         this.#session!.outbox.onPuback(packet.packetId, packet.reasonCode >= 0x80);
         return true;
       case PacketType.Pubrec:
@@ -470,6 +472,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
       } catch (error) {
         this.#disconnectFailed(session, error);
       }
+      this.#broker.publisher.twoWay.close(session, this);
       this.#broker.context.log.info("a client disconnected", {
         client: session.clientId,
         listener: this.listener,
@@ -499,7 +502,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
     if (this.#state !== "connected") return true;
     if (this.#relays) {
       const labels = this.#broker.publisher.relays.labels(delivery.message, this.features);
-      const place = this.features.has("values") && placeLabel(this.#broker.routes, delivery);
+      const place = this.features.has("values") && this.#placeLabel(delivery, packetId);
       delivery = forAnotherBroker(delivery, true);
       if (place) delivery = { ...delivery, labels: [...delivery.labels, place] };
       if (this.#batch?.add(delivery, labels, packetId, dup)) return true;
@@ -511,6 +514,24 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
     if (withinLimit) this.output.delivered();
     this.output.schedule();
     return true;
+  }
+
+  /** The unacknowledged changes of a remote bridge that has rules with `direction: both`. */
+  get #twoWay() {
+    return this.#broker.publisher.twoWay.of(this.#session!.clientId);
+  }
+
+  /**
+   * Returns the User Property that tells a remote bridge where a message is stored, or that the
+   * bridge's own newer value has replaced the message.
+   */
+  #placeLabel(delivery: Delivery, packetId: number) {
+    const { routes } = this.#broker;
+    const { message } = delivery;
+    const twoWay = this.#twoWay;
+    const replaced = twoWay !== undefined &&
+      setsValue(routes.holder(message.topic), message.retain) && twoWay.sending(message, packetId);
+    return replaced ? REPLACED_LABEL : placeLabel(routes, delivery);
   }
 
   takes(delivery: Delivery): boolean {

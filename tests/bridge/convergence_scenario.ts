@@ -28,6 +28,12 @@ interface Write {
   lost: boolean;
 }
 
+/** Asserts that `actual` equals `expected`. The error names both values in one line. */
+function same(what: string, actual: unknown, expected: unknown): void {
+  const text = `${what}: expected ${JSON.stringify(expected)}, actual ${JSON.stringify(actual)}`;
+  assert.deepEqual(actual, expected, text);
+}
+
 /** Returns rules in all directions for the values below `state/<name>` and `kept/<name>`. */
 function valueRules(name: string, part: string): object[] {
   return ["state", "kept"].flatMap((root) =>
@@ -162,29 +168,35 @@ export async function converge(
         lines.findLast((line) => line.startsWith(`${topic}=`)) ?? `${topic}=`
       );
       const last = writes.at(-1)!;
-      if (!last.lost) assert.deepEqual([atGateway, atCentre], [last.line, last.line]);
-      else if (topic.includes("/both/")) assert.equal(atGateway, atCentre);
+      const what = `${topic} at the gateway and the centre`;
+      if (!last.lost) same(what, [atGateway, atCentre], [last.line, last.line]);
+      else if (topic.includes("/both/")) same(what, [atGateway, atCentre], [atGateway, atGateway]);
       else {
         // An empty source erases nothing, and a restored source brings back no deleted value.
         const [source, copy] = last.at === gateway ? [atGateway, atCentre] : [atCentre, atGateway];
         const later = writes.slice(writes.findIndex(({ line }) => line === source));
         const deleted = copy === `${topic}=` && later.some(({ line }) => line === copy);
-        assert.ok(copy === source || source === `${topic}=` || deleted, `${source}, ${copy}`);
+        if (source !== `${topic}=` && !deleted) same(`the copy of ${topic}`, copy, source);
       }
     }
     const records = near.filter((line) => line.startsWith("log/out/"));
     const unsent = records.filter((line) => !far.includes(line));
-    assert.deepEqual(unsent, records.filter((line) => refusing && line.startsWith(REFUSED)));
-    assert.equal(parked_records, unsent.length);
+    same(
+      "the unsent records",
+      unsent,
+      records.filter((line) => refusing && line.startsWith(REFUSED)),
+    );
+    same("parked_records", parked_records, unsent.length);
     const owed = messages.filter(({ lost }) => !lost);
-    assert.deepEqual(
+    same(
+      "the missing messages",
       owed.filter(({ line, at }) => !(at === centre ? near : far).includes(line)).map(({ line }) =>
         line
       ),
       [],
     );
     const orders = near.filter((line) => line.startsWith("orders/"));
-    assert.deepEqual(orders, [...new Set(orders)]);
+    same("the orders", orders, [...new Set(orders)]);
   }
 
   try {
@@ -209,6 +221,7 @@ export async function converge(
     await gateway.bridge(({ lag_records }) => lag_records === 0);
     await check();
   } catch (cause) {
-    throw new Error(history.join(", "), { cause });
+    const [failure] = String(cause instanceof Error ? cause.message : cause).split("\n");
+    throw new Error(`${failure}\nafter ${history.join(", ")}`, { cause });
   }
 }

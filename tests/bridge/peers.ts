@@ -55,6 +55,8 @@ abstract class Listener implements Disposable {
 export class BadLink extends Listener {
   /** The bytes that have crossed in both directions. */
   bytes = 0;
+  /** The writes that the link holds back: `up` towards the target, and `down` from the target. */
+  readonly #held: { up?: (() => void)[]; down?: (() => void)[] } = {};
 
   /** @param roundTripMs the delay that the link adds to a round trip */
   constructor(private readonly target: { readonly port: number }, public roundTripMs = 0) {
@@ -67,10 +69,21 @@ export class BadLink extends Listener {
       from.on("close", () => into.destroy()).on("data", (bytes) => {
         const write = () => into.writable && into.write(bytes);
         this.bytes += bytes.length;
-        if (this.roundTripMs === 0) write();
+        const held = this.#held[from === near ? "up" : "down"];
+        if (held !== undefined) held.push(write);
+        else if (this.roundTripMs === 0) write();
         else setTimeout(write, this.roundTripMs / 2);
       });
     }
+  }
+
+  /** Holds back the bytes of one direction. Returns a function that lets the bytes pass. */
+  stall(way: "up" | "down"): () => void {
+    const writes: (() => void)[] = this.#held[way] = [];
+    return () => {
+      this.#held[way] = undefined;
+      for (const write of writes) write();
+    };
   }
 }
 

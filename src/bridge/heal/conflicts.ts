@@ -139,11 +139,11 @@ export class Conflicts {
   }
 
   /**
-   * True if a message that waits to be sent may conflict with the remote broker's last message on
-   * the same topic.
+   * True if a message that the bridge is about to send may conflict with the remote broker's last
+   * message on the same topic.
    */
   get possible(): boolean {
-    return this.#doubtfulRules.length > 0;
+    return this.#both || this.#doubtfulRules.length > 0;
   }
 
   /**
@@ -161,8 +161,7 @@ export class Conflicts {
    */
   async find(peer: PeerQueries): Promise<void> {
     const { name, rules } = this.deps.settings;
-    const doubtful = this.#doubtfulRules;
-    if (doubtful.length === 0 && rules.every(({ direction }) => direction === "out")) {
+    if (!this.possible && rules.every(({ direction }) => direction === "out")) {
       this.#mayBeRestored = false;
       return;
     }
@@ -170,12 +169,14 @@ export class Conflicts {
     // The caller reports a failure. Until the next connect, the clocks then count as equal.
     this.#clocks = Promise.allSettled([clocks]);
     await clocks;
+    // The peer needs the clock difference before it gets a value. Each query reports a new one.
+    if (this.#both && peer.aheadMs !== 0) await peer.ask({ ask: "look", topics: [] });
     /**
      * The topics whose last message still waits to be sent. Maps the topic's name at the remote
      * broker to its local name and its bridge rule.
      */
     const unsent = new Map<string, readonly [string, OutboundRule]>();
-    for (const rule of doubtful) {
+    for (const rule of this.#doubtfulRules) {
       for await (const value of this.broker.values.scan(rule.filter, true)) {
         if (unsent.size >= MOST_TOPICS || !rule.carries(value.topic)) continue;
         const remote = rule.remoteTopic(value.topic);
@@ -254,7 +255,11 @@ export class Conflicts {
     if (source === undefined) return false;
     const pending = this.#pendingAtArrival.get(request)?.(mine) === true ||
       pendingOn(source, topic)(mine);
-    if (pending && (older || ms === undefined)) return true;
+    if (pending && (older || ms === undefined)) {
+      // A saguin peer may have decided the other way, with an earlier measurement of the clocks.
+      this.#doubted(topic, this.#peer !== undefined);
+      return true;
+    }
     const changedOffline = this.#settling && this.#wasPending(mine) && held.ms < this.#connectedMs;
     if ((waited && older) || (ms === undefined && changedOffline)) {
       return this.#doubted(topic, true);

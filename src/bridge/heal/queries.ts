@@ -7,6 +7,7 @@ import {
   inflatedJson,
   MOST_QUERY_TOPICS,
   type TopicVersion,
+  type TwoWayTerms,
 } from "../../broker/values/comparison.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import { Serial } from "../../platform/serial.ts";
@@ -51,6 +52,8 @@ export class PeerQueries {
   #id = 0;
   #closed = false;
   #fastestMs = Infinity;
+  /** The clock difference that the peer was last told. It is undefined before the first query. */
+  #toldMs: number | undefined;
 
   constructor(private readonly deps: BridgeContext, private readonly connection: PeerConnection) {
     this.queryBytes = Math.min(LARGEST_PART_BYTES, connection.packets.maximumPacketSize / 4);
@@ -140,7 +143,7 @@ export class PeerQueries {
     const id = this.#id = (this.#id + 1) % 256;
     const fitting = Math.min(LARGEST_PART_BYTES, this.deps.context.limits.maxMessageSize - 2);
     const partBytes = Math.max(SMALLEST_PART_BYTES, fitting);
-    const payload = deflatedJson({ ...query, id, partBytes });
+    const payload = deflatedJson({ ...query, ...this.#twoWayTerms(), id, partBytes });
     const message = { ...retainedText(COMPARISON_TOPIC, ""), payload };
     const sent = this.connection.packets.publish(
       { message, qos: 0, retain: false, identifiers: [], labels: NO_HEADERS, expiry: undefined },
@@ -149,6 +152,19 @@ export class PeerQueries {
     );
     if (sent) this.connection.flush();
     else this.#fail("the query is larger than the peer's Maximum Packet Size");
+  }
+
+  /** Returns the facts about the rules with `direction: both` that the peer does not know yet. */
+  #twoWayTerms(): TwoWayTerms {
+    const { aheadMs } = this;
+    const told = this.#toldMs;
+    this.#toldMs = aheadMs;
+    const filters = this.deps.settings.rules.filter(({ direction }) => direction === "both")
+      .map(({ filter }) => filter);
+    if (filters.length === 0 || told === aheadMs) return {};
+    if (told !== undefined) return { aheadMs };
+    const [both] = this.batches(filters);
+    return { both };
   }
 
   #startTimeout(): Timer {

@@ -258,7 +258,7 @@ export class Inbox {
     let arrival = arrivalOf(packet, name)!;
     const remembered = receiveMaximum + this.lag;
     if (this.#redeliveries.repeats(packet, arrival.id, remembered)) return undefined;
-    if (this.screening.isReplayed(packet)) return undefined;
+    if (this.screening.isOutdated(packet)) return undefined;
     if (publisher.relays.returned(arrival.mark)) {
       if (!this.screening.mayRefill(packet)) return void deps.loopsSkipped++;
       // The list of brokers is emptied, because the publisher would drop the message as a loop.

@@ -45,10 +45,12 @@ export class Screening {
 
   /**
    * Returns true if the bridge has already stored or dropped this message. Only duplicates from a
-   * message log (`append` channel) of the remote broker are detected.
+   * message log (`append` channel) of the remote broker are detected. Also returns true for a value
+   * that the remote broker has replaced with a newer value from this bridge.
    */
-  isReplayed(packet: Incoming): boolean {
+  isOutdated(packet: Incoming): boolean {
     const place = this.#placeOf(packet);
+    if (place === "replaced") return true;
     return typeof place === "object" && this.healer.memory.hasHandled(place);
   }
 

@@ -25,8 +25,10 @@ import {
   MOST_QUERY_TOPICS,
   payloadHash,
   type TopicVersion,
+  type TwoWayTerms,
   type ValueVersion,
 } from "../values/comparison.ts";
+import type { TwoWayLinks } from "../publishing/two_way.ts";
 import type { TopicValues } from "../values/values.ts";
 import { type ControlDependencies, type ControlRequest, refusal, reply } from "./request.ts";
 
@@ -54,16 +56,23 @@ type AnswerBody = Omit<ComparisonAnswer, "now">;
  * A remote bridge's query for comparing topic values. `id` identifies the query. The answer is sent
  * in parts of at most `partBytes` bytes.
  */
-type NumberedQuery = ComparisonQuery & { readonly id: number; readonly partBytes: number };
+type NumberedQuery = ComparisonQuery & TwoWayTerms & {
+  readonly id: number;
+  readonly partBytes: number;
+};
 
 export async function compare(
   deps: ComparisonDependencies,
   values: TopicValues,
+  twoWay: TwoWayLinks,
   request: ControlRequest,
 ): Promise<Refusal | undefined> {
   const asked = queryIn(request.publish.payload);
   if (asked === undefined) return refusal("the payload is not a query of a saguin bridge");
   if (request.link.buffered > UNREAD_BYTES) return refusal("earlier answers are still unread");
+  if (asked.both) twoWay.open(request.session, request.link, asked.both);
+  const link = twoWay.of(request.session.clientId);
+  if (link?.link === request.link) link.aheadMs = asked.aheadMs ?? link.aheadMs;
   await values.deletions.start();
   const body = await new Comparison(deps, values, request.session).answer(asked).catch((error) => {
     if (error instanceof StorageFailure) return { error: "its storage cannot be read" };
@@ -92,6 +101,7 @@ function queryIn(payload: Uint8Array): NumberedQuery | undefined {
     return undefined;
   }
   if (!asked || !Number.isInteger(asked.id) || !Number.isInteger(asked.partBytes)) return undefined;
+  if (!Array.isArray(asked.both ?? []) || !Number.isInteger(asked.aheadMs ?? 0)) return undefined;
   return asked.partBytes >= SMALLEST_PART_BYTES && isValid(asked) ? asked : undefined;
 }
 

@@ -26,6 +26,7 @@ import { refusedPublish } from "../refusals/refusing.ts";
 import { DROPPED, type Route } from "../routes.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Destination } from "../destination.ts";
+import { setsValue, TwoWayLinks } from "./two_way.ts";
 import type {
   AcceptedMessage,
   Destinations,
@@ -65,6 +66,7 @@ export class Publisher implements Pipeline {
    */
   saturated: Provider | undefined;
   readonly values = new ValueWrites();
+  readonly twoWay = new TwoWayLinks();
   /**
    * Counts the subscribers that recent publishes have matched. Only topics without a channel count.
    * The connection handler reads and resets this count. If the count is high, the handler lets
@@ -268,12 +270,16 @@ export class Publisher implements Pipeline {
     const relayed = { topic, payload, qos, retain, properties, arrival };
     const refusal = this.refusal(relayed, this.destinations.routes.route(topic), rules);
     if (refusal !== undefined) return this.refuse(relayed, clientId, callback, token, refusal);
+    const newerAtArrival = this.#newerChange(relayed, clientId);
     this.relays.take(
       callback,
       relayed,
       arrival,
       (refusal) => callback.answered(token, refusal),
-      (answer) =>
+      (answer) => {
+        // The topic may have changed while the message waited for the message before it.
+        const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
+        if (newer !== undefined) return newer.answerOlder(answer);
         this.#publish(
           relayed,
           clientId,
@@ -284,8 +290,20 @@ export class Publisher implements Pipeline {
           },
           0,
           rules,
-        ),
+        );
+      },
     );
+  }
+
+  /**
+   * Returns the change at this broker that is newer than a value from a remote bridge, if the
+   * bridge has not acknowledged that change yet.
+   */
+  #newerChange({ topic, retain, arrival }: PublishRequest, clientId: string) {
+    const link = this.twoWay.of(clientId);
+    if (link === undefined || arrival?.receivedMs === undefined) return undefined;
+    if (!setsValue(this.destinations.routes.holder(topic), retain)) return undefined;
+    return link.newerThan(topic, arrival.receivedMs);
   }
 
   #publish(
@@ -390,9 +408,13 @@ export class Publisher implements Pipeline {
     const deletion = message.payload.length === 0
       ? this.deletions?.copies(message, channel)
       : undefined;
-    if (this.copying.length === 0 && given === undefined && !deletion) return NO_COPIES;
+    const change = !this.twoWay.isEmpty && setsValue(channel, message.retain)
+      ? this.twoWay.changed(message, channel?.provider ?? this.homeOf(this.destinations.retained))
+      : undefined;
+    if (this.copying.length === 0 && given === undefined && !deletion && !change) return NO_COPIES;
     const all = given === undefined ? [] : [given];
     if (deletion !== undefined) all.push(deletion);
+    if (change !== undefined) all.push(change);
     // A job goes to exactly one worker, so it is never copied.
     if (channel?.kind === "queue") return all;
     const origin = given === undefined ? "mqtt" : "amqp";

@@ -61,6 +61,17 @@ export type ComparisonQuery =
    */
   | { readonly ask: "read"; readonly topics: readonly string[] };
 
+/** What a bridge with two-way rules adds to a query, so that the other broker keeps newer values. */
+export interface TwoWayTerms {
+  /** The filters of the rules with `direction: both`. Only a connection's first query has them. */
+  readonly both?: readonly string[];
+  /**
+   * How far the other broker's clock is ahead of the bridge's clock, in ms. A query has this field
+   * only if the difference has changed.
+   */
+  readonly aheadMs?: number;
+}
+
 /**
  * Identifies a topic's stored value by its hash and time, so that two brokers can compare values
  * without sending the payloads.

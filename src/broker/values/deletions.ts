@@ -9,6 +9,7 @@ import type { Destination } from "../destination.ts";
 import type { Copies } from "../publishing/copies.ts";
 import { RECEIVED_HEADER } from "../publishing/origin_times.ts";
 import type { SpareRoom } from "../publishing/spare_room.ts";
+import { setsValue } from "../publishing/two_way.ts";
 
 const DELETIONS = "$bridge/deletions";
 /**
@@ -111,8 +112,7 @@ export class RecordedDeletions {
    */
   copies(published: Message, channel: Destination | undefined): Copies | undefined {
     const { store, room } = this;
-    const deletes = channel === undefined ? published.retain : channel.kind === "latest";
-    if (!deletes) return undefined;
+    if (!setsValue(channel, published.retain)) return undefined;
     const headers = published.headers.filter(([name]) => name === RECEIVED_HEADER);
     const message = { ...published, payload: ENTRY, headers, properties: NO_PROPERTIES };
     if (store === undefined) return void this.#keepEarly(message);

@@ -10,6 +10,9 @@ import type { Delivery } from "../session/link.ts";
 
 const PLACE_HEADER = "saguin-place";
 const LATEST = "latest";
+const REPLACED = "replaced";
+/** Marks a value that this broker has replaced with a newer value from the receiving bridge. */
+export const REPLACED_LABEL: Headers[number] = [PLACE_HEADER, REPLACED];
 const LOG_PLACE = /^(\d{1,15});(\d{1,15});(.{1,256})$/;
 
 /**
@@ -41,9 +44,11 @@ export function placeLabel(
  * Parses the User Property `saguin-place`, which says where the sending broker stores the message.
  * Returns undefined if the property is absent or invalid.
  */
-export function placeIn(userProperties: Headers = []): LogPlace | typeof LATEST | undefined {
+export function placeIn(
+  userProperties: Headers = [],
+): LogPlace | typeof LATEST | typeof REPLACED | undefined {
   const text = userProperties.find(([name]) => name === PLACE_HEADER)?.[1];
-  if (text === undefined || text === LATEST) return text;
+  if (text === undefined || text === LATEST || text === REPLACED) return text;
   const found = LOG_PLACE.exec(text);
   return found ? { offset: Number(found[1]), ms: Number(found[2]), channel: found[3] } : undefined;
 }

@@ -1,0 +1,198 @@
+/**
+ * Keeps the newer value when this broker and a remote bridge change one topic at the same time.
+ *
+ * With `direction: both`, the two changes can pass each other on the link. The bridge cannot take
+ * back a value that it has sent, so this broker must not store that value over a newer one. The
+ * times are compared only while the bridge has not acknowledged this broker's change. A wrong clock
+ * therefore cannot drop a value that was published in response to that change.
+ */
+import type { Provider } from "../../storage/contract.ts";
+import type { Message } from "../../storage/record.ts";
+import { SubscriptionTree } from "../../topics/tree.ts";
+import type { Destination } from "../destination.ts";
+import type { Copies } from "./copies.ts";
+import { firstReceivedMs } from "./origin_times.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
+import type { ClientLink } from "../session/link.ts";
+import type { Session } from "../session/session.ts";
+
+/** The most bytes that the unacknowledged changes of all bridge connections may use together. */
+const MOST_BYTES = 4 * 1024 * 1024;
+const CHANGE_BYTES = 200;
+
+const NEWER_UNSTORED: Refusal = {
+  code: Reason.ImplementationSpecificError,
+  reason: "a newer value of its topic was not stored",
+};
+
+type OlderAnswer = (refusal: Refusal | undefined) => void;
+
+/**
+ * Returns true if a publish replaces the value of its topic.
+ * @param channel the topic's channel, or undefined for an ordinary topic
+ */
+export function setsValue(
+  channel: Pick<Destination, "kind"> | undefined,
+  retain: boolean,
+): boolean {
+  return channel === undefined ? retain : channel.kind === "latest";
+}
+
+/** A new value or a deletion at this broker that a remote bridge has not acknowledged yet. */
+export class UnseenChange {
+  /** True if the bridge has sent a newer value of the same topic. */
+  replaced = false;
+  #result: { readonly refusal: Refusal | undefined } | undefined;
+  readonly #waiting: OlderAnswer[] = [];
+
+  /** @param ms the Unix time at which the first broker received the change */
+  constructor(readonly topic: string, readonly messageId: string, readonly ms: number) {}
+
+  /**
+   * Answers the bridge's older value of this topic, which is not stored. The answer waits until
+   * this change is stored. If this change is refused, the bridge must send its value again.
+   */
+  answerOlder(answer: OlderAnswer): void {
+    if (this.#result === undefined) this.#waiting.push(answer);
+    else answer(this.#result.refusal);
+  }
+
+  /** Records whether this change was stored, and answers the older values that wait. */
+  decide(stored: boolean): void {
+    const { refusal } = this.#result = { refusal: stored ? undefined : NEWER_UNSTORED };
+    for (const answer of this.#waiting.splice(0)) answer(refusal);
+  }
+}
+
+/** Tracks the changes on two-way topics that one bridge connection has not acknowledged. */
+export class TwoWayLink {
+  /** How far this broker's clock is ahead of the bridge's clock, in ms. The bridge measures this. */
+  aheadMs = 0;
+  /** The newest unacknowledged change of each topic, oldest first. */
+  readonly #unseen = new Map<string, UnseenChange>();
+  /** The changes that are in flight to the bridge, by packet identifier. */
+  readonly #sent = new Map<number, UnseenChange>();
+
+  /** @param total the bytes that the changes of all bridge connections use */
+  constructor(
+    readonly session: Session,
+    readonly link: ClientLink,
+    readonly filters: readonly string[],
+    private readonly total: { bytes: number },
+  ) {}
+
+  /** Records a change that the bridge will receive. If space is short, old changes are forgotten. */
+  add(change: UnseenChange): void {
+    this.forget(this.#unseen.get(change.topic));
+    this.#unseen.set(change.topic, change);
+    this.total.bytes += CHANGE_BYTES + change.topic.length;
+    if (this.total.bytes <= MOST_BYTES) return;
+    // Forget many changes at once, because a Map is slow to find its first entry after removals.
+    const older = this.#unseen.values().take(Math.ceil(this.#unseen.size / 2));
+    for (const each of older) this.forget(each);
+    if (this.total.bytes > MOST_BYTES) this.forget(change);
+  }
+
+  forget(change: UnseenChange | undefined): void {
+    if (change === undefined || this.#unseen.get(change.topic) !== change) return;
+    this.#unseen.delete(change.topic);
+    this.total.bytes -= CHANGE_BYTES + change.topic.length;
+  }
+
+  forgetAll(): void {
+    for (const change of this.#unseen.values()) this.forget(change);
+  }
+
+  /**
+   * Compares a value from the bridge with the unacknowledged change of `topic`. Returns the change
+   * if the change is newer. Otherwise marks the change as replaced.
+   * @param receivedMs the time of the bridge's value, on the bridge's clock
+   */
+  newerThan(topic: string, receivedMs: number): UnseenChange | undefined {
+    const change = this.#unseen.get(topic);
+    if (change === undefined || change.ms > receivedMs + this.aheadMs) return change;
+    change.replaced = true;
+    return undefined;
+  }
+
+  /**
+   * Records that a value is being sent to the bridge. Returns true if the bridge must drop the
+   * value, because the bridge has sent a newer value of the same topic.
+   * @param packetId 0 if the bridge will not acknowledge the value
+   */
+  sending(message: Message, packetId: number): boolean {
+    const change = this.#unseen.get(message.topic);
+    if (change === undefined) return false;
+    if (message.messageId === change.messageId) {
+      if (packetId === 0) this.forget(change);
+      else this.#sent.set(packetId, change);
+    }
+    return change.replaced && firstReceivedMs(message) <= change.ms;
+  }
+
+  /** Forgets the change that the bridge has acknowledged with `packetId`. */
+  acknowledged(packetId: number): void {
+    this.forget(this.#sent.get(packetId));
+    this.#sent.delete(packetId);
+  }
+}
+
+/** The connections of remote saguin bridges that have rules with `direction: both`. */
+export class TwoWayLinks {
+  readonly #byClient = new Map<string, TwoWayLink>();
+  readonly #byFilter = new SubscriptionTree<TwoWayLink, TwoWayLink>();
+  readonly #total = { bytes: 0 };
+
+  get isEmpty(): boolean {
+    return this.#byClient.size === 0;
+  }
+
+  of(clientId: string): TwoWayLink | undefined {
+    return this.#byClient.get(clientId);
+  }
+
+  /**
+   * Starts to track changes for a bridge connection. Only filters to which the bridge subscribes
+   * are tracked, so the limits on subscriptions also limit these filters.
+   * @param asked the filters of the bridge's rules with `direction: both`
+   */
+  open(session: Session, link: ClientLink, asked: readonly string[]): void {
+    if (session.link !== link) return;
+    this.close(session, this.of(session.clientId)?.link);
+    const filters = [...new Set(asked)].filter((filter) => session.subscriptions.has(filter));
+    const opened = new TwoWayLink(session, link, filters, this.#total);
+    this.#byClient.set(session.clientId, opened);
+    for (const filter of filters) this.#byFilter.add(filter, opened, opened);
+  }
+
+  /** Stops tracking changes for the connection `link`. */
+  close({ clientId }: Session, link: ClientLink | undefined): void {
+    const closed = this.of(clientId);
+    if (closed === undefined || closed.link !== link) return;
+    this.#byClient.delete(clientId);
+    for (const filter of closed.filters) this.#byFilter.remove(filter, closed);
+    closed.forgetAll();
+  }
+
+  /**
+   * Records a new value or a deletion for each bridge that will receive it. Returns the callbacks
+   * for the result of the publish, or undefined if no two-way rule matches.
+   */
+  changed(message: Message, provider: Provider): Copies | undefined {
+    const changes: [TwoWayLink, UnseenChange][] = [];
+    this.#byFilter.match(message.topic, (link) => {
+      if (link.session.grant(message) === undefined) return;
+      const change = new UnseenChange(message.topic, message.messageId, firstReceivedMs(message));
+      link.add(change);
+      changes.push([link, change]);
+    });
+    if (changes.length === 0) return undefined;
+    const decide = (stored: boolean) => () => {
+      for (const [link, change] of changes) {
+        if (!stored) link.forget(change);
+        change.decide(stored);
+      }
+    };
+    return { provider, rows: [], bytes: 0, accepted: decide(true), refused: decide(false) };
+  }
+}

@@ -1,0 +1,68 @@
+/** Two changes of one topic pass each other on the link of a rule with `direction: both`. */
+import assert from "node:assert/strict";
+import { until } from "../support/wait.ts";
+import { healed, retained, storedAt } from "./disks.ts";
+import { BadLink } from "./peers.ts";
+import { Ear, numbered, publish, rule, Site, to } from "./sites.ts";
+
+/** Waits for the next millisecond, so that the next publish is newer than the last one. */
+function later(): Promise<unknown> {
+  const now = Date.now();
+  return until("the clock to advance", () => Date.now() > now + 1);
+}
+
+async function valuesAt(site: Site, name: string): Promise<string[]> {
+  const lines = [...await storedAt(site, `state/${name}`), ...await storedAt(site, `kept/${name}`)];
+  return lines.filter((line) => !line.includes("/filler/")).sort();
+}
+
+Deno.test("D18.20 the newer value wins if two changes pass each other on the link", async (t) => {
+  await using centre = await Site.start();
+  using link = new BadLink(centre);
+  const rules = [rule("both", "state/+/a/#"), rule("both", "kept/+/a/#")];
+  const bridges = { up: to(link, rules, { receive_maximum: 8 }) };
+  await using gateway = await Site.start({ bridges });
+  await healed(gateway);
+
+  await t.step("the centre does not store an older value over its own change", async () => {
+    using ear = await Ear.at(centre, "+/x/a/#");
+    const [up, down] = [link.stall("up"), link.stall("down")];
+    const topics = ["kept/x/a/1", "kept/x/a/2", "state/x/a/1", "state/x/a/2"];
+    const markers = ["kept/x/a/filler/1=1", "state/x/a/filler/1=1"];
+    await publish(
+      gateway,
+      ...[...topics.map((topic) => `${topic}=older`), ...markers].map(retained),
+    );
+    await later();
+    const newer = ["kept/x/a/1=newer", "state/x/a/1=newer"];
+    await publish(centre, ...[...newer, "kept/x/a/2=", "state/x/a/2="].map(retained));
+    up();
+    await ear.upTo(markers);
+    const atCentre = await valuesAt(centre, "x");
+    // The centre's changes are lost with the connection.
+    link.cut();
+    down();
+    assert.deepEqual(atCentre, newer);
+    await gateway.bridge(({ reconnects }) => reconnects > 0);
+    await healed(gateway);
+    for (const site of [gateway, centre]) assert.deepEqual(await valuesAt(site, "x"), newer);
+  });
+
+  await t.step("the gateway does not store an older value that waited at the centre", async () => {
+    using far = await Ear.at(centre, "kept/y/a/1");
+    using near = await Ear.at(gateway, "kept/y/a/#");
+    const down = link.stall("down");
+    // These values fill the bridge's window, so the centre gets the newer value before it sends the older.
+    const fillers = numbered(8, (n) => `kept/y/a/filler/${n}=1`);
+    const marker = "kept/y/a/filler/last=1";
+    await publish(centre, ...[...fillers, "kept/y/a/1=older", marker].map(retained));
+    await later();
+    await publish(gateway, retained("kept/y/a/1=newer"));
+    await far.upTo(["kept/y/a/1=newer"]);
+    down();
+    assert.ok(!(await near.upTo([marker])).includes("kept/y/a/1=older"));
+    for (const site of [gateway, centre]) {
+      assert.deepEqual(await valuesAt(site, "y"), ["kept/y/a/1=newer"]);
+    }
+  });
+});
