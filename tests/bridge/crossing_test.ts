@@ -1,5 +1,7 @@
 /** Two changes of one topic pass each other on the link of a rule with `direction: both`. */
 import assert from "node:assert/strict";
+import { TwoWayLink, UnseenChange } from "../../src/broker/publishing/two_way.ts";
+import { retainedText } from "../../src/storage/notes.ts";
 import { until } from "../support/wait.ts";
 import { healed, retained, storedAt } from "./disks.ts";
 import { BadLink } from "./peers.ts";
@@ -65,4 +67,30 @@ Deno.test("D18.20 the newer value wins if two changes pass each other on the lin
       assert.deepEqual(await valuesAt(site, "y"), ["kept/y/a/1=newer"]);
     }
   });
+});
+
+Deno.test("D18.20 only a stored and unacknowledged change makes a broker drop an older value", () => {
+  const total = { bytes: 0 };
+  const link = new TwoWayLink(undefined!, undefined!, [], total);
+  const change = new UnseenChange("a", "id", 10_000);
+  link.add(change);
+  link.aheadMs = 5_000;
+  assert.equal(link.newerThan("a", 4_999), change);
+  assert.equal(link.newerThan("a", 5_001), undefined);
+  link.sending({ ...retainedText("a", "x"), messageId: "id" }, 7);
+  link.acknowledged(7);
+  assert.equal(link.newerThan("a", 0), undefined);
+  assert.equal(total.bytes, 0);
+
+  const codes: (number | undefined)[] = [];
+  change.answerOlder((refusal) => codes.push(refusal?.code));
+  assert.equal(codes.length, 0);
+  change.decide(false);
+  assert.deepEqual(codes, [0x83]);
+
+  for (let n = 0; n < 50_000; n++) link.add(new UnseenChange(`b/${n}`, "", 10_000));
+  assert.ok(total.bytes <= 4 * 1024 * 1024);
+  assert.equal(link.newerThan("b/49999", 0)?.topic, "b/49999");
+  link.forgetAll();
+  assert.equal(total.bytes, 0);
 });
