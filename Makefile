@@ -209,8 +209,7 @@ bin/saguin: Makefile packaging/run_flags | dependencies
 	@printf '%s\n' \
 	'#!/bin/sh' \
 	'# Made by `make bin/saguin`: the broker on the pinned Deno. exec keeps the process id, so signals' \
-	'# and the exit status are the broker'"'"'s own. The smaller nursery costs no speed that the bench' \
-	'# can see and a sixth less memory for ten thousand idle connections.' \
+	'# and the exit status are the broker'"'"'s own. rfcs/0015 gives the reasons for the V8 flags.' \
 	'here=$$(dirname -- "$$(readlink -f -- "$$0")")/..' \
 	'export DENO_NO_UPDATE_CHECK=1 DENO_TOKIO_EVENT_INTERVAL=1' \
 	'exec "$$here/$(PINNED)" run --quiet --cached-only --no-lock --node-modules-dir=manual $(FLAGS) \' \
