@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { systemClock } from "../../../src/platform/clock.ts";
+import { HeapTimers } from "../../../src/platform/timers.ts";
 import { until } from "../../support/wait.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
 
@@ -37,3 +39,33 @@ Deno.test("S182 writes wait for a disk that copies the log too slowly, and none 
       assert.equal(store.next(), 161);
     }, { spawn });
   }));
+
+Deno.test("an idle checkpoint worker ends, and the next checkpoint starts another", async () => {
+  let skipped = 0;
+  const clock = { monotonic: () => systemClock.monotonic() + skipped };
+  const timers = new HeapTimers(clock, (error) => {
+    throw error;
+  });
+  try {
+    await inTempDir((file) =>
+      withProvider(file, [{ channel: "log", kind: "append" }], async ({ provider, log }) => {
+        const store = provider.append("log");
+        for (const round of [1, 2]) {
+          while (provider.statistics().file!.workers === 1) {
+            const row = appendRow(store, message("t", new Uint8Array(MIB)));
+            assert.equal(await publish(provider, row), undefined);
+          }
+          await until("the checkpoint worker to end", () => {
+            skipped += 10_000;
+            timers.runDue();
+            return provider.statistics().file!.workers === 1;
+          });
+          assert.ok(Deno.statSync(file).size > round * 12 * MIB, "the log was not copied");
+        }
+        assert.deepEqual(log.lines.filter(({ level }) => level === "warn"), []);
+      }, { timers })
+    );
+  } finally {
+    timers.stop();
+  }
+});

@@ -1,4 +1,5 @@
 import { errorText, type Log } from "../../../platform/log.ts";
+import type { Timer, Timers } from "../../../platform/timers.ts";
 import type { Sizes, WorkerReply } from "../../database/messages.ts";
 import type { CheckpointerRequest, Copied } from "../file_messages.ts";
 import type { WorkerLink } from "./worker_link.ts";
@@ -30,12 +31,20 @@ const RETRY_AFTER_BYTES = 16 * MIB;
  */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;
+/**
+ * The checkpoint worker ends after this long without a checkpoint. The worker takes about 12 MiB,
+ * and a lightly loaded broker needs it only once in several minutes.
+ */
+const IDLE_WORKER_MS = 10_000;
 
 export interface CheckpointSchedulerOptions {
   readonly provider: string;
   readonly pageSize: number;
   /** Returns the checkpoint worker, and starts it on first use. */
   checkpointer(): Promise<WorkerLink<CheckpointerRequest>>;
+  /** Ends the checkpoint worker. The next call of `checkpointer` starts a new one. */
+  endCheckpointer(): Promise<void>;
+  readonly timers: Timers;
   readonly log: Log;
   /** Pauses new writes when called with true, and resumes them when called with false. */
   holdWrites(held: boolean): void;
@@ -63,6 +72,7 @@ export class CheckpointScheduler {
   #busy = false;
   #holding = false;
   #closed = false;
+  #idle: Timer | undefined;
 
   constructor(private readonly options: CheckpointSchedulerOptions) {
     this.#resetAfterFrames = RESET_AFTER_BYTES / options.pageSize;
@@ -82,6 +92,7 @@ export class CheckpointScheduler {
 
   close(): void {
     this.#closed = true;
+    this.#idle?.cancel();
   }
 
   /**
@@ -95,6 +106,7 @@ export class CheckpointScheduler {
 
   #copy(pass: number, thenReset: boolean): void {
     this.#busy = true;
+    this.#idle?.cancel();
     this.options.checkpointer().then(
       (checkpointer) =>
         checkpointer.ask<WorkerReply>({ ask: "checkpoint" }, [], (answer, death) => {
@@ -117,9 +129,15 @@ export class CheckpointScheduler {
   #done(): boolean {
     const held = this.#holding;
     this.#busy = this.#holding = false;
+    this.#idle?.cancel();
+    if (!this.#closed) this.#idle = this.options.timers.after(IDLE_WORKER_MS, this.#endWorker);
     if (held) this.options.holdWrites(false);
     return held;
   }
+
+  readonly #endWorker = () => {
+    this.options.endCheckpointer().catch((error) => this.#notCopied(errorText(error)));
+  };
 
   /** Logs a failed checkpoint. Further failures are not logged until a checkpoint has succeeded. */
   #notCopied(why: string): void {

@@ -290,6 +290,8 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       provider,
       pageSize: opened.pageSize,
       checkpointer: () => this.#threads.checkpointer(),
+      endCheckpointer: () => this.#threads.endCheckpointer(),
+      timers,
       log,
       holdWrites: (held) => writes.hold(held),
       resetLog,

@@ -69,10 +69,7 @@ export class Threads {
     return link;
   }
 
-  /**
-   * Ends a worker thread that could not open the database, so that failed attempts do not leave
-   * threads running.
-   */
+  /** Ends a worker thread that has no open database connection. */
   #discard(link: WorkerLink<ReaderRequest | CheckpointerRequest>): void {
     // A running `close` waits for an answer of the thread, and `terminate` ends the thread later.
     if (this.#closing) return;
@@ -90,6 +87,16 @@ export class Threads {
       this.#checkpointer = undefined;
       throw error;
     });
+  }
+
+  /** Ends the checkpoint worker to free its memory. No checkpoint may be running. */
+  async endCheckpointer(): Promise<void> {
+    const started = this.#checkpointer;
+    this.#checkpointer = undefined;
+    const link = await started;
+    if (link === undefined || this.#closing) return;
+    await this.ask(link, { ask: "close" });
+    this.#discard(link as WorkerLink<ReaderRequest | CheckpointerRequest>);
   }
 
   /**

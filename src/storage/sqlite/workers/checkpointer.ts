@@ -31,6 +31,7 @@ export class Checkpointer {
         return undefined;
       case "close":
         this.#database?.close();
+        this.#database = undefined;
         return undefined;
     }
   }
