@@ -126,9 +126,13 @@ export class OutputQueue implements WriteEvents {
 
   /** Stops writing to the socket and cancels the write timeout. */
   stop(): void {
+    this.#unwatch();
+    this.#socket.stop();
+  }
+
+  #unwatch(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#socket.stop();
   }
 
   get maxWriteBytes(): number {
@@ -148,7 +152,10 @@ export class OutputQueue implements WriteEvents {
     if (this.#socket.pending > 0) return;
     this.context.counters.packetsSent += this.packets.uncounted;
     this.packets.uncounted = 0;
-    if (this.packets.length === 0) this.sender.drained();
+    if (this.packets.length > 0) return;
+    // A timer that fires for nothing would wake an idle broker once more for each message.
+    this.#unwatch();
+    this.sender.drained();
   }
 
   writeFailed(): void {
@@ -158,7 +165,7 @@ export class OutputQueue implements WriteEvents {
 
   /**
    * Starts a repeating timer that checks whether a socket write has stalled for longer than the
-   * write timeout. One timer serves many writes.
+   * write timeout. The timer runs until all output is written.
    *
    * Each check adds the elapsed time to the stall time, but at most two timer intervals. A longer
    * gap means that the broker itself was blocked, which is not the client's fault.

@@ -1,7 +1,6 @@
 import type { AcceptedMessage } from "../../broker/publishing/pipeline.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Clock } from "../../platform/clock.ts";
-import type { Timers } from "../../platform/timers.ts";
 import { visitAll } from "../lists/listing.ts";
 import { PREVIEW_BYTES } from "../lists/payload.ts";
 
@@ -106,24 +105,16 @@ export class SeenTopics {
    */
   #long = 0;
   #watched: SeenTopic | undefined;
-  #now = -1;
   #sweptAt = -Infinity;
 
   constructor(
-    private readonly on: { readonly clock: Clock; readonly timers: Timers },
+    private readonly on: { readonly clock: Clock },
     private readonly mostBytes = MOST_BYTES,
   ) {}
 
-  /**
-   * The monotonic time in seconds. The value is cached for 250 ms, so that most publishes do not
-   * read the clock.
-   */
+  /** The monotonic time in whole seconds. */
   get now(): number {
-    if (this.#now < 0) {
-      this.#now = this.on.clock.monotonic() / 1_000 | 0;
-      this.on.timers.after(250, () => this.#now = -1);
-    }
-    return this.#now;
+    return this.on.clock.monotonic() / 1_000 | 0;
   }
 
   /** The estimated memory use of the dashboard's topic list, in bytes. */
