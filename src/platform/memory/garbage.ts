@@ -23,13 +23,14 @@ export function collectGarbage(): void {
 /**
  * Returns a function that frees the buffers of a worker thread's finished requests. Call that
  * function after each request. Without it, an idle thread would keep the buffers until its next
- * large request.
+ * large request. The function returns true while a collection waits for the event loop.
  */
-export function bufferCollector(): () => void {
+export function bufferCollector(): () => boolean {
   let kept = 0;
   let scheduled = false;
   return () => {
-    if (scheduled || getHeapStatistics().external_memory < kept + WORKER_BUFFER_BYTES) return;
+    if (scheduled) return true;
+    if (getHeapStatistics().external_memory < kept + WORKER_BUFFER_BYTES) return false;
     scheduled = true;
     // The current request is garbage only after its handler has returned.
     setTimeout(() => {
@@ -37,5 +38,6 @@ export function bufferCollector(): () => void {
       kept = Math.min(getHeapStatistics().external_memory, WORKER_BUFFER_BYTES);
       scheduled = false;
     }, 0);
+    return true;
   };
 }

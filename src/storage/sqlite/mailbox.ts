@@ -1,11 +1,11 @@
 import { Buffer } from "node:buffer";
 import type { PublishAnswer } from "../database/messages.ts";
 import type { Pack } from "../database/packing.ts";
-import { Spin } from "./spin.ts";
+import { Sleep, Spin } from "./short_wait.ts";
 
 const STATE = 0, POSTED = 1, ROWS = 2, BUFFER_BYTES = 3, TEXT_BYTES = 4, REPLY = 5, COUNTERS = 6;
 const HEAD_WORDS = 8;
-const CLOSED = 0, OPEN = 1, FILLED = 2;
+const CLOSED = 0, OPEN = 1, FILLED = 2, SLEEPING = 3;
 const NO_SIZES = -1;
 
 /**
@@ -15,8 +15,8 @@ const NO_SIZES = -1;
 const MAILBOX_BYTES = 64 * 1024;
 
 /**
- * The largest batch, in rows, for which the main thread busy-waits until the commit is done. A
- * larger batch takes too long to commit.
+ * The largest batch, in rows, for which the main thread blocks until the commit is done. A larger
+ * batch takes too long to commit.
  */
 const AWAITED_ROWS = 32;
 
@@ -36,6 +36,7 @@ const SIZE_NUMBERS = 3;
  * - closed: the receiver is not waiting, so the sender must use `postMessage`.
  * - open: the receiver is waiting for data. The state returns to closed if the receiver stops
  *   waiting.
+ * - sleeping: like open, but the main thread sleeps, so the writer thread must wake it.
  * - filled: the sender has written data. The receiver takes the data and sets the state to closed.
  */
 export class Mailbox {
@@ -48,8 +49,13 @@ export class Mailbox {
    */
   readonly #numbers: Float64Array;
 
-  readonly #forAnswer = new Spin();
+  readonly #forAnswer = { spin: new Spin(), sleep: new Sleep() };
   readonly #forGroup = new Spin();
+  /**
+   * True if the main thread busy-waited for the last reply. The next batch is then likely to follow
+   * at once, so the writer thread busy-waits too.
+   */
+  #nextComesSoon = false;
 
   constructor(readonly memory = new SharedArrayBuffer(MAILBOX_BYTES)) {
     this.#head = new Int32Array(memory, 0, HEAD_WORDS);
@@ -74,15 +80,16 @@ export class Mailbox {
   }
 
   /**
-   * Busy-waits briefly for the writer thread's reply to a batch. The main thread calls this in the
+   * Waits briefly for the writer thread's reply to a batch. The main thread calls this in the
    * event-loop turn in which it sent the batch. Returns undefined if the reply will arrive by
    * `postMessage` instead.
    */
-  answer(): PublishAnswer | undefined {
-    const [head, numbers] = [this.#head, this.#numbers];
-    if (head[ROWS] > AWAITED_ROWS || !this.#forAnswer.worthwhile()) return undefined;
-    Atomics.store(head, REPLY, OPEN);
-    if (Atomics.load(head, STATE) !== OPEN) this.#forAnswer.while(head, REPLY, OPEN);
+  answer(how: "spin" | "sleep"): PublishAnswer | undefined {
+    const [head, numbers, wait] = [this.#head, this.#numbers, this.#forAnswer[how]];
+    if (head[ROWS] > AWAITED_ROWS || !wait.worthwhile()) return undefined;
+    const waiting = how === "spin" ? OPEN : SLEEPING;
+    Atomics.store(head, REPLY, waiting);
+    if (Atomics.load(head, STATE) !== OPEN) wait.while(head, REPLY, waiting);
     if (Atomics.exchange(head, REPLY, CLOSED) !== FILLED) return undefined;
     const end = SIZE_NUMBERS + head[ROWS];
     const counters: number[] = [];
@@ -115,29 +122,39 @@ export class Mailbox {
    * Passes the writer thread's reply to the main thread through shared memory. Returns false if the
    * reply must be sent with `postMessage` instead.
    */
-  reply({ offsets, failures, counters, sizes, evicted }: PublishAnswer): boolean {
+  reply(answer: PublishAnswer): boolean {
+    const head = this.#head;
+    const waiting = Atomics.load(head, REPLY);
+    this.#nextComesSoon = waiting === OPEN;
+    if (waiting !== OPEN && waiting !== SLEEPING) return false;
+    const state = this.#write(answer) ? FILLED : CLOSED;
+    if (Atomics.compareExchange(head, REPLY, waiting, state) !== waiting) return false;
+    if (waiting === SLEEPING) Atomics.notify(head, REPLY);
+    return state === FILLED;
+  }
+
+  /** Writes a reply to the shared memory. Returns false if the reply cannot be passed that way. */
+  #write({ offsets, failures, counters, sizes, evicted }: PublishAnswer): boolean {
     if (offsets === undefined || failures !== undefined || evicted !== undefined) return false;
     const numbers = this.#numbers;
-    const fits = SIZE_NUMBERS + offsets.length + counters.length <= numbers.length;
-    if (!fits || Atomics.load(this.#head, REPLY) !== OPEN) return false;
+    if (SIZE_NUMBERS + offsets.length + counters.length > numbers.length) return false;
     numbers[0] = sizes?.pages ?? NO_SIZES;
     numbers[1] = sizes?.logFrames ?? NO_SIZES;
     numbers[2] = sizes?.freePages ?? NO_SIZES;
     numbers.set(offsets, SIZE_NUMBERS);
     numbers.set(counters, SIZE_NUMBERS + offsets.length);
     this.#head[COUNTERS] = counters.length;
-    return Atomics.compareExchange(this.#head, REPLY, OPEN, FILLED) === OPEN;
+    return true;
   }
 
   /**
    * Blocks the writer thread for up to `waitMs` until the next batch of publishes is in shared
    * memory. Returns undefined if none arrives.
    * @param received the number of `postMessage` requests that the writer thread has handled so far
-   * @param soon true if the next batch is likely to follow at once, so that a short busy-wait is
-   *   worthwhile
    */
-  take(received: number, waitMs: number, soon = false): Pack | undefined {
-    const head = this.#head;
+  take(received: number, waitMs: number): Pack | undefined {
+    const [head, soon] = [this.#head, this.#nextComesSoon];
+    this.#nextComesSoon = false;
     if (Atomics.load(head, POSTED) === (received | 0)) {
       if (soon && this.#forGroup.worthwhile()) this.#forGroup.while(head, STATE, OPEN);
       Atomics.wait(head, STATE, OPEN, waitMs);

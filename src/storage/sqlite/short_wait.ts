@@ -2,10 +2,12 @@
  * The time limit of one busy-wait for another thread. The limit is 0 on a single core, where
  * busy-waiting would keep the other thread from running.
  */
-const LONGEST_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
+const LONGEST_SPIN_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
+/** The time limit of one sleep. It is long enough for a small commit on a slow processor. */
+const LONGEST_SLEEP_MS = 2;
 /**
- * After a busy-wait times out, busy-waiting is skipped for the next few waits, to save CPU time.
- * This is the maximum number of consecutive skips.
+ * After a wait times out, the next few waits are skipped. This is the maximum number of consecutive
+ * skips.
  */
 const MOST_SKIPPED = 64;
 /**
@@ -15,37 +17,63 @@ const MOST_SKIPPED = 64;
 const POLLS = 32;
 
 /**
- * Busy-waits briefly for another thread to change a value in shared memory. Sleeping and waking
- * would take longer than a small commit. If the waits keep timing out, as on a slow or busy
- * machine, busy-waiting is used less and less often.
+ * Blocks a thread briefly until another thread changes a value in shared memory. If the waits keep
+ * timing out, as with a busy machine or a stalled disk, the thread waits less and less often.
  */
-export class Spin {
+abstract class ShortWait {
   #skips = 0;
   #misses = 0;
 
-  constructor(private readonly longestMs = LONGEST_MS) {}
+  constructor(protected readonly longestMs: number) {}
 
   /**
-   * Returns true if the caller should busy-wait for the other thread. Call this once before each
-   * wait. The result is false on a single core. It is also false for a while after busy-waits have
-   * timed out, to save CPU time.
+   * Returns true if the caller should wait for the other thread. Call this once before each wait.
+   * The result is false for a while after waits have timed out.
    */
   worthwhile(): boolean {
     return this.longestMs > 0 && --this.#skips < 0;
   }
 
-  /** Spins until `words[word]` differs from `value`, or until the time limit. */
+  /** Waits until `words[word]` differs from `value`, or until the time limit. */
   while(words: Int32Array, word: number, value: number): void {
+    if (this.changesInTime(words, word, value)) {
+      this.#misses >>= 1;
+      return;
+    }
+    this.#skips = this.#misses;
+    this.#misses = Math.min(2 * this.#misses + 1, MOST_SKIPPED);
+  }
+
+  protected abstract changesInTime(words: Int32Array, word: number, value: number): boolean;
+}
+
+/** A busy-wait. It has the shortest delay, but it uses the processor for the whole wait. */
+export class Spin extends ShortWait {
+  constructor(longestMs = LONGEST_SPIN_MS) {
+    super(longestMs);
+  }
+
+  protected changesInTime(words: Int32Array, word: number, value: number): boolean {
     const until = performance.now() + this.longestMs;
     do {
       for (let poll = 0; poll < POLLS; poll++) {
-        if (Atomics.load(words, word) !== value) {
-          this.#misses >>= 1;
-          return;
-        }
+        if (Atomics.load(words, word) !== value) return true;
       }
     } while (performance.now() < until);
-    this.#skips = this.#misses;
-    this.#misses = Math.min(2 * this.#misses + 1, MOST_SKIPPED);
+    return false;
+  }
+}
+
+/**
+ * A wait that uses no processor time. The other thread must call `Atomics.notify` after it changes
+ * the value.
+ */
+export class Sleep extends ShortWait {
+  constructor(longestMs = LONGEST_SLEEP_MS) {
+    super(longestMs);
+  }
+
+  protected changesInTime(words: Int32Array, word: number, value: number): boolean {
+    return Atomics.wait(words, word, value, this.longestMs) !== "timed-out";
   }
 }

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import type { Message } from "../../../src/storage/record.ts";
 import { Mailbox } from "../../../src/storage/sqlite/mailbox.ts";
-import { Spin } from "../../../src/storage/sqlite/spin.ts";
+import { Sleep, Spin } from "../../../src/storage/sqlite/short_wait.ts";
+import { sleep } from "../../support/wait.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
 
 const pack = (text: string, bytes = 3) => ({
@@ -33,22 +34,47 @@ Deno.test("a writer's answer is a message unless the loop waits for it at the ma
   writer.open();
   assert.equal(loop.put(pack("one")), true);
   assert.equal(writer.reply(answer), false);
-  assert.equal(loop.answer(), undefined);
+  assert.equal(loop.answer("spin"), undefined);
+  assert.equal(loop.answer("sleep"), undefined);
   assert.equal(writer.reply(answer), false);
   assert.deepEqual(writer.take(0, 0), pack("one"));
 });
 
-Deno.test("spins that are in vain become rare, and come back when they pay", () => {
-  const spin = new Spin(0.1);
-  const words = new Int32Array(1);
-  const spinsOf = (waits: number, value: number) =>
-    Array.from({ length: waits }).filter(() =>
-      spin.worthwhile() && (spin.while(words, 0, value), true)
-    ).length;
-  assert.equal(spinsOf(200, 0), 9);
-  spinsOf(65, 1);
-  assert.equal(spinsOf(100, 1), 100);
-});
+for (const Wait of [Spin, Sleep]) {
+  Deno.test(`a ${Wait.name} that times out becomes rare, and comes back when it succeeds`, () => {
+    const wait = new Wait(0.1);
+    const words = new Int32Array(new SharedArrayBuffer(4));
+    const waitsOf = (chances: number, value: number) =>
+      Array.from({ length: chances }).filter(() =>
+        wait.worthwhile() && (wait.while(words, 0, value), true)
+      ).length;
+    assert.equal(waitsOf(200, 0), 9);
+    waitsOf(65, 1);
+    assert.equal(waitsOf(100, 1), 100);
+  });
+}
+
+Deno.test("occasional publishes get their own offsets or refusals, beside other writes", () =>
+  inTempDir((file) =>
+    withProvider(file, [{ channel: "log", kind: "append" }], async ({ provider }) => {
+      const store = provider.append("log");
+      let refusals = 0;
+      for (let round = 0; refusals < 5; round++) {
+        const next = store.next();
+        const row = appendRow(
+          store,
+          message("t", new Uint8Array(20_000), { clientId: `${round}` }),
+        );
+        const failure = await publish(provider, row);
+        if (failure === undefined) assert.deepEqual([row.offset, store.next()], [next, next + 1]);
+        else assert.deepEqual([failure.kind, store.next(), ++refusals], ["full", next, refusals]);
+        const position = { reader: "bridge:b", offset: next, expiry: 0, lastSeen: 0n };
+        if (round % 5 === 0) await store.savePosition(position, "connected");
+        await sleep(5);
+      }
+      assert.ok(store.next() > 20);
+    }, { maxBytes: 1024 * 1024, reserveBytes: 64 * 1024 })
+  ));
 
 Deno.test("a client that waits for each answer gets its own offsets, beside other writes", () =>
   inTempDir((file) =>

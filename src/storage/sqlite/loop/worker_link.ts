@@ -12,6 +12,12 @@ import { Fifo } from "../../../platform/fifo.ts";
 const AWAITED_A_TURN = 8;
 
 /**
+ * The load is light if two batches of publishes are at least this far apart. The main thread then
+ * sleeps during a commit, which costs much less processor time than a reply by `postMessage`.
+ */
+const LIGHT_LOAD_GAP_MS = 4;
+
+/**
  * The event loop's connection to one worker thread. Requests are sent in order, and each reply goes
  * to the callback of the oldest pending request. If the worker dies, all pending callbacks get the
  * error.
@@ -26,6 +32,7 @@ export class WorkerLink<Request> {
   #mailbox: Mailbox | undefined;
   #posted = 0;
   #awaited = 0;
+  #publishedAt = -Infinity;
 
   /**
    * Creates the link through which requests are sent to a worker thread.
@@ -66,10 +73,12 @@ export class WorkerLink<Request> {
     }
     this.#waiting.push(answered as (answer: unknown, death: Error | undefined) => void);
     const { ask, pack, lone } = request as PackedPublishes;
+    const light = ask === "publish" && this.#followsPause();
     // The mailbox is used only if no other request is pending, because the batch could overtake it.
     if (ask === "publish" && this.outstanding === 1 && this.#mailbox?.put(pack)) {
       // Wait in a microtask, so that this turn's output is sent first.
-      if (lone) queueMicrotask(this.#awaitAnswer);
+      if (light) queueMicrotask(this.#sleepForAnswer);
+      else if (lone) queueMicrotask(this.#spinForAnswer);
       return;
     }
     this.#posted++;
@@ -77,14 +86,24 @@ export class WorkerLink<Request> {
     post(this.worker, request, transfer);
   }
 
-  readonly #awaitAnswer = () => {
+  /** Records the time of a batch of publishes. Returns true if the previous batch was not recent. */
+  #followsPause(): boolean {
+    const previous = this.#publishedAt;
+    this.#publishedAt = performance.now();
+    return this.#publishedAt - previous >= LIGHT_LOAD_GAP_MS;
+  }
+
+  readonly #sleepForAnswer = () => this.#awaitAnswer("sleep");
+  readonly #spinForAnswer = () => this.#awaitAnswer("spin");
+
+  #awaitAnswer(how: "spin" | "sleep"): void {
     // If a second request is pending, the reply in the mailbox could belong to that one.
     if (this.outstanding !== 1 || this.#awaited === AWAITED_A_TURN) return;
-    const answer = this.#mailbox!.answer();
+    const answer = this.#mailbox!.answer(how);
     if (answer === undefined) return;
-    if (++this.#awaited === AWAITED_A_TURN) setImmediate(() => this.#awaited = 0);
+    if (how === "spin" && ++this.#awaited === AWAITED_A_TURN) setImmediate(() => this.#awaited = 0);
     this.#waiting.shift()!(answer, undefined);
-  };
+  }
 
   /** Terminates the worker thread. No requests may follow. */
   terminate(): void {

@@ -12,7 +12,7 @@ import { bufferCollector } from "../../../platform/memory/garbage.ts";
  * How long the writer thread blocks while it waits for the next batch of publishes in shared
  * memory. After this time the thread returns to its event loop.
  */
-const LINGER_MS = 250;
+const LINGER_MS = 2_000;
 const GROUPS_A_TURN = 256;
 
 /** The part of a worker's global scope that this module uses. */
@@ -40,27 +40,38 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const handle = (request: unknown) => part.handle(request as never);
   let mailbox: Mailbox | undefined;
   let received = 0;
+  /** True if the previous request was a batch of publishes. */
+  let afterPublish = false;
   const collectBuffers = bufferCollector();
   const answerTo = ({ data }: MessageEvent) => {
     received++;
-    let answer = handle(data);
-    collectBuffers();
-    if (data.ask !== "publish") return post(scope, answer, buffersOf(answer));
+    const answer = handle(data);
+    const publish = data.ask === "publish";
+    // A garbage collection needs the event loop. After a single other request, such as a write of
+    // a read position, the next request is usually a publish again.
+    const waits = !collectBuffers() && (publish || afterPublish);
+    afterPublish = false;
+    if (!waits) return post(scope, answer, buffersOf(answer));
     if (mailbox === undefined) {
       mailbox = new Mailbox();
       scope.postMessage({ mailbox: mailbox.memory });
     }
+    mailbox.open();
+    post(scope, answer, buffersOf(answer));
+    afterPublish = answerPublishes(mailbox) > 0 || publish;
+  };
+  /** Answers the batches that arrive in the open mailbox, and returns their number. */
+  const answerPublishes = (mailbox: Mailbox): number => {
     // The runtime frees memory only between event-loop turns, so the writer returns to its event
     // loop regularly.
-    for (let left = GROUPS_A_TURN; left > 0; left--) {
-      mailbox.open();
-      const awaited = mailbox.reply(answer as PublishAnswer);
-      if (!awaited) scope.postMessage(answer);
-      const pack = mailbox.take(received, LINGER_MS, awaited);
-      if (pack === undefined) return;
-      answer = handle({ ask: "publish", pack });
+    for (let groups = 0; groups < GROUPS_A_TURN; groups++) {
+      const pack = mailbox.take(received, LINGER_MS);
+      if (pack === undefined) return groups;
+      const answer = handle({ ask: "publish", pack }) as PublishAnswer;
+      if (groups < GROUPS_A_TURN - 1) mailbox.open();
+      if (!mailbox.reply(answer)) scope.postMessage(answer);
     }
-    scope.postMessage(answer);
+    return GROUPS_A_TURN;
   };
   scope.onmessage = answerTo;
   for (const event of early) answerTo(event);
