@@ -49,6 +49,7 @@ export class IngestService {
   /** Starts copying published messages into the configured SQL tables. */
   enter(broker: Broker): void {
     broker.publisher.copying.push(this.#ingest!);
+    broker.publisher.tables = this.#ingest;
     this.#logRoutes(broker, []);
   }
 

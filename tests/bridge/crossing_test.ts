@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { TwoWayLink, UnseenChange } from "../../src/broker/publishing/two_way.ts";
 import { retainedText } from "../../src/storage/notes.ts";
+import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { healed, retained, storedAt } from "./disks.ts";
 import { BadLink } from "./peers.ts";
-import { Ear, numbered, publish, rule, Site, to } from "./sites.ts";
+import { CHANNELS, Ear, numbered, publish, rule, Site, to } from "./sites.ts";
 
 /** Waits for the next millisecond, so that the next publish is newer than the last one. */
 function later(): Promise<unknown> {
@@ -19,11 +20,13 @@ async function valuesAt(site: Site, name: string): Promise<string[]> {
 }
 
 Deno.test("D18.20 the newer value wins if two changes pass each other on the link", async (t) => {
-  await using centre = await Site.start();
+  const more = 'ingest: {routes: [{filter: "+/+/a/1", table: history}]}\n';
+  await using centre = await Site.start({ more });
   using link = new BadLink(centre);
   const rules = [rule("both", "state/+/a/#"), rule("both", "kept/+/a/#")];
   const bridges = { up: to(link, rules, { receive_maximum: 8 }) };
-  await using gateway = await Site.start({ bridges });
+  const channels = `${CHANNELS}\nnoted: {type: append, filter: "kept/z/a/2"}`;
+  await using gateway = await Site.start({ bridges, channels, more });
   await healed(gateway);
 
   await t.step("the centre does not store an older value over its own change", async () => {
@@ -67,6 +70,44 @@ Deno.test("D18.20 the newer value wins if two changes pass each other on the lin
       assert.deepEqual(await valuesAt(site, "y"), ["kept/y/a/1=newer"]);
     }
   });
+
+  await t.step("an append channel at the gateway gets the centre's older value", async () => {
+    using far = await Ear.at(centre, "kept/z/a/2");
+    using near = await Ear.at(gateway, "kept/z/a/2");
+    const down = link.stall("down");
+    const fillers = numbered(8, (n) => `kept/z/a/filler/${n}=1`);
+    await publish(centre, ...[...fillers, "kept/z/a/2=older"].map(retained));
+    await later();
+    await publish(gateway, retained("kept/z/a/2=newer"));
+    await far.upTo(["kept/z/a/2=newer"]);
+    down();
+    await near.upTo(["kept/z/a/2=older"]);
+  });
+
+  await t.step("the gateway keeps its unacknowledged value against an older one", async () => {
+    // The earlier values must not fill the bridge's window while the link is stalled.
+    await healed(gateway);
+    using near = await Ear.at(gateway, "kept/w/a/#");
+    const [up, down] = [link.stall("up"), link.stall("down")];
+    const marker = "kept/w/a/filler/last=1";
+    await publish(centre, ...["kept/w/a/1=older", marker].map(retained));
+    await later();
+    await publish(gateway, retained("kept/w/a/1=newer"));
+    down();
+    assert.ok(!(await near.upTo([marker])).includes("kept/w/a/1=older"));
+    up();
+    await healed(gateway);
+  });
+
+  await t.step("the tables of both brokers have the older values too", async () => {
+    const wanted = ["kept/w/a/1", "kept/x/a/1", "kept/y/a/1", "state/x/a/1"];
+    for (const { broker } of [gateway, centre]) {
+      await broker.stop();
+      using db = openDatabase(broker.database);
+      const older = db.prepare("SELECT DISTINCT _topic FROM history WHERE doc LIKE '%older%'");
+      assert.deepEqual(older.all().map(({ _topic }) => _topic).sort(), wanted);
+    }
+  });
 });
 
 Deno.test("D18.20 only a stored and unacknowledged change makes a broker drop an older value", () => {
@@ -77,6 +118,8 @@ Deno.test("D18.20 only a stored and unacknowledged change makes a broker drop an
   link.aheadMs = 5_000;
   assert.equal(link.newerThan("a", 4_999), change);
   assert.equal(link.newerThan("a", 5_001), undefined);
+  // The bridge's clock has stepped back, but the change is no longer the topic's value.
+  assert.equal(link.newerThan("a", 4_999), undefined);
   link.sending({ ...retainedText("a", "x"), messageId: "id" }, 7);
   link.acknowledged(7);
   assert.equal(link.newerThan("a", 0), undefined);

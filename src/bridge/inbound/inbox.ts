@@ -258,7 +258,7 @@ export class Inbox {
     let arrival = arrivalOf(packet, name)!;
     const remembered = receiveMaximum + this.lag;
     if (this.#redeliveries.repeats(packet, arrival.id, remembered)) return undefined;
-    if (this.screening.isOutdated(packet)) return undefined;
+    if (this.screening.isReplayed(packet)) return undefined;
     if (publisher.relays.returned(arrival.mark)) {
       if (!this.screening.mayRefill(packet)) return void deps.loopsSkipped++;
       // The list of brokers is emptied, because the publisher would drop the message as a loop.
@@ -271,6 +271,7 @@ export class Inbox {
     if (topic === undefined) return drop("unmappable", NO_TOPIC);
     const { payload, qos, retain, properties } = packet;
     const request = { topic, payload, qos, retain, properties, arrival };
+    if (this.screening.dropsReplaced(packet, request)) return undefined;
     const fault = packet.fault ??
       publisher.refusal(request, routes.route(topic), undefined)?.reason;
     return fault === undefined ? request : drop("never_accepted", fault);
@@ -311,11 +312,17 @@ export class Inbox {
   }
 
   #store(entry: InboxEntry): void {
-    this.screening.storing(entry.request!);
+    const request = entry.request!;
     const answered = (_token: number, refusal: Refusal | undefined) =>
       refusal === undefined || refusal.passedOn ? this.#stored(entry) : this.#hold(entry, refusal);
     const { publisher } = this.broker;
-    publisher.publish(entry.request!, this.#clientId, { answered }, 0, this.#access?.rules);
+    const rules = this.#access?.rules;
+    if (this.screening.isForTables(request)) {
+      publisher.publishToTables(request, this.#clientId, { answered }, 0, rules);
+    } else {
+      this.screening.storing(request);
+      publisher.publish(request, this.#clientId, { answered }, 0, rules);
+    }
     // The bridge's receive window already limits its load. Clear the flag so that no client is
     // paused because of the bridge.
     publisher.saturated = undefined;

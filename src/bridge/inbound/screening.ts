@@ -2,6 +2,7 @@ import type { Broker } from "../../broker/broker.ts";
 import type { PublishRequest } from "../../broker/publishing/pipeline.ts";
 import { payloadHash } from "../../broker/values/comparison.ts";
 import { placeIn } from "../../broker/values/places.ts";
+import { leavesValue } from "../../broker/values/values.ts";
 import { BRIDGE_NOTES } from "../../config/bridges.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -34,6 +35,7 @@ export class Screening {
    * back.
    */
   readonly #returned = new WeakSet<Incoming>();
+  readonly #forTables = new WeakSet<PublishRequest>();
 
   constructor(
     private readonly deps: BridgeContext,
@@ -45,13 +47,32 @@ export class Screening {
 
   /**
    * Returns true if the bridge has already stored or dropped this message. Only duplicates from a
-   * message log (`append` channel) of the remote broker are detected. Also returns true for a value
-   * that the remote broker has replaced with a newer value from this bridge.
+   * message log (`append` channel) of the remote broker are detected.
    */
-  isOutdated(packet: Incoming): boolean {
+  isReplayed(packet: Incoming): boolean {
     const place = this.#placeOf(packet);
-    if (place === "replaced") return true;
     return typeof place === "object" && this.healer.memory.hasHandled(place);
+  }
+
+  /**
+   * Returns true if a message must be dropped, because the remote broker has replaced it with a
+   * newer value from this bridge. A local message log, job queue or SQL table still gets the message.
+   */
+  dropsReplaced(packet: Incoming, request: PublishRequest): boolean {
+    return this.#placeOf(packet) === "replaced" &&
+      leavesValue(this.broker.values.kindOf(request.topic), request) && !this.#keepRows(request);
+  }
+
+  /** Returns true if a message has lost against a newer value, so that only SQL tables store it. */
+  isForTables(request: PublishRequest): boolean {
+    return this.#forTables.has(request);
+  }
+
+  /** Marks an outdated value to be stored only in SQL tables. Returns false if no table wants it. */
+  #keepRows(request: PublishRequest): boolean {
+    if (!this.broker.publisher.tables?.takes?.(request.topic, "mqtt")) return false;
+    this.#forTables.add(request);
+    return true;
   }
 
   /**
@@ -103,6 +124,7 @@ export class Screening {
    * topic's last local message. The caller must then check it with `refuses()` before storing it.
    */
   concerns(packet: Incoming, request: PublishRequest): boolean {
+    if (this.isForTables(request)) return false;
     return this.#returned.has(packet) || this.#maySnapshot(packet) ||
       this.healer.conflicts.concerns(request);
   }
@@ -135,7 +157,11 @@ export class Screening {
       // The session existed before this broker's data, so its retained jobs were delivered then.
       return before === undefined ? subscriptions.inherited : before === hash;
     }
-    if (await conflicts.keepsLocal(request, mine)) return true;
+    if (await conflicts.keepsLocal(request, mine)) {
+      // A resent value may already have its rows.
+      const resent = this.#returned.has(packet) || mine?.bridge !== "";
+      return resent || !this.#keepRows(request);
+    }
     return snapshot && mine !== undefined && payloadHash(mine.payload) === hash;
   }
 

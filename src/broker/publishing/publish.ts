@@ -78,6 +78,8 @@ export class Publisher implements Pipeline {
    * outbound bridges. An empty list adds no work to a publish.
    */
   readonly copying: Copying[] = [];
+  /** The member of `copying` that stores messages as rows of SQL tables, if tables are configured. */
+  tables: Copying | undefined;
   /**
    * An observer that is called for each accepted publish. The payload is valid only during the
    * call.
@@ -279,20 +281,46 @@ export class Publisher implements Pipeline {
       (answer) => {
         // The topic may have changed while the message waited for the message before it.
         const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
-        if (newer !== undefined) return newer.answerOlder(answer);
-        this.#publish(
-          relayed,
-          clientId,
-          {
-            user: callback.user,
-            address: callback.address,
-            answered: (_, refusal) => answer(refusal),
-          },
-          0,
-          rules,
+        const { user, address } = callback;
+        const answering: PublishCallback = { user, address, answered: (_, why) => answer(why) };
+        if (newer === undefined) return this.#publish(relayed, clientId, answering, 0, rules);
+        newer.answerOlder((refusal) =>
+          refusal === undefined
+            ? this.publishToTables(relayed, clientId, answering, 0, rules)
+            : answer(refusal)
         );
       },
     );
+  }
+
+  /**
+   * Stores a bridged message only as rows of SQL tables. It is used for a value that lost against a
+   * newer value of its topic, because a table keeps the topic's history.
+   */
+  publishToTables(
+    request: PublishRequest,
+    clientId: string,
+    callback: PublishCallback,
+    token: number,
+    rules: ClientRules | undefined,
+  ): void {
+    const route = this.destinations.routes.route(request.topic);
+    const refusal = this.refusal(request, route, rules);
+    if (refusal !== undefined) return this.refuse(request, clientId, callback, token, refusal);
+    const message = route.kind === "channel"
+      ? this.channelMessage(route.channel, request, clientId)
+      : this.broadcastMessage(request, clientId);
+    const copies = this.tables?.copies(message, "mqtt", undefined);
+    if (copies === undefined) return callback.answered(token, undefined);
+    const settled = (failure: StorageFailure | undefined) => {
+      if (failure === undefined) {
+        copies.accepted();
+        return callback.answered(token, undefined);
+      }
+      copies.refused(false);
+      this.failed(request.topic, clientId, callback, token, failure);
+    };
+    this.submit(copies.provider, { rows: copies.rows, bytes: copies.bytes, settled });
   }
 
   /**

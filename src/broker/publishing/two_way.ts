@@ -49,8 +49,9 @@ export class UnseenChange {
   constructor(readonly topic: string, readonly messageId: string, readonly ms: number) {}
 
   /**
-   * Answers the bridge's older value of this topic, which is not stored. The answer waits until
-   * this change is stored. If this change is refused, the bridge must send its value again.
+   * Answers the bridge's older value of this topic, which must not become the topic's value. The
+   * answer waits until this change is stored. If this change is refused, the bridge must send its
+   * value again.
    */
   answerOlder(answer: OlderAnswer): void {
     if (this.#result === undefined) this.#waiting.push(answer);
@@ -110,7 +111,9 @@ export class TwoWayLink {
    */
   newerThan(topic: string, receivedMs: number): UnseenChange | undefined {
     const change = this.#unseen.get(topic);
-    if (change === undefined || change.ms > receivedMs + this.aheadMs) return change;
+    // A replaced change is no longer the topic's value, and the bridge may never acknowledge it.
+    if (change === undefined || change.replaced) return undefined;
+    if (change.ms > receivedMs + this.aheadMs) return change;
     change.replaced = true;
     return undefined;
   }
