@@ -29,21 +29,30 @@ export function processorSeconds(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) / 100;
 }
 
-/** Microseconds of processor time so far: of the event loop, of the workers, and of the runtime's threads. */
+/** The last reading of each thread, by process id and thread id. A thread that has ended stays listed. */
+const threadReadings = new Map<number, Map<string, { column: number; micros: number }>>();
+
+/**
+ * Returns the processor time so far, in microseconds: of the event loop, of the workers, and of the
+ * runtime's threads. A thread that has ended counts with its time at the last call that saw it.
+ */
 export function threadMicros(pid: number): number[] {
-  const micros = [0, 0, 0];
+  const threads = threadReadings.get(pid) ?? new Map();
+  threadReadings.set(pid, threads);
   for (const { name: id } of Deno.readDirSync(`/proc/${pid}/task`)) {
     const task = `/proc/${pid}/task/${id}`;
     try {
       const isWorker = Deno.readTextFileSync(`${task}/comm`).startsWith("worker");
-      micros[Number(id) === pid ? 0 : isWorker ? 1 : 2] += figure(`${task}/schedstat`, /^(\d+)/) /
-        1000;
+      const column = Number(id) === pid ? 0 : isWorker ? 1 : 2;
+      threads.set(id, { column, micros: figure(`${task}/schedstat`, /^(\d+)/) / 1000 });
     } catch (error) {
-      // The runtime ends threads that it no longer needs.
+      // A thread can end at any time.
       if (!(error instanceof Deno.errors.NotFound)) throw error;
     }
   }
-  return micros;
+  const sums = [0, 0, 0];
+  for (const { column, micros } of threads.values()) sums[column] += micros;
+  return sums;
 }
 
 /** Runs the subjects in turn, `rounds` times. For each subject, the results of its runs. */
