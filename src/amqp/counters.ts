@@ -1,4 +1,9 @@
-import { counter, countersOf, labelled, type LabelOf } from "../broker/counter_table.ts";
+import {
+  counter,
+  countersOf,
+  labelled,
+  type LabelOf,
+} from "../broker/diagnostics/counter_table.ts";
 import type { ReplyCode } from "./reply.ts";
 
 /** The reason why a message was not passed between AMQP and MQTT. */

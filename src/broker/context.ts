@@ -3,7 +3,7 @@ import type { Clock } from "../platform/clock.ts";
 import type { Ids } from "../platform/ids.ts";
 import type { Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
-import type { Counters } from "./counters.ts";
+import type { Counters } from "./diagnostics/counters.ts";
 import type { AckDrain } from "./drain.ts";
 import type { Bursts } from "./bursts.ts";
 

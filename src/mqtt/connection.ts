@@ -9,7 +9,7 @@ import { Reason, type ReasonCode, type Refusal } from "../broker/refusals/reason
 import { refusedConnection } from "../broker/refusals/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { DisconnectCause } from "../broker/lifecycle/sessions.ts";
-import { packetTrace } from "../broker/trace.ts";
+import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { errorText } from "../platform/log.ts";
 import { OrderedAnswers } from "./answers.ts";
 import { BatchReader } from "./batches/reader.ts";

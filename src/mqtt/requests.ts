@@ -22,7 +22,7 @@ import type {
 import type { Pacing } from "./pacing.ts";
 import { TopicAliases } from "./topic_aliases.ts";
 import { traceReceived } from "./tracing.ts";
-import { packetTrace } from "../broker/trace.ts";
+import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 import { LARGE_MESSAGE_BYTES, OUT_OF_MEMORY, reserveForPublish } from "../broker/memory_use.ts";

@@ -3,8 +3,8 @@
  * second, and their history.
  */
 import type { Broker } from "../broker/broker.ts";
-import { type Plot, plotTotal } from "../broker/counter_table.ts";
-import { BROKER_COUNTERS } from "../broker/counters.ts";
+import { type Plot, plotTotal } from "../broker/diagnostics/counter_table.ts";
+import { BROKER_COUNTERS } from "../broker/diagnostics/counters.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Pace } from "../platform/pace.ts";
 import type { Provider } from "../storage/contract.ts";

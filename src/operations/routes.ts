@@ -1,6 +1,6 @@
 /** Builds the table of HTTP routes for monitoring and administering a running broker. */
 import type { Credentials } from "../auth/credentials.ts";
-import { packetTrace } from "../broker/trace.ts";
+import { packetTrace } from "../broker/diagnostics/trace.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { Actions } from "./actions.ts";

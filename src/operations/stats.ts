@@ -3,8 +3,8 @@
  * nothing and never waits for a disk.
  */
 import type { Broker } from "../broker/broker.ts";
-import type { CounterValues } from "../broker/counter_table.ts";
-import type { CountersCopy } from "../broker/counters.ts";
+import type { CounterValues } from "../broker/diagnostics/counter_table.ts";
+import type { CountersCopy } from "../broker/diagnostics/counters.ts";
 import type { Routes } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { ChannelConfiguration as Settings, Configuration } from "../config/configuration.ts";

@@ -3,7 +3,7 @@
  * queues, without importing their code.
  */
 import type { AppendStore } from "../storage/contract.ts";
-import type { CounterTable, CounterValues } from "../broker/counter_table.ts";
+import type { CounterTable, CounterValues } from "../broker/diagnostics/counter_table.ts";
 
 /**
  * One row in the web dashboard's list of queued messages. The same type is used for AMQP queues,

@@ -1,4 +1,4 @@
-import { packetTrace } from "../broker/trace.ts";
+import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { waitingForRestart } from "../config/changes.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { type ConfigurationPair, type ReloadRoom, settingsInForce } from "../config/in_force.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PositionLosses } from "../../src/broker/losses.ts";
+import { PositionLosses } from "../../src/broker/diagnostics/losses.ts";
 import { Reason, refusalName } from "../../src/broker/refusals/reason.ts";
 import { cutToBytes, RefusedClients } from "../../src/broker/refusals/refused_clients.ts";
 

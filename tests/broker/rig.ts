@@ -5,7 +5,7 @@ import { type Clock, fromMilliseconds, type Nanoseconds } from "../../src/platfo
 import type { Log, LogFields } from "../../src/platform/log.ts";
 import type { Timer, Timers } from "../../src/platform/timers.ts";
 import type { Context } from "../../src/broker/context.ts";
-import { Counters } from "../../src/broker/counters.ts";
+import { Counters } from "../../src/broker/diagnostics/counters.ts";
 import { AckDrain } from "../../src/broker/drain.ts";
 import type { ClientLink, CloseReason, Delivery } from "../../src/broker/session/link.ts";
 import { pumpTurns } from "../../src/broker/session/pump_turns.ts";

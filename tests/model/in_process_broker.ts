@@ -7,7 +7,7 @@ import { setImmediate } from "node:timers";
 import { setTimeout } from "node:timers/promises";
 import { Broker } from "../../src/broker/broker.ts";
 import type { Context } from "../../src/broker/context.ts";
-import { Counters } from "../../src/broker/counters.ts";
+import { Counters } from "../../src/broker/diagnostics/counters.ts";
 import { AckDrain } from "../../src/broker/drain.ts";
 import { pumpTurns } from "../../src/broker/session/pump_turns.ts";
 import type { Configuration } from "../../src/config/configuration.ts";

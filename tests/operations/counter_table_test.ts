@@ -1,7 +1,7 @@
 /** A counter is declared once, in a table, for MQTT and for AMQP. */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { counter } from "../../src/broker/counter_table.ts";
+import { counter } from "../../src/broker/diagnostics/counter_table.ts";
 import { withCounters } from "../../src/operations/metrics/counter_families.ts";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
@@ -44,7 +44,7 @@ Deno.test("one row in a table and its increment give a new metric, for MQTT and 
     Deno.symlinkSync(`${ROOT}node_modules`, `${copy}/node_modules`);
     for (
       const [table, increments, name] of [
-        ["broker/counters.ts", "mqtt/reading.ts", "mqtt"],
+        ["broker/diagnostics/counters.ts", "mqtt/reading.ts", "mqtt"],
         ["amqp/counters.ts", "amqp/channel/publishes.ts", "amqp"],
       ]
     ) {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PacketTrace } from "../../src/broker/trace.ts";
+import { PacketTrace } from "../../src/broker/diagnostics/trace.ts";
 import { LogfmtLog } from "../../src/platform/log.ts";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../amqp/support/client.ts";

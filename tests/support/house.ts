@@ -12,7 +12,7 @@
 import { Amqp } from "../../src/amqp/amqp.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { Context } from "../../src/broker/context.ts";
-import { Counters } from "../../src/broker/counters.ts";
+import { Counters } from "../../src/broker/diagnostics/counters.ts";
 import { AckDrain } from "../../src/broker/drain.ts";
 import { IngestService } from "../../src/server/ingest.ts";
 import { makeProviders } from "../../src/server/providers.ts";

@@ -1,4 +1,4 @@
-import { packetTrace } from "../../broker/trace.ts";
+import { packetTrace } from "../../broker/diagnostics/trace.ts";
 import { traceMethod } from "./tracing.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Timer } from "../../platform/timers.ts";

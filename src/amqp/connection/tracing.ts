@@ -1,5 +1,5 @@
 /** Formats AMQP methods for the packet trace, which logs the traffic of selected clients. */
-import { packetTrace } from "../../broker/trace.ts";
+import { packetTrace } from "../../broker/diagnostics/trace.ts";
 import type { LogFields } from "../../platform/log.ts";
 import { filterOf, topicOf } from "../crossing/names.ts";
 

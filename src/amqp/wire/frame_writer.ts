@@ -1,4 +1,4 @@
-import { packetTrace } from "../../broker/trace.ts";
+import { packetTrace } from "../../broker/diagnostics/trace.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
 import { sharedPages, SMALLEST_PAGE_BYTES } from "../../platform/page_pool.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";

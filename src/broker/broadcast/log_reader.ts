@@ -1,7 +1,7 @@
 import type { Message, Offset } from "../../storage/record.ts";
 import { NO_HEADERS } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { DropCause } from "../counters.ts";
+import type { DropCause } from "../diagnostics/counters.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import type { BroadcastLog, Recipient } from "./log.ts";

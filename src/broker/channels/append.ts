@@ -16,7 +16,7 @@ import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { AppendConsumer } from "./append_consumer.ts";
 import { Tail, TAIL_RECORDS } from "../tail.ts";
-import type { Passing } from "../losses.ts";
+import type { Passing } from "../diagnostics/losses.ts";
 import type { Standing } from "./acknowledged.ts";
 import { PositionRounds } from "./position_rounds.ts";
 import { ageOf, fromMilliseconds } from "../../platform/clock.ts";

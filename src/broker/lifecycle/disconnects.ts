@@ -2,7 +2,7 @@ import { errorText } from "../../platform/log.ts";
 import { retryLater } from "../../platform/retry.ts";
 import type { SessionStore } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
-import type { WillCause } from "../counters.ts";
+import type { WillCause } from "../diagnostics/counters.ts";
 import type { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";

@@ -1,6 +1,6 @@
 import type { Context } from "../context.ts";
 import { openLiveQueue } from "../broadcast/live_queue.ts";
-import { KeyedLocks } from "../locks.ts";
+import { KeyedLocks } from "../../platform/keyed_locks.ts";
 import { Session } from "../session/session.ts";
 
 /**

@@ -7,7 +7,7 @@ import { isPayloadPart } from "../../storage/shared_payload.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { HandedByGroup } from "../channels/group_handovers.ts";
 import type { Context } from "../context.ts";
-import type { SessionDropCause } from "../counters.ts";
+import type { SessionDropCause } from "../diagnostics/counters.ts";
 import { channelLabels } from "../session/delivery.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LOG_ENTRY_BYTES } from "../broadcast/log_window.ts";

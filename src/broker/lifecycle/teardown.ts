@@ -6,7 +6,7 @@ import {
 } from "../../storage/contract.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
-import type { WillCause } from "../counters.ts";
+import type { WillCause } from "../diagnostics/counters.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { SessionRegistry } from "./registry.ts";
 import { PendingCleanup } from "./pending_cleanup.ts";

@@ -4,7 +4,7 @@ import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
 import type { StoredWill } from "../../storage/contract.ts";
 import { willCharge } from "../../storage/memory/session_charge.ts";
 import type { Context } from "../context.ts";
-import type { WillCause } from "../counters.ts";
+import type { WillCause } from "../diagnostics/counters.ts";
 import { deniedWill } from "../subscribing/denials.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";

@@ -2,7 +2,7 @@ import type { Timer } from "../../platform/timers.ts";
 import type { Priority } from "../../storage/contract.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { ShareDropCause } from "../counters.ts";
+import type { ShareDropCause } from "../diagnostics/counters.ts";
 import { isExpired } from "../session/delivery.ts";
 import type { Flushable } from "../drain.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";

@@ -1,5 +1,5 @@
 import type { ConnackPacket } from "../packet.ts";
-import { packetTrace } from "../../broker/trace.ts";
+import { packetTrace } from "../../broker/diagnostics/trace.ts";
 import type { LogFields } from "../../platform/log.ts";
 import { type TracedConnection, traceDelivery, traceSent } from "../tracing.ts";
 import { PacketType } from "../packet.ts";

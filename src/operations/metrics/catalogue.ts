@@ -1,5 +1,5 @@
 /** Lists the broker's core Prometheus metrics, in the order in which `/metrics` shows them. */
-import { BROKER_COUNTERS } from "../../broker/counters.ts";
+import { BROKER_COUNTERS } from "../../broker/diagnostics/counters.ts";
 import { withCounters } from "./counter_families.ts";
 import { CHANNEL_FAMILIES, QUEUE_FAMILIES } from "./channel_families.ts";
 import type { Family } from "./exposition.ts";

@@ -1,5 +1,5 @@
 /** Creates Prometheus metrics from a table of counter definitions. */
-import type { CounterTable, CounterValues } from "../../broker/counter_table.ts";
+import type { CounterTable, CounterValues } from "../../broker/diagnostics/counter_table.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape } from "./family.ts";
 

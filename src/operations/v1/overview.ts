@@ -2,8 +2,8 @@
  * The `overview` route, which gives the main metrics as one JSON body. The body is built at most
  * once a second and shared by all requests.
  */
-import { totalOf } from "../../broker/counter_table.ts";
-import type { CountersCopy } from "../../broker/counters.ts";
+import { totalOf } from "../../broker/diagnostics/counter_table.ts";
+import type { CountersCopy } from "../../broker/diagnostics/counters.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";

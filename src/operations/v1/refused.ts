@@ -1,4 +1,4 @@
-import type { Counters } from "../../broker/counters.ts";
+import type { Counters } from "../../broker/diagnostics/counters.ts";
 import type { RefusedClient, RefusedClients } from "../../broker/refusals/refused_clients.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";

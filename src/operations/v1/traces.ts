@@ -4,7 +4,7 @@ import {
   MOST_TRACES,
   packetTrace,
   type TraceSubject,
-} from "../../broker/trace.ts";
+} from "../../broker/diagnostics/trace.ts";
 import { filterFault } from "../../topics/filter.ts";
 import { HttpError } from "../http/message.ts";
 

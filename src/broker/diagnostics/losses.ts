@@ -1,6 +1,6 @@
-import type { Nanoseconds } from "../platform/clock.ts";
-import type { Offset } from "../storage/record.ts";
-import { cutToBytes } from "./refusals/refused_clients.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import type { Offset } from "../../storage/record.ts";
+import { cutToBytes } from "../refusals/refused_clients.ts";
 
 /**
  * The maximum size of the table that lists the readers whose unread messages were deleted by

@@ -1,8 +1,8 @@
 import { type CopyOf, counter, countersOf, labelled, type LabelOf } from "./counter_table.ts";
 import { PositionLosses } from "./losses.ts";
-import { RecentRefusals } from "./refusals/recent_refusals.ts";
-import { RefusedClients } from "./refusals/refused_clients.ts";
-import { type ReasonCode, refusalName } from "./refusals/reason.ts";
+import { RecentRefusals } from "../refusals/recent_refusals.ts";
+import { RefusedClients } from "../refusals/refused_clients.ts";
+import { type ReasonCode, refusalName } from "../refusals/reason.ts";
 
 /** The event that caused a Will to be published. */
 export type WillCause = "immediate" | "delayed" | "session_ended" | "start";

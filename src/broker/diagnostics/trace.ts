@@ -3,10 +3,10 @@
  * or topic while an operator's trace runs. The protocols choose the fields, and never pass a
  * password or a payload.
  */
-import { type Clock, toMilliseconds } from "../platform/clock.ts";
-import type { Log, LogFields } from "../platform/log.ts";
-import type { Timer, Timers } from "../platform/timers.ts";
-import { intersects } from "../topics/filter.ts";
+import { type Clock, toMilliseconds } from "../../platform/clock.ts";
+import type { Log, LogFields } from "../../platform/log.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
+import { intersects } from "../../topics/filter.ts";
 
 export const LONGEST_TRACE_SECONDS = 3_600;
 export const MOST_TRACES = 16;

@@ -1,4 +1,4 @@
-import { Serial } from "../platform/serial.ts";
+import { Serial } from "./serial.ts";
 
 /** Provides one FIFO lock for each key. A key uses no memory while its lock is free. */
 export class KeyedLocks {

@@ -1,7 +1,7 @@
 /**
  * Helpers for declaring statistics counters in a table. Each row declares one counter: its field in
- * the code, its Prometheus metric and its dashboard plot. The tables are in `broker/counters.ts`
- * and `amqp/counters.ts`.
+ * the code, its Prometheus metric and its dashboard plot. The tables are in `counters.ts` in this
+ * folder and in `amqp/counters.ts`.
  */
 
 type LabelValue = string | number;
