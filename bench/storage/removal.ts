@@ -1,4 +1,4 @@
-/** What removal costs: a pass of each sweep when nothing is over its bound, and one record of a long channel. */
+/** What removal costs: one run of each sweep when nothing is over its bound, and one record of a long channel. */
 import { fromMilliseconds } from "../../src/platform/clock.ts";
 import { systemClock } from "../../src/platform/clock.ts";
 import type { AppendStore, Provider, StoreSpec } from "../../src/storage/contract.ts";
@@ -28,13 +28,13 @@ const byAge: Removal = (store) =>
 
 async function timed(
   stores: readonly AppendStore[],
-  pass: Removal,
+  remove: Removal,
   rounds: number,
 ): Promise<number> {
   const times: number[] = [];
   for (let round = 0; round < rounds + 2; round++) {
     const begun = performance.now();
-    for (const store of stores) await pass(store);
+    for (const store of stores) await remove(store);
     // The first two warm up.
     if (round >= 2) times.push(performance.now() - begun);
   }

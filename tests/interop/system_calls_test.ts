@@ -71,12 +71,12 @@ Deno.test("a checkpoint syncs the database file, under load and at the stop", as
   const syncs = () => calls(broker).split(`<${file}>`).length;
   using client = await WireClient.connected(broker.port);
   const atStart = syncs();
-  // SQLite syncs only after a copy that has caught up, so the load ends when the keeper is started.
+  // SQLite syncs only after a copy that has caught up, so the load ends when the checkpointer starts.
   for (let i = 0, before = workers(broker); workers(broker) === before; i++) {
-    assert.ok(i < 40, "no keeper was started");
+    assert.ok(i < 40, "no checkpointer was started");
     await published(client, "log/a", "x".repeat(900_000));
   }
-  await until("the keeper's sync", () => syncs() > atStart);
+  await until("the checkpointer's sync", () => syncs() > atStart);
   await broker.stop();
 
   await broker.startAgain();

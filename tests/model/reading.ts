@@ -181,7 +181,7 @@ export class Reading {
     }
   }
 
-  /** A seek was answered with `offset`: a new era begins there. */
+  /** A seek was answered with `offset`: a new epoch begins there. */
   sought(session: SessionFacts, channel: string, offset: number): void {
     const consumer = at(session.consumers, channel, () => newConsumer(offset, offset));
     consumer.acked.clear();

@@ -439,7 +439,7 @@ export class Runner {
     }
   }
 
-  /** The observer reads every channel from its floor, the surveyor asks where they begin and end. */
+  /** The observer reads every channel from its floor, the collector asks where they begin and end. */
   async #watch(): Promise<void> {
     this.#observer = this.#peer("observer", 5);
     this.#collector = this.#peer("surveyor", 5);

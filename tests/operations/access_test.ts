@@ -46,7 +46,7 @@ Deno.test("05 4.3 step 3 a credential that is offered is checked, and nothing st
   assert.equal(await status(TCP, FILE, V1, basic("ada", "wrong")), 401);
   assert.equal(await status(TCP, FILE, V1, basic("nobody", "engine")), 401);
   assert.equal(await status(TCP, FILE, V1, basic("two words", "x")), 200);
-  // A certificate or a proxy that names an operator does not mend a wrong password.
+  // A certificate or a proxy that names an operator does not fix a wrong password.
   assert.equal(await status(named("ada"), FILE, V1, basic("ada", "wrong")), 401);
   const both = { ...basic("ada", "wrong"), "X-Saguin-Principal": "ada" };
   assert.equal(await status(UNIX, FILE, V1, both), 401);

@@ -149,9 +149,9 @@ export async function storeDeadRecord(
   const at = context.clock.wall();
   const job = { ...record, attempts, firstDelivered: 0n, lastDelivered: 0n };
   const failure = { queue: channel.name, filter: "#", reason: "attempts_exhausted", at } as const;
-  const { headers, properties, ...letter } = deadLetter(job, failure);
+  const { headers, properties, ...rest } = deadLetter(job, failure);
   const message = {
-    ...letter,
+    ...rest,
     topic: prefix + record.message.topic,
     headers: [...headers, ["saguin-dlq-group", group] as const],
     // The dead letter is kept and delivered as a new record, whatever the original's age and QoS.
