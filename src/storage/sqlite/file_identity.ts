@@ -10,12 +10,24 @@ export function identityOf({ dev, ino }: Deno.FileInfo): string {
 }
 
 /**
+ * Returns an error text if another file has replaced an open file, or else undefined.
+ * @param found the result of `stat` for the path of the open file
+ */
+export function whyReplaced(
+  { path, identity }: OpenedFile,
+  found: Deno.FileInfo,
+): string | undefined {
+  if (identityOf(found) === identity) return undefined;
+  return `another file stands at ${path} than the one that is open`;
+}
+
+/**
  * Checks that each of `files` is still at its path.
  * @throws Error if a file is missing or was replaced
  */
 export function demandSameFiles(files: readonly OpenedFile[]): void {
-  for (const { path, identity } of files) {
-    if (identityOf(Deno.statSync(path)) === identity) continue;
-    throw new Error(`another file stands at ${path} than the one that is open`);
+  for (const file of files) {
+    const why = whyReplaced(file, Deno.statSync(file.path));
+    if (why !== undefined) throw new Error(why);
   }
 }

@@ -1,7 +1,7 @@
 import type { Log } from "../../../platform/log.ts";
 import type { Timer, Timers } from "../../../platform/timers.ts";
 import { StorageFailure } from "../../contract.ts";
-import { identityOf, type OpenedFile } from "../file_identity.ts";
+import { identityOf, type OpenedFile, whyReplaced } from "../file_identity.ts";
 import type { SyncedFile } from "./log_flusher.ts";
 
 /**
@@ -154,15 +154,14 @@ export class FileWatch {
   }
 }
 
-/** Returns an error text if `path` is no longer the file that was opened, or else undefined. */
-async function whyNot({ path, identity }: OpenedFile): Promise<string | undefined> {
+/** Returns an error text if `file` is no longer at its path, or else undefined. */
+async function whyNot(file: OpenedFile): Promise<string | undefined> {
   try {
-    if (identityOf(await Deno.stat(path)) === identity) return undefined;
-    return `another file stands at ${path} than the one that is open`;
+    return whyReplaced(file, await Deno.stat(file.path));
   } catch (error) {
     if (
       error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory
-    ) return `there is no file at ${path} any more`;
+    ) return `there is no file at ${file.path} any more`;
     // Other errors of `stat` do not show that the open file is gone.
     return undefined;
   }
