@@ -1,6 +1,6 @@
 # saguin: everything a clone needs, from Node, npm and make alone.
 #
-#   make run      start the broker with fixtures/quickstart.yaml on 127.0.0.1:1883, its page on 9883
+#   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
 #   make test     unit, contract and wire tests; make test-long  kills, fuzzing and load
 #   make build    executables in dist/; make deb, make npm  packages
 #   make ci       what .ci/run calls: check, test-executable, interop, compat-executable, test-built, bench-smoke

@@ -172,6 +172,7 @@ export class Bridge implements ConnectionEvents {
     deps.sent += old.sent;
     deps.received += old.received;
     deps.loopsSkipped += old.loopsSkipped;
+    deps.oversizedAlertUntil = old.oversizedAlertUntil;
     this.connections = connections;
     for (const kind of ["unsent", "unstored"] as const) {
       const counts: Record<string, number> = deps[kind];

@@ -61,6 +61,11 @@ export class BridgeContext {
   readonly unstored = { no_rule: 0, unmappable: 0, never_accepted: 0, queue_full: 0 };
   /** The topic of the last dropped message, and the reason. */
   lastDrop: string | undefined;
+  /**
+   * The monotonic time in ms until which `saguin_bridge_stopped` reports that the bridge discarded
+   * an oversized inbound message.
+   */
+  oversizedAlertUntil = -Infinity;
   /** When each cause of dropped messages was last logged, in monotonic milliseconds. */
   readonly #saidAt = new Map<string, number>();
 
@@ -83,6 +88,22 @@ export class BridgeContext {
   }
 
   /**
+   * Counts an inbound message that exceeds `limits.max_message_size`, and alerts the operator. The
+   * error is logged at most once a minute.
+   */
+  discardedOversized(topic: string, why: string): void {
+    this.notStored("never_accepted", topic, why);
+    this.oversizedAlertUntil = this.context.clock.monotonic() + OVERSIZED_ALERT_MS;
+    if (!this.#mayLog("oversized")) return;
+    this.#callOperator(`a message on ${topic} was discarded, and the bridge goes on: ${why}`);
+  }
+
+  /** True if the bridge has recently discarded an oversized inbound message. */
+  get alertsOversized(): boolean {
+    return this.context.clock.monotonic() < this.oversizedAlertUntil;
+  }
+
+  /**
    * Records that the bridge has suspended the forwarding of `topic`. Increments a counter, and logs
    * a warning at most once a minute.
    */
@@ -100,11 +121,14 @@ export class BridgeContext {
    */
   reportStoppedTopic(topic: string, refusal: string): boolean {
     if (!this.#mayLog("stopped")) return false;
+    this.#callOperator(`the topic ${topic} is parked, and the other topics go on: ${refusal}`);
+    return true;
+  }
+
+  #callOperator(reason: string): void {
     const { name: bridge, peer } = this.settings;
-    const reason = `the topic ${topic} is parked, and the other topics go on: ${refusal}`;
     const fields = { bridge, peer: peer.text, reason };
     this.context.log.error("a bridge has stopped and needs a person", fields);
-    return true;
   }
 
   #due(kind: string, topic: string, reason: string): boolean {
@@ -125,5 +149,11 @@ export class BridgeContext {
  * limited separately.
  */
 const SAID_EVERY_MS = 60_000;
+
+/**
+ * How long `saguin_bridge_stopped` stays 1 after an oversized inbound message, in ms. The time
+ * covers several scrapes, so that an alert rule can fire.
+ */
+const OVERSIZED_ALERT_MS = 15 * 60_000;
 
 export const NO_TOPIC = "its rule makes an empty topic of it, or one that begins with $";

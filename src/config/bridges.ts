@@ -30,10 +30,6 @@ export interface BridgeConfiguration extends Fields<"bridges.*"> {
    */
   readonly level: 4 | 5 | undefined;
   readonly maxQos: 1 | 2;
-  /** The value of `inflight_per_topic`, or 1 if the key is not written. */
-  readonly inflightPerTopic: number;
-  /** True if the user set `inflight_per_topic` explicitly for this bridge. */
-  readonly inflightWritten: boolean;
   /**
    * The local topic that shows whether the bridge is connected, or undefined if there is no such
    * topic.
@@ -84,8 +80,6 @@ export function resolveBridge(bridge: Block): BridgeConfiguration {
     level: version === "auto" ? undefined : version === "5" ? 5 : 4,
     maxQos: bridge.number("max_qos") === 1 ? 1 : 2,
     notificationTopic: notificationTopicOf(bridge),
-    inflightPerTopic: bridge.number("inflight_per_topic") ?? 1,
-    inflightWritten: bridge.settings.has("inflight_per_topic"),
     rules: bridge.list("topics").flatMap((row) => resolveRules(bridge, row)),
   };
 }

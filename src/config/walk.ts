@@ -436,6 +436,7 @@ class Walker {
         (full) => this.root.at(full)?.value,
         block.name,
         (full) => this.root.at(full)?.written ? this.root.at(full)!.text : undefined,
+        (near) => block.settings.get(near)?.written === true,
       );
       if (text !== undefined) this.#fillIn(block, name, key, path, text);
     }

@@ -21,7 +21,10 @@ import type { ParkedView, SeekableBridge } from "../operations/views.ts";
 type BridgeMetric = readonly [
   name: string,
   help: string,
-  value: (bridge: BridgeReport) => number | boolean | Readonly<Record<string, number>>,
+  value: (
+    status: BridgeReport,
+    bridge: Bridge,
+  ) => number | boolean | Readonly<Record<string, number>>,
   label?: string,
 ];
 
@@ -30,8 +33,9 @@ const METRICS: readonly BridgeMetric[] = [
   ["connected", "1 while the link is up.", (b) => b.connected],
   [
     "stopped",
-    "1 while at least one topic is parked. The bridge still forwards its other topics.",
-    (b) => b.parked_topics > 0,
+    "1 while at least one topic is parked, and for 15 minutes after an oversized inbound " +
+    "message was discarded. The bridge still forwards its other messages.",
+    (b, { deps }) => b.parked_topics > 0 || deps.alertsOversized,
   ],
   ["held", "1 while the peer or local storage refuses the messages of a rule.", (b) => b.held],
   ["lag_records", "Records that wait to be sent.", (b) => b.lag_records],
@@ -266,10 +270,11 @@ export class BridgeService {
       labels: label === undefined ? ["bridge"] : ["bridge", label],
       help,
       samples: (_scrape, add) => {
-        for (const bridge of this.reports()) {
-          const found = value(bridge);
-          if (typeof found !== "object") add(Number(found), bridge.name);
-          else for (const [of, count] of Object.entries(found)) add(count, bridge.name, of);
+        for (const bridge of this.#bridges) {
+          const status = report(bridge);
+          const found = value(status, bridge);
+          if (typeof found !== "object") add(Number(found), status.name);
+          else for (const [of, count] of Object.entries(found)) add(count, status.name, of);
         }
       },
     }));

@@ -62,6 +62,7 @@ Deno.test("D18.20 healing counts an oversized value, and does not download it", 
   await gateway.bridge((report) => report.healed.in === 1 && !report.healing);
   assert.ok(link.bytes < 100_000, `${link.bytes} bytes crossed the link`);
   assert.equal((await gateway.bridge()).unstored.never_accepted, 1);
+  await gateway.said(/a bridge has stopped and needs a person.*kept\/large/);
   assert.deepEqual(await storedAt(gateway, "kept"), ["kept/small=1"]);
 });
 

@@ -76,6 +76,8 @@ Deno.test("D18.6 D18.12 a repeat is stored once, and what cannot land is counted
   await burst.upTo(["orders=after"]);
   const after = await site.bridge(({ last_drop }) => /max_message_size/.test(last_drop!));
   assert.equal(after.reconnects, 0);
+  assert.match(await site.get("/metrics"), /^saguin_bridge_stopped\{bridge="up"\} 1$/m);
+  await site.said(/a bridge has stopped and needs a person.*far\/log.*max_message_size/);
   await until("its PUBACK", () => peer.all("puback").some(({ messageId }) => messageId === 11));
 });
 

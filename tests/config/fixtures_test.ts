@@ -1,6 +1,7 @@
 /** The configurations that are shipped load, from disk. */
 import assert from "node:assert/strict";
 import { loadCredentials } from "../../src/auth/credentials.ts";
+import { parseAddress } from "../../src/config/address.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { isScalarKind } from "../../src/config/kinds.ts";
@@ -39,6 +40,11 @@ Deno.test("01 8 the quickstart loads and holds one channel of each type", () => 
   const jobs = configuration.channels[1];
   assert.ok(jobs.type === "queue");
   assert.deepEqual([jobs.visibilityTimeoutMs, jobs.maxAttempts], [30_000, 5]);
+});
+
+Deno.test("the quickstart serves MQTT on all interfaces, as it did in the releases", () => {
+  const [listener] = accepted(load(fixture("quickstart.yaml"))).mqtt.listeners;
+  assert.deepEqual(listener.address, parseAddress(":1883"));
 });
 
 for (

@@ -81,6 +81,17 @@ Deno.test("the document of a file with includes is one, says where from, and loa
   );
 });
 
+Deno.test("a bridge's inflight_per_topic is always printed, and the output keeps its speed", () => {
+  for (const [keys, wholeWindow] of [["", true], ["inflight_per_topic: 1,", false]] as const) {
+    const text = channels("log: {type: append}") + `bridges: {up: {${keys} client_id: c, ` +
+      'peer: "tcp://peer.example:1883", topics: [{filter: a, direction: both}]}}\n';
+    const written = output(text);
+    assert.match(written, /^ {4}inflight_per_topic: 1$/m);
+    assert.equal(accepted(load(written)).bridges[0].wholeWindow, wholeWindow);
+    assert.equal(resolved(written), resolved(text));
+  }
+});
+
 Deno.test("no half of a pair is printed, and no derived channel", () => {
   const written = output(channels("q: {type: queue}"));
   assert.ok(!/backoff|publish_commit|__dlq/.test(written), written);

@@ -30,6 +30,8 @@ export interface Incoming extends PublishPacket {
    * resend the message.
    */
   readonly fault: string | undefined;
+  /** True if the message is invalid because it exceeds `limits.max_message_size`. */
+  readonly oversized: boolean;
 }
 
 const READ_BYTES = 64 * 1024;
@@ -142,8 +144,9 @@ export class ServerPackets {
   #record(batches: BatchReader): Incoming {
     const packet = batches.next();
     const { length } = packet.payload;
-    const fault = length > this.largest ? this.#tooLarge(length) : batches.fault;
-    return { ...packet, payload: packet.payload.slice(), fault };
+    const oversized = length > this.largest;
+    const fault = oversized ? this.#tooLarge(length) : batches.fault;
+    return { ...packet, payload: packet.payload.slice(), fault, oversized };
   }
 
   /** Reads the topic and packet identifier of an oversized PUBLISH, once they have arrived. */
@@ -156,7 +159,7 @@ export class ServerPackets {
     reader.end = Math.min(reader.end, reader.at + 2 + topicBytes + ((first & 6) === 0 ? 0 : 2));
     this.#wanted = reader.end - this.#start;
     if (reader.end > this.#end) return undefined;
-    this.#oversized = { ...this.#publish(first), fault: this.#tooLarge(size) };
+    this.#oversized = { ...this.#publish(first), fault: this.#tooLarge(size), oversized: true };
     this.#wanted = 0;
     this.#discarding = size;
     return this.#discard();
@@ -197,7 +200,8 @@ export class ServerPackets {
     }
     const [dup, retain] = [(first & 8) !== 0, (first & 1) !== 0];
     const payload = reader.rest().slice();
-    if (payload.length > this.largest) fault = this.#tooLarge(payload.length);
+    const oversized = payload.length > this.largest;
+    if (oversized) fault = this.#tooLarge(payload.length);
     return {
       type: PacketType.Publish,
       dup,
@@ -208,6 +212,7 @@ export class ServerPackets {
       payload,
       properties,
       fault,
+      oversized,
     };
   }
 

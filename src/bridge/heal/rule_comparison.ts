@@ -250,7 +250,7 @@ export class RuleComparison {
     const { deps, deps: { context: { limits: { maxMessageSize } } } } = this.healing;
     if (bytes <= maxMessageSize) return false;
     const reason = `its ${bytes} bytes are more than limits.max_message_size (${maxMessageSize})`;
-    deps.notStored("never_accepted", topic, reason);
+    deps.discardedOversized(topic, reason);
     return true;
   }
 

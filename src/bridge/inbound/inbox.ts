@@ -272,6 +272,7 @@ export class Inbox {
     const { payload, qos, retain, properties } = packet;
     const request = { topic, payload, qos, retain, properties, arrival };
     if (this.screening.dropsReplaced(packet, request)) return undefined;
+    if (packet.oversized) return void deps.discardedOversized(packet.topic, packet.fault!);
     const fault = packet.fault ??
       publisher.refusal(request, routes.route(topic), undefined)?.reason;
     return fault === undefined ? request : drop("never_accepted", fault);
@@ -318,7 +319,7 @@ export class Inbox {
     const { publisher } = this.broker;
     const rules = this.#access?.rules;
     if (this.screening.isForTables(request)) {
-      publisher.publishToTables(request, this.#clientId, { answered }, 0, rules);
+      publisher.bridged.toTables(request, this.#clientId, { answered }, 0, rules);
     } else {
       this.screening.storing(request);
       publisher.publish(request, this.#clientId, { answered }, 0, rules);

@@ -40,7 +40,7 @@ export class SpeedAdvice {
   acknowledged(waiting: number, inFlight: number, window: number): void {
     const { deps, deps: { settings } } = this;
     if (waiting < BACKLOG || 2 * (inFlight + 1) > window) return;
-    if (settings.inflightWritten || deps.chained || deps.perTopic > 1) return;
+    if (!settings.wholeWindow || deps.chained || deps.perTopic > 1) return;
     const now = deps.context.clock.monotonic();
     if (now - this.#slowAt > SLOW_MS) this.#slowSince = now;
     this.#slowAt = now;

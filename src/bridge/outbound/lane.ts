@@ -108,7 +108,7 @@ export class BridgeLane implements HoldOwner {
   /**
    * True if a single topic may fill the bridge's whole in-flight window, whatever type the remote
    * broker is. This is faster, but later messages can overtake one that the remote broker refuses.
-   * The flag has no effect if the configuration sets `inflight_per_topic`.
+   * The flag has no effect if the bridge's `whole_window` setting is false.
    */
   wholeWindow = false;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
@@ -358,7 +358,7 @@ export class BridgeLane implements HoldOwner {
     // acknowledgement.
     if (!this.stored || chained) return Infinity;
     if (skipping) return 1;
-    return this.wholeWindow && !settings.inflightWritten ? Infinity : perTopic;
+    return this.wholeWindow && settings.wholeWindow ? Infinity : perTopic;
   }
 
   #letOut(line: TopicWindow, parcel: Parcel): void {

@@ -203,7 +203,7 @@ export class BridgeOutbox {
     this.#longestBurst = terms.features.has("batch") ? BATCH_BURST : BURST;
     deps.chained = terms.relays && settings.inflightPerTopic === 1;
     // A peer with MQTT 3.1.1 cannot refuse one message and accept the next.
-    const ordered = connection.level === 4 && !settings.inflightWritten;
+    const ordered = connection.level === 4 && settings.wholeWindow;
     deps.perTopic = ordered ? Infinity : settings.inflightPerTopic;
     this.#order = terms.relays ? undefined : new AnswerOrder(
       context.timers,

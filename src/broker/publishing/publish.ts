@@ -14,6 +14,7 @@ import {
   type PublishProperties,
   utf8Length,
 } from "../../storage/record.ts";
+import { BridgedPublisher } from "./bridged.ts";
 import type { Context } from "../context.ts";
 import { type Copies, type Copying, NO_COPIES, type Release, type Rights } from "./copies.ts";
 import { AMQP_PROPERTIES_HEADER, publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
@@ -67,6 +68,7 @@ export class Publisher implements Pipeline {
   saturated: Provider | undefined;
   readonly values = new ValueWrites();
   readonly twoWay = new TwoWayLinks();
+  readonly bridged: BridgedPublisher = new BridgedPublisher(this, this.#publish.bind(this));
   /**
    * Counts the subscribers that recent publishes have matched. Only topics without a channel count.
    * The connection handler reads and resets this count. If the count is high, the handler lets
@@ -265,73 +267,7 @@ export class Publisher implements Pipeline {
     if (arrival === undefined) {
       return this.#publish(request, clientId, callback, token, rules, copies);
     }
-    const { topic, payload, retain, properties } = request;
-    // A bridge between two saguin brokers sends QoS 2 as QoS 1, and detects duplicates by message
-    // id.
-    const qos = arrival.qos === 2 && request.qos === 1 && !rules?.denies("qos2") ? 2 : request.qos;
-    const relayed = { topic, payload, qos, retain, properties, arrival };
-    const refusal = this.refusal(relayed, this.destinations.routes.route(topic), rules);
-    if (refusal !== undefined) return this.refuse(relayed, clientId, callback, token, refusal);
-    const newerAtArrival = this.#newerChange(relayed, clientId);
-    this.relays.take(
-      callback,
-      relayed,
-      arrival,
-      (refusal) => callback.answered(token, refusal),
-      (answer) => {
-        // The topic may have changed while the message waited for the message before it.
-        const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
-        const { user, address } = callback;
-        const answering: PublishCallback = { user, address, answered: (_, why) => answer(why) };
-        if (newer === undefined) return this.#publish(relayed, clientId, answering, 0, rules);
-        newer.answerOlder((refusal) =>
-          refusal === undefined
-            ? this.publishToTables(relayed, clientId, answering, 0, rules)
-            : answer(refusal)
-        );
-      },
-    );
-  }
-
-  /**
-   * Stores a bridged message only as rows of SQL tables. It is used for a value that lost against a
-   * newer value of its topic, because a table keeps the topic's history.
-   */
-  publishToTables(
-    request: PublishRequest,
-    clientId: string,
-    callback: PublishCallback,
-    token: number,
-    rules: ClientRules | undefined,
-  ): void {
-    const route = this.destinations.routes.route(request.topic);
-    const refusal = this.refusal(request, route, rules);
-    if (refusal !== undefined) return this.refuse(request, clientId, callback, token, refusal);
-    const message = route.kind === "channel"
-      ? this.channelMessage(route.channel, request, clientId)
-      : this.broadcastMessage(request, clientId);
-    const copies = this.tables?.copies(message, "mqtt", undefined);
-    if (copies === undefined) return callback.answered(token, undefined);
-    const settled = (failure: StorageFailure | undefined) => {
-      if (failure === undefined) {
-        copies.accepted();
-        return callback.answered(token, undefined);
-      }
-      copies.refused(false);
-      this.failed(request.topic, clientId, callback, token, failure);
-    };
-    this.submit(copies.provider, { rows: copies.rows, bytes: copies.bytes, settled });
-  }
-
-  /**
-   * Returns the change at this broker that is newer than a value from a remote bridge, if the
-   * bridge has not acknowledged that change yet.
-   */
-  #newerChange({ topic, retain, arrival }: PublishRequest, clientId: string) {
-    const link = this.twoWay.of(clientId);
-    if (link === undefined || arrival?.receivedMs === undefined) return undefined;
-    if (!setsValue(this.destinations.routes.holder(topic), retain)) return undefined;
-    return link.newerThan(topic, arrival.receivedMs);
+    this.bridged.publish(request, arrival, clientId, callback, token, rules);
   }
 
   #publish(

@@ -196,13 +196,24 @@ export const BRIDGE_KEYS = [
   },
   {
     path: "bridges.*.inflight_per_topic",
-    field: false,
     kind: count(1, 65_535),
-    default: { says: "1, or the whole window where that cannot change the order" },
+    default: "1",
     doc: "How many messages of one topic may be in flight at once. A value above 1 can reorder " +
       "messages: if the remote broker refuses a message, later messages can arrive before " +
-      "the bridge resends it. By default, one topic may have up to `receive_maximum` " +
-      "messages in flight if the remote broker is saguin or the bridge uses MQTT 3.1.1.",
+      "the bridge resends it. With the value 1, a topic may still have `receive_maximum` " +
+      "messages in flight to a remote saguin broker. `whole_window` lifts the limit in more cases.",
+  },
+  {
+    path: "bridges.*.whole_window",
+    kind: flag,
+    default: {
+      says: "true, or false if inflight_per_topic is written",
+      of: (_near, _root, _name, _written, writtenNear) => `${!writtenNear("inflight_per_topic")}`,
+    },
+    doc:
+      "Whether one topic may have up to `receive_maximum` outgoing messages in flight, instead " +
+      "of `inflight_per_topic`. This key applies to all topics under MQTT 3.1.1. Under MQTT 5, " +
+      "this key applies only to topics that have no channel and no `keep` size.",
   },
   {
     path: "bridges.*.max_publish_rate",

@@ -136,6 +136,8 @@ export interface Derived {
      * undefined if the key is not in the file, even if it has a default.
      */
     written: (path: string) => string | undefined,
+    /** Returns true if the user wrote `key` in the same section. */
+    writtenNear: (key: string) => boolean,
   ) => string | undefined;
 }
 

@@ -1,0 +1,133 @@
+/**
+ * Handles the publishes that arrive over a bridge. On a two-way bridge, a value can be older than a
+ * change at this broker (see `two_way.ts`). An older value is stored only as rows of SQL tables.
+ */
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import type { StorageFailure } from "../../storage/contract.ts";
+import type { Message } from "../../storage/record.ts";
+import type { Destination } from "../destination.ts";
+import type { Refusal } from "../refusals/reason.ts";
+import type { Route } from "../routes.ts";
+import type { Copying } from "./copies.ts";
+import type { Pipeline, PublishCallback, PublishRequest } from "./pipeline.ts";
+import type { Arrival, Relays } from "./relays.ts";
+import { setsValue, type TwoWayLinks } from "./two_way.ts";
+
+/** The parts of the `Publisher` class that a bridged publish uses. */
+interface PublishSteps extends Pipeline {
+  readonly relays: Relays;
+  readonly twoWay: TwoWayLinks;
+  readonly tables: Copying | undefined;
+  refusal(
+    request: PublishRequest,
+    route: Route,
+    rules: ClientRules | undefined,
+  ): Refusal | undefined;
+  refuse(
+    request: PublishRequest,
+    clientId: string,
+    callback: PublishCallback,
+    token: number,
+    refusal: Refusal,
+  ): void;
+  channelMessage(channel: Destination, request: PublishRequest, clientId: string): Message;
+  broadcastMessage(request: PublishRequest, clientId: string): Message;
+}
+
+export class BridgedPublisher {
+  /** @param publishHere checks, stores and delivers a message like the publish of a local client */
+  constructor(
+    private readonly steps: PublishSteps,
+    private readonly publishHere: (
+      request: PublishRequest,
+      clientId: string,
+      callback: PublishCallback,
+      token: number,
+      rules: ClientRules | undefined,
+    ) => void,
+  ) {}
+
+  /**
+   * Checks, stores and delivers a message from a bridge, in the order in which the bridge sent it.
+   * @param rules the publisher's ACL rules, or undefined to skip the ACL check
+   */
+  publish(
+    request: PublishRequest,
+    arrival: Arrival,
+    clientId: string,
+    callback: PublishCallback,
+    token: number,
+    rules: ClientRules | undefined,
+  ): void {
+    const { steps } = this;
+    const { topic, payload, retain, properties } = request;
+    // A bridge between two saguin brokers sends QoS 2 as QoS 1, and detects duplicates by message
+    // id.
+    const qos = arrival.qos === 2 && request.qos === 1 && !rules?.denies("qos2") ? 2 : request.qos;
+    const relayed = { topic, payload, qos, retain, properties, arrival };
+    const refusal = steps.refusal(relayed, steps.destinations.routes.route(topic), rules);
+    if (refusal !== undefined) return steps.refuse(relayed, clientId, callback, token, refusal);
+    const newerAtArrival = this.#newerChange(relayed, clientId);
+    steps.relays.take(
+      callback,
+      relayed,
+      arrival,
+      (refusal) => callback.answered(token, refusal),
+      (answer) => {
+        // The topic may have changed while the message waited for the message before it.
+        const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
+        const { user, address } = callback;
+        const answering: PublishCallback = { user, address, answered: (_, why) => answer(why) };
+        if (newer === undefined) return this.publishHere(relayed, clientId, answering, 0, rules);
+        newer.answerOlder((refusal) =>
+          refusal === undefined
+            ? this.toTables(relayed, clientId, answering, 0, rules)
+            : answer(refusal)
+        );
+      },
+    );
+  }
+
+  /**
+   * Stores a bridged message only as rows of SQL tables. It is used for a value that lost against a
+   * newer value of its topic, because a table keeps the topic's history.
+   */
+  toTables(
+    request: PublishRequest,
+    clientId: string,
+    callback: PublishCallback,
+    token: number,
+    rules: ClientRules | undefined,
+  ): void {
+    const { steps } = this;
+    const route = steps.destinations.routes.route(request.topic);
+    const refusal = steps.refusal(request, route, rules);
+    if (refusal !== undefined) return steps.refuse(request, clientId, callback, token, refusal);
+    const message = route.kind === "channel"
+      ? steps.channelMessage(route.channel, request, clientId)
+      : steps.broadcastMessage(request, clientId);
+    const copies = steps.tables?.copies(message, "mqtt", undefined);
+    if (copies === undefined) return callback.answered(token, undefined);
+    const settled = (failure: StorageFailure | undefined) => {
+      if (failure === undefined) {
+        copies.accepted();
+        return callback.answered(token, undefined);
+      }
+      copies.refused(false);
+      steps.failed(request.topic, clientId, callback, token, failure);
+    };
+    steps.submit(copies.provider, { rows: copies.rows, bytes: copies.bytes, settled });
+  }
+
+  /**
+   * Returns the change at this broker that is newer than a value from a remote bridge, if the
+   * bridge has not acknowledged that change yet.
+   */
+  #newerChange({ topic, retain, arrival }: PublishRequest, clientId: string) {
+    const { steps } = this;
+    const link = steps.twoWay.of(clientId);
+    if (link === undefined || arrival?.receivedMs === undefined) return undefined;
+    if (!setsValue(steps.destinations.routes.holder(topic), retain)) return undefined;
+    return link.newerThan(topic, arrival.receivedMs);
+  }
+}
