@@ -125,6 +125,12 @@ export const pair: Fault = {
     await server.pause(() => run.until("the lease to end", () => ownerIs("503 unconfirmed")));
     await goesOn();
 
+    // The pause has used up most of the lease. Only a fresh lease lets two brokers overlap.
+    const { schema } = parse(run.configuration).broker.storage.providers.store;
+    const beat = async () => (await server.sql(schema, "SELECT beat FROM saguin_lease"))[0][0];
+    const beatBefore = await beat();
+    await run.until("the owner to renew its lease", async () => await beat() !== beatBefore);
+
     await run.burst();
     ledger.step("the owner's connections end at the server, and the owner hears nothing");
     cable.cutAtServer();
