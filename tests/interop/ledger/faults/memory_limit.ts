@@ -57,7 +57,14 @@ export const memoryLimit: Fault = {
 
     ledger.step("the limit is too low for any work");
     await restartWith(run, { "broker.limits.memory": "32MiB" });
+    const firstWithoutRoom = ledger.nextId;
     await run.traffic(40);
+    // Another broker acknowledges the messages of a bridged stream.
+    const accepted = ledger.messages.find(({ id, state, stream }) =>
+      id >= firstWithoutRoom && state === "acknowledged" && !stream.bridged &&
+      ["append", "latest", "queue"].includes(stream.area.kind)
+    );
+    if (accepted) ledger.fail("a channel accepted a message above the memory limit", accepted);
     await restartWith(run, Object.fromEntries(Object.keys(keys).map((key) => [key, undefined])));
   },
 };
