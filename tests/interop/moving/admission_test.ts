@@ -126,7 +126,7 @@ type Drawn<T> = T extends fc.Arbitrary<infer Value> ? Value : never;
 
 /**
  * Returns listeners that every installation has besides its generated ones. A small random sample
- * rarely has a client that only its address or only its certificate keeps out.
+ * rarely has a client that only its address, its login or its certificate keeps out.
  */
 function fixedListeners(): Drawn<typeof installation>["listeners"] {
   const plain = {
@@ -148,7 +148,10 @@ function fixedListeners(): Drawn<typeof installation>["listeners"] {
     "certfile server.pem\nkeyfile server.key\ncafile three.pem\nrequire_certificate true";
   const certified = Object.keys(CERTIFICATES).map((certificate) => ({ ...good, certificate }));
   return [
-    [plain, [good, { ...good, address: "127.0.0.1" }, { ...good, login: "twice:old" }]],
+    [plain, [good, { ...good, address: "127.0.0.1" }, { ...good, login: "twice:old" }, {
+      ...good,
+      login: "",
+    }]],
     [{ ...plain, tls: `${mutual}\nuse_identity_as_username true` }, certified],
     [{ ...plain, tls: `${mutual}\nuse_subject_as_username true\ncrlfile revoked.pem` }, certified],
   ];
