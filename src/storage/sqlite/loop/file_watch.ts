@@ -69,9 +69,10 @@ export class FileWatch {
   async check(): Promise<StorageFailure | undefined> {
     const check = ++this.#checksBegun;
     const [database, log] = this.opened;
-    const [databaseMissing, logMissing] = await Promise.all([whyNot(database), whyNot(log)]);
-    // Both files may have disappeared between the two checks. The error must then name the database.
-    const missing = databaseMissing ?? (logMissing && (await whyNot(database) ?? logMissing));
+    // The database is checked last, so that the error names it if both files disappear between the
+    // two checks.
+    const logMissing = await whyNot(log);
+    const missing = await whyNot(database) ?? logMissing;
     if (!this.#closed && check > this.#latestCheck) {
       this.#latestCheck = check;
       this.#found(missing);
