@@ -16,7 +16,7 @@ const { values: { beside, rounds, smoke } } = parseArgs({
     smoke: { type: "boolean", default: false },
   },
 });
-const measure = smoke ? 100 : 1_500;
+const measure = smoke ? 100 : 700;
 const fan = { consumers: 1, window: 256 };
 const LOADS = [
   ["channel, 8 x 64", "load.ts", { topic: "bench", connections: 8, window: 64 }],
