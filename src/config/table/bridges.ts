@@ -200,8 +200,10 @@ export const BRIDGE_KEYS = [
     default: "1",
     doc: "How many messages of one topic may be in flight at once. A value above 1 can reorder " +
       "messages: if the remote broker refuses a message, later messages can arrive before " +
-      "the bridge resends it. With the value 1, a topic may still have `receive_maximum` " +
-      "messages in flight to a remote saguin broker. `whole_window` lifts the limit in more cases.",
+      "the bridge resends it. The value 1 does not slow down a bridge to another saguin " +
+      "broker. saguin keeps each topic in order itself, so the bridge sends it up to " +
+      "`receive_maximum` messages of one topic at once. For other remote brokers, " +
+      "`whole_window` can also allow `receive_maximum` messages of one topic in flight.",
   },
   {
     path: "bridges.*.whole_window",
@@ -210,10 +212,10 @@ export const BRIDGE_KEYS = [
       says: "true, or false if inflight_per_topic is written",
       of: (_near, _root, _name, _written, writtenNear) => `${!writtenNear("inflight_per_topic")}`,
     },
-    doc:
-      "Whether one topic may have up to `receive_maximum` outgoing messages in flight, instead " +
-      "of `inflight_per_topic`. This key applies to all topics under MQTT 3.1.1. Under MQTT 5, " +
-      "this key applies only to topics that have no channel and no `keep` size.",
+    doc: "Whether one topic may have up to `receive_maximum` outgoing messages in flight, " +
+      "instead of `inflight_per_topic`. If the bridge uses MQTT 3.1.1, `whole_window` " +
+      "affects every topic. Over MQTT 5, `whole_window` affects a topic only if no channel " +
+      "stores the topic and you have not set a buffer size in `keep`.",
   },
   {
     path: "bridges.*.max_publish_rate",
@@ -235,9 +237,10 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.parked_retry_bytes",
     kind: size("1KiB"),
     default: "1MiB",
-    doc: "The number of bytes per day that the bridge may spend on failed retries of parked " +
-      "topics. A topic is parked (paused, with occasional retries) when the remote broker " +
-      "keeps refusing one of its messages.",
+    doc: "How many bytes a day the bridge may spend on resending messages that the remote " +
+      "broker refuses again. Only the retries of parked topics count. A topic is " +
+      "parked (paused, with occasional retries) when the remote broker keeps refusing one " +
+      "of its messages.",
   },
   {
     path: "bridges.*.ack_interval",

@@ -12,8 +12,11 @@ const LARGEST_PACKET = "256MiB";
 const LONGEST_STRING = 65_535;
 
 /**
- * Returns a function that computes a default size from `max_message_size`. For example, with
- * `against(Math.min, "100KiB")` the default is 100KiB, or `max_message_size` if that is smaller.
+ * Defines a default size that depends on `max_message_size`. For example, `against(Math.min,
+ * "100KiB")` means "100KiB or `max_message_size`, whichever is smaller".
+ *
+ * The result is a function, because `max_message_size` is known only when the configuration is
+ * loaded.
  * @param choose `Math.min` or `Math.max`
  * @param text the fixed size, such as `100KiB`
  */

@@ -16,9 +16,10 @@ import {
 } from "./kinds.ts";
 
 /**
- * The default MQTT address for configuration files in the old format. A file is in the old format
- * if it sets every key that early saguin versions required. This address applies if that file
- * defines no MQTT listener. Other configurations listen on `LOOPBACK_HOST` by default.
+ * The address on which MQTT listens if an old-format configuration file defines no MQTT listener.
+ * All other configurations listen on `LOOPBACK_HOST` by default.
+ *
+ * A file counts as old-format if it sets every key that early saguin versions required.
  */
 export const DEFAULT_MQTT_ADDRESS = ":1883";
 

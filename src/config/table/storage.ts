@@ -270,8 +270,9 @@ export const STORAGE_KEYS = [
     path: "broker.retained",
     kind: block,
     why: "retained messages are always kept; deny them to a client in the ACL file",
-    doc: "Settings for ordinary MQTT retained messages. Topics that are stored in a channel " +
-      "use the channel's settings instead.",
+    doc: "Settings for ordinary MQTT retained messages. The `broker.retained` settings do not " +
+      "apply to topics that are stored in a channel, because each channel has its own " +
+      "settings.",
   },
   {
     path: "broker.retained.storage",
