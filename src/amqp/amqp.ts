@@ -108,12 +108,12 @@ export class Amqp {
   }
 
   /**
-   * Lets users that were imported from RabbitMQ log in on a listener that allows anonymous clients.
-   * A client that gives an imported user's name and password becomes that user instead of being
-   * anonymous.
+   * Adds a login for users imported from RabbitMQ. It applies only if there is no ACL file, so that
+   * an imported password never gains ACL permissions.
    *
-   * This never admits a client that the listener refuses. If there is an ACL file, the client stays
-   * anonymous, so that it gains no permissions.
+   * The listener's normal login runs first, and a refusal is final. If that login admits the client
+   * as anonymous, the client's name and password are compared with the imported users. On a match,
+   * the client becomes that user.
    */
   #withImportedUsers(access: Access): Access {
     return {

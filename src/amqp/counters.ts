@@ -103,7 +103,8 @@ export const AMQP_COUNTERS = {
 };
 
 /**
- * The reason why the ACL kept a message from a queue or exchange, although a binding matched.
+ * The reason why the ACL stopped a message from reaching a queue or exchange, although a binding
+ * matched.
  *
  * - `not_authorized`: the user has no permission to publish with this routing key.
  * - `dotted_level`: the binding matched only because AMQP reads a dot in an MQTT topic as a

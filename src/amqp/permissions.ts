@@ -88,8 +88,11 @@ export class AmqpPermissions {
   }
 
   /**
-   * True if the ACL file has a rule that denies reading a topic, and this virtual host is connected
-   * to MQTT topics. Such a rule can stop a dead letter from reaching a queue.
+   * True if this virtual host exchanges messages with MQTT clients, and the ACL file has a deny
+   * rule for reading a topic.
+   *
+   * Such a rule also applies to dead letters. If a user is forbidden to read a topic, dead letters
+   * from that topic must not reach a queue that the user has bound.
    */
   get deniesSomeReading(): boolean {
     return this.objects.settings.crossing && (this.access.acl?.amqp.deniesSomeReading ?? false);
@@ -224,8 +227,10 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the user `declaredBy` may use `exchange` as a dead-letter or alternate exchange. The
-   * check runs for each message, because another user can declare `exchange` later.
+   * Whether the user `declaredBy` may use `exchange` as a dead-letter or alternate exchange.
+   *
+   * The check runs for each message, because the answer can change. For example, `exchange` may not
+   * exist at first. Another user can later declare it, and so become its owner.
    * @param declaredBy the owner of the queue or exchange that forwards the message
    */
   passesOn(declaredBy: string | null, exchange: string, key?: string): boolean {
@@ -265,9 +270,11 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether an AMQP queue may receive the replies for an MQTT Response Topic of the same name. The
-   * check stops a user from stealing replies by declaring a queue with that name. Returns true in
-   * any of these cases:
+   * An AMQP queue can have the same name as the Response Topic of an MQTT request. Returns true if
+   * the queue may then receive the replies. Without this check, a user could steal replies by
+   * declaring such a queue.
+   *
+   * The result is true in any of these cases:
    *
    * - The queue's owner has permission to read the topic.
    * - An `amqp:` rule in the ACL file names the queue.
@@ -284,11 +291,14 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether the owner of a queue or exchange has lost access to its dead-letter or alternate
-   * exchange. This happens when the owner loses the write permission or is removed from the ACL
-   * file. In that case, the next user who declares the queue or exchange becomes its owner.
+   * Returns true if the user `declaredBy` has lost the write permission on `exchange`, or was
+   * removed from the ACL file.
+   *
+   * The caller uses this to decide whether a queue gets a new owner: the next user who declares the
+   * queue. Exchanges get a new owner in the same way.
    * @param declaredBy the current owner
-   * @param exchange the dead-letter or alternate exchange
+   * @param exchange the dead-letter exchange of the owned queue, or the alternate exchange of the
+   *   owned exchange
    */
   isAbandoned(declaredBy: string | null, exchange: string | undefined, key?: string): boolean {
     return exchange !== undefined &&

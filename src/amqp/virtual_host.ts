@@ -428,11 +428,15 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Waits until earlier acks, nacks and rejects have been written to storage. It also waits for the
-   * dead-lettering that they caused, and for acks of jobs. Returns undefined if there is nothing to
-   * wait for.
-   * @param mark a value of the counter `removals.added`. The wait covers all deletions and updates
-   *   up to that value.
+   * Waits until the effects of earlier acks, nacks and rejects are stored. Returns undefined if
+   * there is nothing to wait for. The effects are:
+   *
+   * - deletions and updates of messages in AMQP queues
+   * - the resulting dead letters
+   * - acks of messages from job queues
+   *
+   * @param mark how many deletions and updates to wait for, counted from the broker's start. Pass
+   *   `removals.added` to wait for all that are queued now.
    * @throws StorageFailure
    */
   settledUpTo(mark: number): Promise<unknown> | undefined {

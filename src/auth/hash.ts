@@ -1,8 +1,8 @@
 /**
- * A password hash in mosquitto's format:
+ * A password hash in one of mosquitto's two formats:
  *
- *     $6$<salt>$<digest>               SHA-512 of the password followed by the salt, once
- *     $7$<iterations>$<salt>$<digest>  PBKDF2 with HMAC-SHA-512
+ * - `$6$<salt>$<digest>` uses one round of SHA-512 on the password followed by the salt.
+ * - `$7$<iterations>$<salt>$<digest>` uses PBKDF2 with HMAC-SHA-512.
  *
  * The salt and the digest are in base64. No error message in this file contains any part of a hash.
  */

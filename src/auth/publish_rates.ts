@@ -82,8 +82,9 @@ export class PublishBudgets {
    * Counts one message against the client's rate limits. If the message would exceed a limit, it is
    * not counted, and the time to wait is returned.
    *
-   * A message larger than the bytes-per-second limit could never pass this test. It is accepted as
-   * soon as the client is within its limit. Its full size is counted, which delays later messages.
+   * There is an exception for a single message that is larger than the bytes-per-second limit,
+   * because it would otherwise wait forever. Such a message is accepted as soon as the client's
+   * earlier traffic is within the limit. Its full size is counted, which delays later messages.
    */
   take(spender: Spender, rates: PublishRates, bytes: number): OverRate | undefined {
     const { messagesPerSecond, bytesPerSecond } = rates;
@@ -166,8 +167,9 @@ function refill(budget: Budget, now: number): void {
 }
 
 /**
- * Refills a token bucket for `seconds` at the rate `perSecond`, and returns the new number of used
- * tokens. The result is never negative, and is 0 if there is no rate limit.
+ * Returns how much of a client's usage still counts against its rate limit after `seconds` have
+ * passed. The usage starts at `used` and falls by `perSecond` each second, down to 0. The result is
+ * 0 if there is no rate limit.
  */
 function paidOff(used: number, perSecond: number | undefined, seconds: number): number {
   return perSecond === undefined ? 0 : Math.max(0, used - perSecond * seconds);

@@ -118,11 +118,11 @@ export function scopeCovers(scope: string, path: string): boolean {
 
 /**
  * Returns true if an operator may request the URL path `path`.
+ *
+ * Routes under `/v1/actions` change the broker, so they need a scope that itself begins with
+ * `/v1/actions`. The scope `/v1` allows only reading.
  * @param scopes the path prefixes that the operator may use. Undefined allows every route except
  *   those in `EXPLICIT_SCOPES`.
- *
- * Routes under `/v1/actions` change the broker, so a shorter prefix does not allow them. The scope
- * `/v1` therefore allows only reading.
  */
 export function scopesReach(scopes: readonly string[] | undefined, path: string): boolean {
   const explicit = EXPLICIT_SCOPES.find((scope) => scopeCovers(scope, path));

@@ -20,9 +20,11 @@ export class BridgeContext {
    */
   perTopic = 1;
   /**
-   * True if the remote broker has failed to acknowledge a publish within the last hour. While it is
-   * true, the bridge sends only one stored message per topic at a time. The exception is a remote
-   * broker that keeps each topic in order itself (`chained`).
+   * True if the remote broker has skipped the acknowledgement of a publish within the last hour.
+   *
+   * The bridge must resend such a message, and later messages could overtake it. So while this flag
+   * is true, each topic has at most one stored message in flight. This limit is not needed if the
+   * remote broker keeps each topic in order itself (`chained`).
    */
   skipping = false;
   /**
@@ -62,8 +64,9 @@ export class BridgeContext {
   /** The topic of the last dropped message, and the reason. */
   lastDrop: string | undefined;
   /**
-   * The monotonic time in ms until which `saguin_bridge_stopped` reports that the bridge discarded
-   * an oversized inbound message.
+   * When the alert about an oversized inbound message ends, in monotonic ms. After the bridge
+   * discards such a message, the metric `saguin_bridge_stopped` is 1 until this time. The bridge
+   * keeps running during the alert.
    */
   oversizedAlertUntil = -Infinity;
   /** When each cause of dropped messages was last logged, in monotonic milliseconds. */

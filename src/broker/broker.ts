@@ -69,8 +69,9 @@ export class Broker {
   readonly system: SystemTopics;
   readonly values: TopicValues;
   /**
-   * Tells whether the session storage has room for optional data, such as the messages that a
-   * disconnected bridge buffers by default.
+   * Tells whether the session storage has room for data that the broker may do without. For
+   * example, a bridge buffers messages while its connection is down. By default, it does so only
+   * while there is room.
    */
   readonly spareRoom: SpareRoom;
   readonly #subscriptions: Subscriptions;

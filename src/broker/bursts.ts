@@ -4,11 +4,11 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
 
 /**
- * How many bytes a client can read before the broker notices that the client is reading.
+ * How many bytes a slow client may have to read before the broker sees any progress on its socket.
  *
- * The broker notices only when the socket becomes writable again. On Linux, that happens when a
- * third of the send buffer is free. The buffer can grow to 4 MiB, and a third of that is rounded up
- * to 2 MiB here.
+ * When the kernel's send buffer is full, the broker sees nothing until the socket is writable
+ * again. On Linux, a third of the buffer must be free for that. The buffer can grow to 4 MiB, and a
+ * third of that is rounded up to 2 MiB here.
  */
 export const UNSEEN_BYTES = 2 * 1024 * 1024;
 
@@ -35,9 +35,11 @@ const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
 
 /**
- * Returns how many extra bytes a full delivery queue may take while its client shows no sign of
- * reading. This allowance is renewed whenever a delivery is sent or acknowledged. It is a fraction
- * of `limits.burst_bytes`, and at least 8 MiB.
+ * Returns how many bytes a delivery queue may grow beyond its size limit while its client shows no
+ * sign of reading. The count starts again from zero whenever a delivery is sent or acknowledged.
+ *
+ * The result is an eighth of `limits.burst_bytes`, or half if `slowestReader` is set. It is at
+ * least 8 MiB.
  */
 function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
@@ -57,9 +59,10 @@ export interface BurstReader {
   /** A counter that changes whenever a delivery is sent or acknowledged. */
   readonly progress: number;
   /**
-   * True if the client may be reading slowly, although no progress is visible. Such a client gets
-   * extra time. The signs are that it has acknowledged a message before, or that bytes wait to be
-   * written to its socket.
+   * True if the client has acknowledged a message before, or if bytes wait to be written to its
+   * socket. In both cases, a client that seems stalled may only be slow: the broker cannot see it
+   * read from the kernel's buffers. So if the limit `slowestReader` is set, the broker waits longer
+   * before it drops that client's queued messages.
    */
   readonly mayBeReading: boolean;
 }
@@ -113,11 +116,12 @@ export class Bursts {
   }
 
   /**
-   * Drops queued deliveries until the borrowed memory of all queues fits in `limits.burst_bytes`. A
-   * queue borrows the memory that it uses above its own size limit.
+   * Drops queued deliveries until the shared memory pool is back within `limits.burst_bytes`. A
+   * queue borrows from the pool whatever it uses above its own size limit.
    *
-   * Each round finds the largest borrowed amount, and cuts every queue down to 15/16 of it. This is
-   * cheaper than one search for each dropped delivery.
+   * Each round starts from the queue that borrows most. If that queue borrows 16 MiB, for example,
+   * every queue is cut to at most 15 MiB of borrowed memory (15/16). This is cheaper than finding
+   * the largest queue again for each dropped delivery.
    */
   makeRoom(): void {
     while (this.#bytes > this.limits.burstBytes) {
@@ -139,13 +143,15 @@ export class Loan {
   #largest = 0;
   #checkTimer: Timer | undefined;
   /**
-   * The value of the client's progress counter when the broker noticed that the client had stopped
-   * reading. The client's queue may not exceed its size limit again until the counter changes.
+   * The value of `reader.progress` when the broker decided that the client had stopped reading.
+   * That counter changes whenever a delivery is sent or acknowledged. Until it changes, the
+   * client's queue gets no extra memory and must stay within its size limit.
    */
   #stoppedAt = -1;
   /**
-   * The value of the client's progress counter when its delivery queue last borrowed memory. A
-   * later change of the counter shows that the client is still reading.
+   * The value of `reader.progress` when the queue last grew beyond its size limit. That counter
+   * changes whenever a delivery is sent or acknowledged. So a different value now shows that the
+   * client is still reading.
    */
   #seenAt = -1;
   #onTrust = 0;
@@ -166,10 +172,12 @@ export class Loan {
   }
 
   /**
-   * True if the delivery queue may borrow memory to grow above its size limit.
+   * True if the delivery queue may grow beyond its size limit. The extra memory comes from a pool
+   * that all queues share.
    *
-   * Only the queue of a connected client may start to borrow. After a disconnect, borrowing may
-   * continue until a periodic check notices that nobody is reading.
+   * A queue may start to use the pool only while its client is connected. If the client then
+   * disconnects, the queue may go on using the pool until the next periodic check finds no
+   * progress.
    */
   get granted(): boolean {
     const { reader, bursts: { limits } } = this;

@@ -19,9 +19,11 @@ const LEAST_BYTES = 16 * 1024;
 const SHARE_OF_ROOM = 1 / 8;
 
 /**
- * Limits the total memory of records that were read ahead from storage and cannot be evicted.
- * Consumer groups keep such records, and so do scans of retained messages and `latest` channels. As
- * the total grows, each group or scan may read less.
+ * Limits the total memory of all read-ahead buffers whose contents cannot be evicted. The more
+ * memory these buffers use together, the less each reader may read ahead.
+ *
+ * The readers are consumer groups, and scans that read retained messages or `latest` channels from
+ * storage.
  */
 class HeldAhead {
   bytes = 0;

@@ -13,8 +13,8 @@ import { type Offset, ownedMessage, recordSize, type StoredRecord } from "../sto
 export const READ_AHEAD_BYTES = 32 * 1024 * 1024;
 
 /**
- * The lowest size limit for one storage read, in bytes. A read may always fetch this much, even
- * when many subscribers share the read-ahead memory.
+ * One storage read may always fetch up to this many bytes. Subscribers share the read-ahead memory,
+ * so reads get smaller as more subscribers read. A read's share never falls below this size.
  */
 const SMALLEST_READ_BYTES = 16 * 1024;
 
@@ -45,8 +45,8 @@ export class ReadPage {
    */
   records = NONE;
   /**
-   * The first offset that this storage read did not cover. `records` has every matching record from
-   * the offset `from` to just before this one. The value is 0 once the records are evicted from the
+   * The end of the offset range that this storage read has covered (exclusive). `records` has every
+   * matching record with `from <= offset < end`. Set to 0 when the records are evicted from the
    * cache.
    */
   end: Offset = 0;

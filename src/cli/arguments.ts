@@ -233,9 +233,11 @@ function behindPasswd(argv: readonly string[]): readonly string[] {
 }
 
 /**
- * Reorders the arguments so that a flag is not mistaken for the value of the flag before it. For
- * example, `--check-config --output FILE` becomes `--output --check-config FILE`. Only flags that
- * take no value are moved.
+ * Moves a flag that takes no value out from between another flag and that flag's value.
+ *
+ * For example, in `--check-config --output FILE`, `FILE` belongs to `--check-config`, and
+ * `--output` takes no value. The parser would mistake `--output` for the file name. So the
+ * arguments become `--output --check-config FILE`.
  */
 function switchesFirst(args: string[]): string[] {
   const flagAt = (i: number) => FLAGS.find(({ name }) => args[i] === `--${name}`);

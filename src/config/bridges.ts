@@ -63,8 +63,11 @@ export interface BridgeRule {
     readonly store: string;
     readonly bytes: number;
     /**
-     * True if the user configured the bridge rule's buffer for outgoing messages with the `keep`
-     * setting. False for the default buffer, which has an age limit and never refuses a publish.
+     * True if the `keep` setting is written in the configuration file. `keep` configures the bridge
+     * rule's buffer for outgoing messages.
+     *
+     * If false, the rule uses the default buffer, which has an age limit and never refuses a
+     * publish.
      */
     readonly written: boolean;
   } | undefined;

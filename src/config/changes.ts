@@ -32,9 +32,11 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
 }
 
 /**
- * The placeholder value for a list item, such as a listener, when two configurations are compared.
- * Each configuration is flattened into a map from key path to text. A list item has no text of its
- * own, so its path maps to this value. The item's keys follow it in the map.
+ * A placeholder that means "this list item exists".
+ *
+ * To compare two configurations, each is turned into a map from key path to value. A list item,
+ * such as a listener, contains keys but is not a value itself. So the item's path maps to this
+ * placeholder, and the item's keys follow in the map.
  */
 const ITEM = "\0";
 

@@ -20,8 +20,10 @@ export const PORT_VARIABLES = {
 } as const;
 
 /**
- * Returns true if a listener in the configuration file has no `address`. Early saguin versions
- * required that key, so such a file must be in the new format.
+ * Returns true if a listener in the configuration file has no `address`.
+ *
+ * The caller uses this to tell old files from new ones. Early saguin versions required `address`,
+ * so a file without it was written for a newer version.
  */
 export function lacksAddress(root: MapNode): boolean {
   return SERVICES.some((service) => {

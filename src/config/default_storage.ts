@@ -16,8 +16,10 @@ import { DEFAULT_DATA_FOLDER, DEFAULT_PROVIDER_NAME } from "./table/storage.ts";
 const GATEWAY_PAGE_SIZE = "512";
 
 /**
- * Fills in defaults for the missing keys of `broker.storage`. Returns true if the file lacks a key
- * that early saguin versions required, which shows that it is not in the old format.
+ * Fills in defaults for the missing keys of `broker.storage`.
+ *
+ * Returns true if one of the missing keys was mandatory in early saguin versions. The caller then
+ * knows that the file was written for a newer version.
  */
 export function completeStorage(root: MapNode, { data, variables }: Overrides): boolean {
   const storage = section(root, "broker", "storage");

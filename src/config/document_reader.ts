@@ -105,8 +105,9 @@ export class DocumentReader {
   }
 
   /**
-   * Parses about `characters` more characters, and converts the finished items. Returns false if
-   * there is nothing more to parse.
+   * Parses the next piece of the YAML text. List items and mapping entries that are now complete
+   * are converted into document nodes. Returns false if there is nothing more to parse.
+   * @param characters the approximate length of the piece
    * @throws RangeError if the file is nested too deeply
    */
   advance(characters: number): boolean {

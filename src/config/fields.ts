@@ -51,9 +51,11 @@ export type Fields<Path extends string, Type extends string = never> = {
 };
 
 /**
- * Computes the field name for a configuration key: `write_timeout` gives `writeTimeoutMs`. `Row` is
- * the key's definition in the schema. The result is `never` if the key is not a field of the
- * section at `Path`.
+ * Turns a configuration key into a TypeScript field name. For example, `write_timeout` gives
+ * `writeTimeoutMs`.
+ *
+ * `Row` is the key's definition in the schema. `Path` is the configuration section whose fields are
+ * wanted. A key that is not a field of this section gives `never`.
  */
 type FieldName<Row extends Key, Path extends string, Type extends string> = Row extends
   { path: `${Path}.${infer Name}`; kind: { of: PlainKind } }
@@ -72,8 +74,8 @@ type AppliesTo<Row extends Key, Type extends string> = Row extends { only: reado
   : true;
 
 /**
- * The TypeScript type of the value of the configuration key that `Row` defines. For a key that
- * takes one of several words, it is the union of those words.
+ * The TypeScript type of a configuration value. `Row` is the key's definition in the schema. If the
+ * key takes one of several words, the type is a union such as `"in" | "out" | "both"`.
  */
 type KeyValue<Row extends Key> = Row["kind"] extends { words: readonly (infer Word)[] } ? Word
   : NonNullable<ReturnType<(typeof READERS)[Row["kind"]["of"] & PlainKind]>>;

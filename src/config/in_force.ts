@@ -180,9 +180,11 @@ function takeChannels(
 }
 
 /**
- * Applies changed ingest routes during a configuration reload, by copying them into `next`. Only
- * routes to new or unchanged SQL tables are applied. Removing or redefining a table needs a
- * restart, so such a table keeps its current routes.
+ * During a configuration reload, updates the ingest routes (the rules that copy messages into SQL
+ * tables). `next` holds the settings that will apply after the reload.
+ *
+ * A new or unchanged table gets its routes from the reloaded file. A table that the file removes or
+ * redefines keeps its current routes, because that change needs a restart.
  */
 function takeIngest(
   next: Settings,

@@ -25,8 +25,9 @@ export class NamedFiles {
   }
 
   /**
-   * Reports a problem with a file, such as a password file. The message `says` is added to
-   * `findings` once for each configuration key that refers to the file.
+   * Reports a problem with a file, such as a password file. Adds one error to `findings` for each
+   * configuration key that refers to the file.
+   * @param says the text of the error
    */
   refuse(file: string, says: string, findings: Findings): void {
     for (const { place, path } of this.#mentions.get(file)!) {

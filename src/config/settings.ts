@@ -119,7 +119,8 @@ export class Block {
   }
 
   /**
-   * Returns the position of a key's value, or the position of the block if the key is not written.
+   * Returns the file, line and column of the value of `key`. If the configuration does not set
+   * `key`, returns the location of this configuration section instead.
    */
   placeOf(key: string): Place {
     return this.settings.get(key)?.place ?? this.place;

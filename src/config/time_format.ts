@@ -12,9 +12,10 @@ export interface TimeFormat {
    */
   readonly fields: ReadonlyMap<TimeField, { readonly at: number; readonly width: number }>;
   /**
-   * A pattern that matches an upper-case time in this format. For example, `%H:%M` contributes
-   * `[0-9][0-9][:][0-9][0-9]`. The pattern is valid both for SQL's GLOB and as a regular
-   * expression.
+   * A pattern that matches a timestamp in this format. For example, `%H:%M` becomes
+   * `[0-9][0-9][:][0-9][0-9]`. The pattern works both with SQL's GLOB and as a regular expression.
+   *
+   * Letters in the pattern are upper case, so convert the text to upper case before matching.
    */
   readonly pattern: string;
   readonly length: number;

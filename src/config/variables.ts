@@ -204,8 +204,9 @@ function listItem(
 }
 
 /**
- * Finds the YAML mapping in `list` that has the key `name`, the name of a channel or storage
- * provider. If there is none, appends an empty mapping and returns it.
+ * Returns the YAML mapping in `list` that defines the channel or storage provider called `name`.
+ * For example, the name `events` finds the mapping `{events: ...}`. If there is none, appends an
+ * empty mapping to `list` and returns it.
  */
 function groupWith(list: ListNode, name: string): MapNode {
   const group = mappings(list).find((map) => lookUp(map, writtenName(map, name)) !== undefined);

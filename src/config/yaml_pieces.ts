@@ -13,8 +13,9 @@ const OPTIONS = {
 } as const;
 
 /**
- * How many of the last items of a partly parsed YAML list or mapping are left in the parser. The
- * parser may still change these items.
+ * While a YAML list or mapping is being parsed, its finished items are taken out of the parser.
+ * This many items at the end are not taken yet, because the text that follows may still change
+ * them.
  */
 const OPEN_ITEMS = 2;
 

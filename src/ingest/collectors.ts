@@ -42,15 +42,18 @@ export class EveryRow implements Collector<Cell[]> {
   }
 
   /**
-   * Does nothing, because this collector never has two partial results for the same row. A query
-   * reads each table row only once.
+   * Does nothing. A large query is processed in parts, and `combine` merges a result row that
+   * occurs in two parts. That cannot happen here, because each result row is one table row, which
+   * is read only once.
    */
   combine(): void {}
 }
 
 /**
- * Collects the newest row of each GROUP BY group. If a query scans the table several times, the
- * newest row of each scan is kept separately.
+ * Collects the newest row of each GROUP BY group.
+ *
+ * A query may scan the table several times. For example, it scans once per column to find each
+ * column's newest non-NULL value. So a group keeps one newest row for each scan.
  */
 export class NewestRows implements Collector<ScannedRow[]> {
   #groups = new Groups<ScannedRow[]>(() => []);

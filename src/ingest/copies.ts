@@ -111,11 +111,13 @@ export class IngestedCopies implements Copies {
   }
 
   /**
-   * Called when the broker refuses the publish that produced these table rows. If `written` is
-   * false, any Sparkplug birth message in the same write is marked to be stored later.
+   * Called when the broker refuses the publish that produced these table rows.
    *
-   * Rows that were already committed to a separate database stay there. A retry by the publisher
-   * can duplicate them.
+   * Rows that were already committed to a separate database stay there. If the publisher retries,
+   * they can be duplicated.
+   * @param written true if the rows were stored despite the refusal. If false, a Sparkplug birth
+   *   message that was to be saved with the rows is not stored either. The broker tries to save it
+   *   again with the device's next message.
    */
   refused(written: boolean): void {
     if (!written) this.#birth?.failed();

@@ -27,8 +27,11 @@ import { matches } from "../topics/filter.ts";
 import { EVERY_ROW } from "./removal.ts";
 
 /**
- * The number of newest table rows that are sampled to find out which JSON keys the stored payloads
- * have. If the newest row of each topic is sampled too, this also limits the number of topics.
+ * To find out which JSON keys the stored payloads have, the broker examines this many of a table's
+ * newest rows.
+ *
+ * The broker can also examine the newest row of each topic. That second search stops after this
+ * many topics.
  */
 const SAMPLE_ROWS = 200;
 export const MOST_KEYS = 100;
@@ -155,8 +158,10 @@ export class KeyReader {
   }
 
   /**
-   * Works like `IngestStore.scan`, but can also read columns from the keys of the stored JSON
-   * payloads. A scan that uses such a column must have `_received_at` as its time column.
+   * Reads the table rows that `scan` selects, in batches. Unlike `IngestStore.scan`, it also
+   * accepts a key of the stored JSON payloads as a column, such as `temp` in `{"temp": 21}`.
+   *
+   * To use a JSON key as a column, the scan must select its time range by `_received_at`.
    */
   async *scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
     const { columns, among, conditions, newestBy, filter, from, to } = scan;

@@ -1,20 +1,24 @@
 /**
- * Helps queries deal with timestamps far in the future, as from a wrong device clock. It checks
- * whether a row with a normal timestamp arrived later in the same series.
+ * Protects queries for the latest value against wrong device clocks.
  *
- * It is not enough to check the row with the latest normal timestamp, because rows may arrive out
- * of time order.
+ * A device with a wrong clock may send a row dated far in the future. That row would always count
+ * as the device's latest value. So this module checks whether the device afterwards sent a row with
+ * a believable date. If so, the query ignores the future row.
+ *
+ * Rows can arrive out of date order. The row that arrived last is not always the row with the
+ * highest believable date, so checking only that one is not enough.
  */
 import type { Cell, IngestScan, ScannedRow } from "../storage/ingest.ts";
 
 /**
- * The maximum number of time series that one table scan tracks for timestamps far in the future.
+ * A table scan remembers the time series that have a row dated far in the future. This is the
+ * maximum number of series that it remembers.
  */
 const MOST_SERIES = 1_000;
 
 /**
- * The maximum number of rows that `laterArrivals` scans. That method looks for normal rows that
- * arrived after a row with a timestamp far in the future.
+ * The maximum number of rows that `laterArrivals` reads. That method checks whether a device that
+ * sent a date far in the future has since sent a normal date.
  */
 const MOST_ROWS = 100_000;
 
@@ -30,8 +34,9 @@ interface Series {
 }
 
 /**
- * Tracks the time series that have a row with a timestamp far in the future, as from a wrong device
- * clock. One instance serves one scan of a query for the latest values.
+ * Tracks the time series that have a row dated far in the future, as from a wrong device clock.
+ * Queries for the latest values use this class, and create a new instance each time they scan the
+ * table.
  */
 export class FutureRows {
   readonly #series = new Map<string, Series>();
@@ -41,8 +46,10 @@ export class FutureRows {
   constructor(private readonly horizon: number) {}
 
   /**
-   * Records a row that the query has read, to track which series have a timestamp far in the
-   * future. `group` identifies the row's series.
+   * Called for each row that a query for the latest values reads. Remembers the time series that
+   * have a row dated far in the future, as from a wrong device clock. Without this check, that row
+   * would always count as the latest.
+   * @param group the values that identify the row's time series, such as a device name
    */
   add(group: readonly Cell[], row: ScannedRow): void {
     this.#highestId = Math.max(this.#highestId, row[0]);
@@ -57,11 +64,12 @@ export class FutureRows {
   }
 
   /**
-   * Finds the series whose timestamps have returned to normal. In such a series, a row with a
-   * normal timestamp arrived after the row that is dated far in the future. Yields each series with
-   * the id of that later row.
+   * Finds the time series in which a wrong device clock was corrected. Such a series first got a
+   * row dated far in the future, and later got a row with a normal date. Yields each series with
+   * the id of the later row.
    *
-   * The table is scanned only if the rows given to `add` do not settle the question.
+   * The rows already passed to `add` are checked first. The table is scanned only for series whose
+   * later row is not among them.
    * @param by the columns that identify a series
    */
   async *laterArrivals(
@@ -90,8 +98,10 @@ export class FutureRows {
   }
 
   /**
-   * Builds a table scan for the series in `open`, each of which has a row dated far in the future.
-   * The scan finds rows with a normal timestamp that arrived after the earliest of those rows.
+   * Builds a table scan that looks for rows with a normal date which arrived after a row dated far
+   * in the future.
+   * @param open the time series to search. Each remembers its row that is dated furthest in the
+   *   future. The scan starts after whichever of these rows arrived first.
    */
   #scanAfter(scan: IngestScan, by: readonly string[], open: readonly Series[]): IngestScan {
     const first = Math.min(...open.map(({ ahead }) => ahead[0]));

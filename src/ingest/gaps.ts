@@ -8,8 +8,8 @@ import { EVERY_ROW } from "./removal.ts";
 import type { TableCounts } from "./table_counts.ts";
 
 /**
- * The number of recent rows that are searched for missing timestamps. The search runs once for each
- * time column after the broker starts.
+ * The number of recent rows that are checked for NULL in a time column. The check runs once for
+ * each time column after the broker starts.
  */
 const EXAMINED_ROWS = 10_000;
 

@@ -127,9 +127,12 @@ class Inquiry {
 
   /**
    * Runs a query for the newest values in a table.
-   * @param horizon timestamps from this time on are too far in the future to be trusted. Such a row
-   *   stops counting as the newest when a normal row of the same series arrives. `horizon` is
-   *   ignored if the query has an end time.
+   *
+   * A device with a wrong clock can send a row that is dated far in the future. That row would stay
+   * the newest for a long time. So the query ignores the row once the same time series has received
+   * another row with a plausible timestamp.
+   * @param horizon the time at which "far in the future" begins. It is ignored if the query has an
+   *   end time.
    */
   async last(horizon: number): Promise<QueryResult> {
     const { by, values, skipsNull, time, to } = this.query;

@@ -6,9 +6,11 @@ import { QueryLimitExceeded } from "./query.ts";
 import { blocksOf, type Entry, SortedRuns } from "./sorted_runs.ts";
 
 /**
- * The size up to which a query result stays in memory, in data points. A point is one column's
- * value in one row, or one column's aggregates in one time interval. A text counts as one more
- * point for every 128 characters.
+ * The largest query result that is kept in memory, measured in data points.
+ *
+ * A data point is one value in the result: 100 rows of 3 columns are 300 points. The aggregates of
+ * one column for one time interval count together as one point. A text counts one extra point for
+ * every 128 characters.
  */
 const MOST_POINTS = 200_000;
 const MOST_POINTS_OF_ALL = 600_000;
@@ -20,8 +22,10 @@ const CHARACTERS_OF_A_POINT = 128;
  */
 const POINTS_OF_A_RUN = 50_000;
 /**
- * The size, in data points, of one block in the temporary file of a large query result. The file
- * holds several sorted parts, and merging them keeps one block of each part in memory.
+ * How many values (data points) are read at a time from the temporary file of a large query result.
+ *
+ * The file consists of several sorted parts, which are merged. During the merge, this many values
+ * of each part are in memory.
  */
 const POINTS_OF_A_BLOCK = 250;
 /**

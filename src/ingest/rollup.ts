@@ -185,9 +185,11 @@ export class KeptRollup {
   }
 
   /**
-   * Aggregates the source rows that match `choice`, to find their share of the rollup (a table of
-   * aggregates). Rows inserted since the rollup's last update are skipped, because the rollup does
-   * not include them yet.
+   * Computes the aggregates of only those source rows that match `choice`. The result shows what
+   * these rows have contributed to the rollup (a table of aggregates).
+   *
+   * Rows inserted since the rollup's last update are skipped, because they have contributed nothing
+   * yet.
    */
   async #tally(
     choice: RowChoice & Pick<IngestScan, "except">,

@@ -108,8 +108,11 @@ export class TableCounts {
   /** For each time column, the arrival time of the newest row in which that column is NULL. */
   readonly lastWithoutTime = new Map<string, number>();
   /**
-   * The TIMESTAMP columns that have already been searched for NULL values in the database. For
-   * these columns, the field `lastWithoutTime` also covers rows stored before the broker started.
+   * The TIMESTAMP columns that have already been searched for NULL values in the database.
+   *
+   * `lastWithoutTime` tells when a column last received a NULL. At first it knows only the rows
+   * that arrived since startup. The first query that uses a column also searches the table's most
+   * recent stored rows, and then adds the column to this set.
    */
   readonly examinedTimes = new Set<string>();
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();

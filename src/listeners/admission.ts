@@ -126,8 +126,11 @@ export class AdmissionSlot {
   }
 
   /**
-   * Refuses a socket that is still waiting because `limits.max_connections` was reached. Until it
-   * closes, the socket counts as one of the few that may be open above that limit.
+   * Ends this socket's wait for a free connection slot, and marks the socket as refused. Does
+   * nothing if the socket is not waiting.
+   *
+   * A few extra sockets may be open beyond `limits.max_connections`. The refused socket counts as
+   * one of them until it closes.
    */
   stopWaiting(): void {
     if (this.state !== "waiting") return;

@@ -46,9 +46,10 @@ export class LinkDuplex extends Duplex {
   }
 
   /**
-   * Set to false to pause reading from the socket, and to true to resume. The first assignment also
-   * marks the TLS handshake as finished, so do not set it earlier. Reading is never paused during
-   * the handshake.
+   * Set to false to pause reading from the socket, and to true to resume.
+   *
+   * Set it only after the TLS handshake has finished, because this class takes the first assignment
+   * to mean that the handshake is over. During the handshake, reading is never paused.
    */
   set demand(wanted: boolean) {
     this.#shakingHands = false;

@@ -64,8 +64,9 @@ export class Section {
   }
 
   /**
-   * Adds the note `says` to the import's report, once for each line of this section that sets
-   * `key`.
+   * Adds a note to the import's report for each mosquitto.conf line that sets `key`. Only the lines
+   * of this section (for example, one listener or one bridge) are considered.
+   * @param says the text of the note
    */
   note(key: string, says: string): undefined {
     for (const line of this.all(key)) this.move.note(line, says);
@@ -117,8 +118,9 @@ export class Installation {
    */
   #defaultLine: Remark | undefined;
   /**
-   * The mosquitto.conf lines that mosquitto 2.0 and 2.1 apply to different listeners. The field
-   * `listener` holds the choice of version 2.0. Version 2.1 uses the default listener.
+   * The mosquitto.conf lines whose meaning depends on the mosquitto version. mosquitto 2.0 applies
+   * such a line to the listener in the field `listener`. mosquitto 2.1 applies it to the default
+   * listener instead.
    */
   readonly #disputed: { readonly line: Remark; readonly listener: Section }[] = [];
   /**
@@ -223,11 +225,12 @@ export class Installation {
   }
 
   /**
-   * Handles a mosquitto.conf line that mosquitto 2.0 and 2.1 apply to different listeners. This
-   * happens when the file has a `listener` line, then a `port` line, and then this line.
+   * Handles a mosquitto.conf setting whose meaning depends on the mosquitto version. For example, a
+   * file has `listener 8883`, then `port 1883`, then the setting. mosquitto 2.0 applies the setting
+   * to port 8883, but 2.1 applies it to port 1883.
    *
-   * If the line only restricts clients, it is applied to both listeners. If it changes access in
-   * any other way, both listeners are left out of the import.
+   * If the setting only restricts clients, the import applies it to both ports. If the setting
+   * changes access in any other way, the import leaves out both listeners.
    */
   #settle(line: Remark, listener: Section): void {
     const key = keyName(line.key);

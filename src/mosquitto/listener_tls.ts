@@ -93,9 +93,12 @@ function certificatePart(section: Section): "common_name" | "subject" | undefine
 }
 
 /**
- * Selects the CAs in the file `path` whose root certificate is in the same file. mosquitto trusts
- * only those CAs, but saguin would trust every CA in the file. Returns `path` if all CAs qualify,
- * the path of a filtered copy if some do, and undefined if none does.
+ * Returns the path of a CA file that makes saguin trust the same CAs as mosquitto.
+ *
+ * mosquitto trusts an intermediate CA only if the file also contains its root certificate. saguin
+ * trusts every CA in the file. So an intermediate CA without its root must be removed.
+ * @return `path` if nothing must be removed, or else the path of a copy without those CAs.
+ *   Undefined if no CA would remain.
  */
 function withRoots(
   path: string,

@@ -104,9 +104,11 @@ export class MosquittoImport {
   }
 
   /**
-   * Reads the file that the mosquitto.conf line `at` refers to, by calling `read` with its path. If
-   * `read` throws, records a note for the user and returns undefined.
+   * Reads a file that mosquitto.conf names. If that fails, adds a note for the user and returns
+   * undefined.
+   * @param at the mosquitto.conf line that names the file
    * @param otherwise the consequence of a failure, for the note, such as "the bridge is left out"
+   * @param read the function that reads the file. It gets the path, and throws on failure.
    */
   read<T>(at: Remark, otherwise: string, read: (path: string) => T): T | undefined {
     const path = this.path(at);

@@ -14,9 +14,9 @@ export class Passwords {
   constructor(private readonly move: MosquittoImport) {}
 
   /**
-   * Copies the password file that the mosquitto.conf line `at` refers to, and returns the path of
-   * the copy. If the original is missing or unreadable, creates a password file with which nobody
-   * can log in.
+   * Copies a mosquitto password file, and returns the path of the copy. If the original is missing
+   * or unreadable, creates a password file with which nobody can log in.
+   * @param at the mosquitto.conf line that names the password file
    */
   copy(at: Remark | undefined): string {
     const original = at && this.move.path(at);

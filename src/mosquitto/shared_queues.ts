@@ -1,11 +1,14 @@
 /**
- * Decides which queued messages of mosquitto.db can be stored once and shared by several sessions.
+ * Saves space when the session queues of mosquitto.db are imported: where possible, a message that
+ * is in several queues is stored only once.
  *
- * In saguin, a session receives its private messages first. It then reads a shared log from a start
- * offset, and gets every message that matches its subscriptions.
+ * saguin can store a queued message in two ways: as a private copy for one session, or in a log
+ * that all sessions share. A session first receives its private copies. Then it reads the log from
+ * its own start offset, and receives every message that matches its subscriptions.
  *
- * Each mosquitto queue is therefore split in two. The newer part goes into the shared log, but only
- * if reading the log gives exactly those messages. The older part becomes private copies.
+ * The import therefore splits each queue in two. The older messages become private copies, and the
+ * newer messages go into the log. The split is chosen so that the session receives exactly the
+ * messages that were in its queue.
  */
 import type { QoS } from "../storage/record.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
@@ -20,8 +23,8 @@ import type { SavedMessage } from "./saved_message.ts";
 
 export interface QueuePlan {
   /**
-   * The numbers of the messages that are stored once and shared by all their sessions, in ascending
-   * order.
+   * The messages that are stored only once, instead of once for each session that has them queued.
+   * Each is given by its index in mosquitto.db, in ascending order.
    */
   readonly shared: readonly MessageNumber[];
   /**
@@ -78,12 +81,15 @@ export function planQueues(saved: SavedState, sessions: readonly SavedSession[])
 }
 
 /**
- * Decides which queued messages are stored once for all sessions, instead of being copied for each
- * session.
+ * Decides which queued messages go into a log that all sessions share, instead of being copied for
+ * each session.
  *
- * Only the newest part of a queue can be shared. The search goes from the newest message to the
- * oldest. For each session, it stops at the first message that matches the session's subscriptions
- * but is not next in its queue.
+ * A session must get nothing from the log that was not in its queue. For example, the log holds
+ * messages 1 to 4, and all match a session's subscriptions. The session had queued only 1, 3 and 4.
+ * It can read 3 and 4 from the log. It needs its own copy of 1, because reading from 1 would also
+ * deliver 2.
+ *
+ * To find such gaps, the function goes from the newest message to the oldest.
  * @param waiters for each message, the number of queues that hold it
  * @param mayShare decides whether to share a message, given how many subscribers have it queued and
  *   how many do not

@@ -522,8 +522,11 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
   }
 
   /**
-   * Returns the User Property that tells a remote bridge where a message is stored, or that the
-   * bridge's own newer value has replaced the message.
+   * Returns the User Property `saguin-place` for a message that is sent to a remote bridge.
+   * Normally the property says where this broker stores the message.
+   *
+   * But the bridge may have published a newer value on the same topic in the meantime. In that case
+   * the property says "replaced", so that the bridge drops the outdated message.
    */
   #placeLabel(delivery: Delivery, packetId: number) {
     const { routes } = this.#broker;

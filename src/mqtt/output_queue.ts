@@ -167,8 +167,8 @@ export class OutputQueue implements WriteEvents {
    * Starts a repeating timer that checks whether a socket write has stalled for longer than the
    * write timeout. The timer runs until all output is written.
    *
-   * Each check adds the elapsed time to the stall time, but at most two timer intervals. A longer
-   * gap means that the broker itself was blocked, which is not the client's fault.
+   * If the broker itself is blocked, the timer fires late. That delay is not the client's fault. So
+   * the time between two checks never counts as more than two timer intervals.
    */
   #watch(): void {
     const timeoutMs = this.context.limits.writeTimeoutMs;
@@ -193,11 +193,12 @@ export class OutputQueue implements WriteEvents {
   }
 
   /**
-   * The time that is added to the write timeout for a slow client. Such a client can still be
-   * reading earlier data from the kernel's buffers, and the broker cannot observe that.
+   * Extra time that is added to the write timeout, in milliseconds. A slow client may look stalled
+   * while it is still reading earlier data from the kernel's buffers. The extra time lets the
+   * client finish that data.
    *
-   * The result is 0 while the broker waits for all output to be written, as it does before closing.
-   * Otherwise a slow client could prolong that wait.
+   * There is no extra time during a flush, such as the one before the connection closes. Otherwise
+   * a slow client could make the flush take much longer.
    */
   get #unseenMs(): number {
     return this.#socket.flushing

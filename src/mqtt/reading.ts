@@ -206,8 +206,8 @@ export class PacketInput {
 }
 
 /**
- * Waits until the client has read enough replies that at most `mostUnread` bytes remain unsent.
- * Also resolves when the connection ends.
+ * Waits until the broker's backlog of replies to this client is `mostUnread` bytes or less. The
+ * backlog shrinks as the client reads from its socket. The wait also ends when the connection ends.
  */
 async function untilTaken(handler: PacketHandler, mostUnread: number): Promise<void> {
   while (handler.reading && handler.output.unsentReplies > mostUnread) await handler.output.taken();

@@ -32,11 +32,12 @@ export interface Caller {
  */
 export type AccessDecision =
   /**
-   * The decision to serve an HTTP request. `operator` is the user's name if the user may change the
-   * broker's state.
+   * The request is allowed. `operator` holds the user's name if the user may also change the
+   * broker's state with this request.
    *
-   * A user may make changes if the password file lists the requested path for that user, or sets no
-   * path restrictions for that user.
+   * The password file can restrict a user to certain URL paths. An unrestricted user may make
+   * changes. A restricted user may make changes only through the paths under `/v1/actions` that the
+   * file grants to that user. The paths in `EXPLICIT_SCOPES` need a grant for every user.
    */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
@@ -63,8 +64,8 @@ const LINK_CALLER: Caller = {
 };
 
 /**
- * The only HTTP path for authenticated clients that are not in the password file. Such a client was
- * identified by a TLS client certificate or by a proxy.
+ * A client can authenticate with a TLS client certificate or through a proxy, without having an
+ * entry in the password file. Such a client may request only this HTTP path.
  */
 const OPEN_TO_NAMED = "/metrics";
 

@@ -32,8 +32,11 @@ export class Actions {
   constructor(readonly on: boolean, private readonly log: Log, private readonly clock: Clock) {}
 
   /**
-   * Returns true if administrative actions and payload viewing are enabled for this user. It does
-   * not check the user's permissions.
+   * Returns true if administrative actions and payload viewing are switched on. The setting
+   * `broker.operations.actions` switches them on for all users. They are always on for the user of
+   * the login link that the broker prints at startup.
+   *
+   * The user also needs permission for each request. The caller must check that separately.
    */
   isOnFor(name: string | undefined): boolean {
     return this.on || name === LINK_USER;

@@ -58,9 +58,10 @@ export class Dashboard {
   readonly collector: StatsCollector;
   readonly history: History;
   /**
-   * Serves the web page's topic tree, which shows each topic's last payload. Undefined if nobody
-   * may see payloads: `broker.operations.actions` is off, and the broker printed no login link at
-   * startup.
+   * Serves the web page's topic tree, which shows each topic's last payload.
+   *
+   * There are two ways to allow viewing payloads: the setting `broker.operations.actions`, or the
+   * login link that the broker can print at startup. If neither is in use, this field is undefined.
    */
   readonly topics: TopicsRoute | undefined;
   readonly #disks: Disks;

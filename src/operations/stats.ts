@@ -200,8 +200,9 @@ export function queuedFor(session: Session): number {
 
 /**
  * Adds up the connection, subscription and queue statistics of all sessions.
- * @param slicing an output array. Each session that subscribes to only a hash partition of a
- *   filter's topics is added to it.
+ * @param slicing an output array, to which the sessions with a partitioned subscription are added.
+ *   Such a subscription receives only some of the topics that match its filter, chosen by a hash of
+ *   the topic.
  */
 function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals {
   let v5 = 0;

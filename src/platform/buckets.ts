@@ -51,8 +51,8 @@ interface OffsetPeriod {
   readonly ms: number;
   readonly text: string;
   /**
-   * The local time at which the clocks were changed to this UTC offset, in milliseconds. It is the
-   * time before the change: 02:00 if the clocks jumped from 02:00 to 03:00.
+   * What local clocks showed just before this UTC offset took effect, in milliseconds. For example,
+   * if summer time began with a jump from 02:00 to 03:00, this is 02:00 on that day.
    */
   readonly shownBefore: number;
 }

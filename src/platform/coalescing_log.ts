@@ -49,8 +49,11 @@ interface MessageTally {
 export class CoalescingLog implements Log {
   readonly #kinds = new Map<string, MessageTally>();
   /**
-   * Shared counters of repeated warnings, one per log message. Normally each peer has its own
-   * counter, but the number of those is limited. Peers beyond the limit are counted here.
+   * The overflow counters for repeated warnings, keyed by the text of the warning.
+   *
+   * Normally a repeated warning is counted separately for each peer. The number of those counters
+   * is limited. When the limit is reached, all further peers share one counter for each warning in
+   * this map.
    */
   readonly #others = new Map<string, MessageTally>();
   #armed = false;

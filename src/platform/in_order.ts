@@ -31,9 +31,12 @@ export class InOrder<Key> {
   }
 
   /**
-   * Reserves a place in the queue for a callback. The callback will run after all earlier callbacks
-   * that share a key with it. Pass the callback to the returned function when it is ready. `keys`
-   * must not contain duplicates.
+   * Reserves a place in the queue now, for a callback that is supplied later. Returns a function,
+   * which the caller later calls with the callback.
+   *
+   * Callbacks with a common key run in the order of their reservations. For example, A and then B
+   * reserve with the same key. Even if B supplies its callback first, that callback runs after A's.
+   * @param keys must not contain duplicates
    */
   enter(...keys: readonly Key[]): OrderSlot {
     const entry: OrderedEntry<Key> = { keys, before: 0, followers: [], work: undefined };

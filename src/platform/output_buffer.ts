@@ -135,8 +135,11 @@ export class OutputBuffer {
   }
 
   /**
-   * Appends output that is encoded only when the socket is ready for it. After this call, call
-   * `reserve` again before writing to this buffer.
+   * Appends output that is not encoded yet. It is encoded later, when the socket is ready to send
+   * it.
+   *
+   * This call may discard space that was reserved with `reserve`. So call `reserve` again before
+   * the next write to this buffer.
    */
   defer(output: LateOutput): void {
     this.#finishPage();

@@ -1,12 +1,13 @@
 /**
  * A wall clock that detects jumps of the system time, so that earlier timestamps can be corrected.
  *
- * The clock counts the jumps in an epoch number, and writes that number into each timestamp. A
- * timestamp's epoch shows which jumps happened after it was taken. It also shows whether an earlier
- * process took it.
+ * The clock has a counter, called the epoch number, that increases at each jump. Timestamps are in
+ * nanoseconds, but the clock has only millisecond precision. So the last six digits of a timestamp
+ * are unused, and the clock writes the epoch number there. The number later shows which jumps
+ * happened after the timestamp was created.
  *
- * The epoch is in the timestamp's six lowest digits. They are free, because timestamps are in
- * nanoseconds but the clock has only millisecond precision.
+ * Each process starts counting at a random number. A timestamp from an earlier process can
+ * therefore be recognized: its number is almost certainly not one that this process has used.
  */
 
 const MS = 1_000_000n;
@@ -30,8 +31,8 @@ const BOOT_TIME_ERROR_MS = 2_000;
 const LONGEST_READING_MS = 100;
 
 /**
- * Limits how far back stored timestamps are corrected after a jump of the system time. The limit is
- * the size of the jump times this factor. After a jump of 2 seconds, only timestamps from the last
+ * Limits how far back stored timestamps are corrected after a jump of the system time. Each second
+ * of the jump allows 1,000 seconds. So after a jump of 2 seconds, only timestamps from the last
  * 2,000 seconds are corrected.
  *
  * A small jump usually just fixes recent clock drift, so older timestamps are still right. The
@@ -40,16 +41,16 @@ const LONGEST_READING_MS = 100;
 const REACH = 1_000;
 
 /**
- * Describes how to correct timestamps after one jump of the system time.
+ * Describes how to correct timestamps after one jump of the system time. The correction adds `by`
+ * nanoseconds to each affected timestamp.
  *
- * The clock counts its jumps with an epoch number, and each timestamp records the epoch in which it
- * was taken. A timestamp needs this correction if both conditions are true:
+ * A timestamp is affected if its time is `from` or later, and this process created it before the
+ * jump.
  *
- * - Its epoch is between `firstEpoch` (the start of this process) and `epoch` (just before the
- *   jump).
- * - Its time is `from` or later.
- *
- * The correction adds `by` nanoseconds to the timestamp and sets its epoch to `epoch + 1`.
+ * To show when it was created, each timestamp contains an epoch number: a counter that increases at
+ * every jump. The counter was `firstEpoch` at startup, and `epoch` just before this jump. So
+ * affected timestamps have a number in that range. A corrected timestamp gets the number
+ * `epoch + 1`.
  */
 export interface ClockStep {
   readonly firstEpoch: bigint;
@@ -71,11 +72,12 @@ export function epochOf(stamp: bigint): bigint {
 }
 
 /**
- * Returns the clock's first epoch number. The epoch is stored in every timestamp, and increases
- * when the system time jumps. It starts at a random number, so that this process can tell its own
- * timestamps from those of earlier processes.
+ * Returns a random start value for the clock's epoch number. The epoch number is not the Unix
+ * epoch. It is a counter that increases at each jump of the system time. The clock stores it in the
+ * last six digits of every nanosecond timestamp.
  *
- * The result is from 1 to 500,000, which leaves room for increments within six digits. 0 means "no
+ * The random start lets this process tell its own timestamps from those of earlier processes. The
+ * result is from 1 to 500,000, so the counter has room to grow within six digits. 0 means "no
  * epoch".
  */
 export function randomEpoch(): bigint {
@@ -97,8 +99,11 @@ export class SteppingClock {
    */
   #pendingMs = 0;
   /**
-   * Two clock differences in milliseconds: the wall time minus the monotonic time, and the uptime
-   * minus the monotonic time. They change when the system time jumps or the machine is suspended.
+   * How far two system clocks are ahead of the monotonic clock, in milliseconds. `wall` is for the
+   * wall clock, and `boot` is for the uptime.
+   *
+   * Both values are normally constant. If someone sets the system time, only `wall` changes. If the
+   * machine is suspended, both change.
    */
   #ahead: { wall: number; boot: number } | undefined;
   #lastMs = NaN;
@@ -111,8 +116,8 @@ export class SteppingClock {
   }
 
   /**
-   * A lower bound for all timestamps that this process has taken. Undefined until the clock starts
-   * to watch for jumps of the system time.
+   * A lower bound for the timestamps that this process creates. It starts just before the time of
+   * the call to `watch`, and can move when the system time jumps. Undefined until that call.
    */
   get began(): bigint | undefined {
     return this.#began;
@@ -130,8 +135,11 @@ export class SteppingClock {
   };
 
   /**
-   * Starts detecting jumps of the system time. The clock ignores a detected jump until `follow` has
-   * registered the callback that corrects stored timestamps.
+   * Starts detecting jumps of the system time.
+   *
+   * A jump can be handled only after `follow` has registered the callback that corrects stored
+   * timestamps. Until then, the clock remembers the jump, and continues to return the time as if
+   * the jump had not happened.
    */
   watch(): void {
     const { wall, monotonic } = this.#reading();
@@ -140,9 +148,11 @@ export class SteppingClock {
   }
 
   /**
-   * Registers the callback that corrects stored timestamps after a jump of the system time. The
-   * callback is called synchronously when a jump is applied, for one jump at a time, and must not
-   * reject.
+   * Registers the callback that corrects stored timestamps after a jump of the system time.
+   *
+   * The clock calls the callback at the moment it switches to the new time, before any other code
+   * runs. The clock waits for the callback's promise before it handles the next jump. That promise
+   * must not reject.
    */
   follow(follower: (step: ClockStep) => Promise<void>): void {
     this.#follower = follower;
@@ -190,8 +200,10 @@ export class SteppingClock {
   }
 
   /**
-   * Returns by how many milliseconds the system time was changed since the last reading. Time spent
-   * in suspend has really passed and does not count.
+   * Returns how far the system time has jumped since the last reading, in milliseconds.
+   *
+   * After the machine wakes from suspend, the system time also seems to have jumped forward. But
+   * the clock was right all along, so the length of the suspend is subtracted from the result.
    */
   #jump(wall: number, monotonic: number): number {
     const ahead = this.#ahead;

@@ -8,9 +8,11 @@ import { isOutOfDescriptors } from "../platform/threads.ts";
 const SPARE = 160;
 
 /**
- * The highest file descriptor limit that the broker tests at startup. The test opens up to this
- * many files. The value is close to the limit in the systemd unit. An operator who needs a higher
- * limit has set it deliberately.
+ * The maximum number of files that the broker opens in a check at startup. The check opens many
+ * files to find out whether the file descriptor limit is high enough for all connections.
+ *
+ * The value is close to `LimitNOFILE` in the systemd unit. There is no need to check further,
+ * because an operator who needs more descriptors has already raised the limit deliberately.
  */
 const MOST_TRIED = 66_000;
 

@@ -30,8 +30,9 @@ interface Needed {
 /**
  * Yields the folders that the configuration needs, in the order in which to create them.
  *
- * Folders that other users must enter come first, such as the folder of a Unix socket. This order
- * gives a folder the more open permissions even if it also holds a database.
+ * One folder may be needed twice: for a Unix socket that other users must reach, and for a private
+ * database. A folder's permissions are set only once, when it is created. So the folders that other
+ * users must enter come first.
  */
 function* neededBy(configuration: Configuration): Generator<Needed> {
   const { pidFile, mqtt, operations, storage } = configuration;

@@ -44,8 +44,10 @@ export function reloadIngest(
   started: (service: IngestService) => void,
 ): Prepare {
   /**
-   * The SQL tables for published messages that the database has opened. After a failed reload, some
-   * of them may be unused.
+   * The ingest tables (SQL tables that store published messages) that are open in the database.
+   *
+   * A reload can open a new table and then fail. That table stays in this list, although the
+   * running configuration does not use it.
    */
   let opened: readonly IngestTable[] | undefined;
   return (_now, { ingest: next, storage }) => {

@@ -133,13 +133,14 @@ export interface Selection extends RecordPage {
 export type PublishRow = RecordRow | ReleaseRow | ExtensionRow;
 
 /**
- * The write that handles a PUBREL: it deletes the QoS 2 publish that was waiting for that PUBREL.
+ * Deletes a stored QoS 2 publish when its PUBREL arrives.
  *
- * It must be first in its transaction. The writes after it store the message for delivery. If the
- * waiting publish is not found, none of the writes is applied.
+ * This deletion must be the first write in its transaction. The rest of the transaction stores the
+ * message for delivery. If the QoS 2 publish is not found, the whole transaction has no effect.
  *
- * The broker has already accepted the message with PUBREC. So these writes may use the reserved
- * space when storage is full, and are committed without a batching delay.
+ * The broker has already accepted the message with PUBREC. So when storage is full, the transaction
+ * may use the space that storage keeps in reserve. The transaction is also committed without a
+ * batching delay.
  */
 export interface ReleaseRow {
   readonly kind: "release";
@@ -391,11 +392,14 @@ export interface LatestStore extends RecordStore {
    */
   scan(filter: string, from: Offset, deletions: boolean): Scan;
   /**
-   * Returns the latest messages for several topic filters in one consistent read. The result has
-   * one list per filter. All lists together must fit into `maxBytes` and into one read. The first
-   * list that does not fit is left out, and so are all later lists.
+   * Returns the latest messages for several topic filters, from one consistent view of the store.
+   * The result has one list of messages for each filter.
    *
-   * Only databases have this method. It saves them round trips to a thread or a server.
+   * The total size is limited by `maxBytes`, and by the storage's own limits for a single request.
+   * If a filter's list would exceed a limit, the result ends before that list.
+   *
+   * Only database storage has this method. There, each request is a round trip to a worker thread
+   * or a server, so one request is cheaper than one for each filter.
    */
   readTogether?(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]>;
   /**
@@ -627,8 +631,9 @@ export type ClosedBy = "records" | "interval" | "commit" | "unbatched";
 /** Statistics that SQLite and PostgreSQL storage have, but in-memory storage does not. */
 export interface FileStatistics {
   /**
-   * The number of commits of publishes since startup, for each reason to commit. `publishRecords`
-   * is the total number of publishes in these commits.
+   * How many batches of publishes were committed since startup. There is one counter for each
+   * trigger of a commit, such as a full batch or the end of the commit interval. The next field,
+   * `publishRecords`, counts the publishes in all these batches.
    */
   readonly publishCommits: Readonly<Record<ClosedBy, number>>;
   readonly publishRecords: number;
@@ -802,9 +807,11 @@ export interface Provider {
    * Corrects stored timestamps after the system clock has jumped. `step` describes the jump. Only
    * timestamps written since the broker started are corrected.
    *
-   * After this call, storage also corrects each timestamp that it writes or compares. A read can
-   * still return an uncorrected timestamp, so pass every timestamp from a read to
-   * `adjustForClockStep`.
+   * After this call, a caller may still pass in a timestamp from before the jump. Storage corrects
+   * such a timestamp before it writes or compares it.
+   *
+   * Storage gives no such guarantee for the results of reads: they may still contain old
+   * timestamps. So pass every timestamp from a read to `adjustForClockStep`.
    */
   restamp(step: ClockStep): Promise<void>;
   statistics(): ProviderStatistics;

@@ -18,8 +18,9 @@ type InFlightOrigin = Pick<InFlight, "channel" | "group">;
 const CHANNEL = "$channel/";
 
 /**
- * An SQL condition on the table of unacknowledged deliveries, for SQLite and PostgreSQL. It selects
- * the deliveries from the log of messages for offline sessions, and leaves out those from channels.
+ * An SQL condition that filters the table of unacknowledged deliveries, in SQLite and PostgreSQL. A
+ * delivered message comes either from a channel or from the broadcast log, which stores messages
+ * for offline sessions. The condition is true only for the broadcast log.
  */
 export const IN_BROADCAST_LOG = `coalesce(share_group, '') NOT LIKE '${CHANNEL}%'`;
 

@@ -116,8 +116,8 @@ export interface IngestScan extends RowChoice {
    */
   readonly table: string;
   /**
-   * The name of the column that limits the scan's range, from `from` (inclusive) to `to`
-   * (exclusive). It is a time column or `_id`. With `_id`, the scan returns the rows in id order.
+   * The name of a time column, or `_id`. The scan selects the rows where `from <= value < to` in
+   * this column. With `_id`, the scan returns the rows in id order.
    */
   readonly time: string;
   readonly from?: number;
@@ -197,8 +197,8 @@ export interface IngestStore {
    * Deletes one batch of expired rows from a table of published messages. Returns the number
    * deleted, or 0 if nothing is left to delete.
    * @param before rows received before this time (Unix ms) are expired
-   * @param after rows with a later time are deleted too, because a wrong clock dated them in the
-   *   future. This applies only to rows from before the broker's last start.
+   * @param after a time in the future. A row dated after this time got its date from a wrong clock,
+   *   and is deleted too, unless the row was written since the broker started.
    */
   trim(table: number, before: number, after?: number): Promise<number>;
   /** Runs a query in small steps, so that it does not block other reads for long. */

@@ -102,8 +102,8 @@ export class JobReads {
   }
 
   /**
-   * Returns the current buffer of queue jobs without waiting for storage. Returns undefined unless
-   * the buffer has jobs left and continues at the offset `from`.
+   * Returns the queue's jobs that are already in memory, without waiting for storage. Returns
+   * undefined if this buffer of jobs is used up, or if its read position is not the offset `from`.
    */
   buffered(from: Offset): JobBuffer | undefined {
     const current = this.#current;

@@ -3,12 +3,13 @@ import type { AppendStore, Job, JobSketch, RecordStore } from "./contract.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
 
 /**
- * The stored jobs (messages) of a work queue. The state of deliveries is kept elsewhere, in memory.
- * Each write is atomic, and may use reserved space when storage is full.
+ * Stores the jobs (messages) of a work queue. It does not track which jobs are being delivered;
+ * that state is kept in memory. Each write is atomic. When storage is full, a write may use
+ * reserved space.
  *
- * Unlike a log, a queue does not track its lowest stored offset, because jobs are removed in any
- * order and no consumer reads them by offset. Completing a job is therefore a single deletion that
- * updates no counter row.
+ * Completing a job is a single deletion. No record of the lowest stored offset has to be updated,
+ * as it would in a log. A queue needs no such record, because jobs are removed in any order and no
+ * consumer reads them by offset.
  */
 export interface JobRows extends RecordStore {
   bytes(): number;

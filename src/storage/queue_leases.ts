@@ -39,9 +39,9 @@ interface LeaseState {
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
   /**
-   * The time when this delivery was counted as an attempt, or 0n if it has not been counted yet.
-   * The time is needed later if this is the job's last attempt, which may not be stored until the
-   * job is dead-lettered.
+   * The time when this delivery was counted as an attempt, or 0n if it has not been counted yet. A
+   * job's last attempt is not always written to storage when it is counted. The broker then takes
+   * the time of that attempt from this field when it dead-letters the job.
    */
   countedAt: Nanoseconds;
   /** Resolves when the job's current write has finished, whether it succeeded or failed. */
@@ -288,8 +288,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
    * from the time `options.gapFrom`. Pass -Infinity there for no delay, for example if the job was
    * never sent.
    *
-   * A job with no attempts left is not requeued, and nothing is written. Its final attempt is
-   * stored only when the job is successfully dead-lettered.
+   * If the job has no attempts left, this method does not requeue it and writes nothing. If the
+   * final attempt is not stored yet, it is stored only when the job is successfully dead-lettered.
    */
   async release(
     lease: Lease,
@@ -386,8 +386,12 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   /**
    * Removes a job from the queue by running the storage callback `write`, and returns the
    * callback's result.
-   * @param lease identifies the job's current delivery, and is required if a worker has the job. If
-   *   it is outdated, or required but missing, nothing is written and the result is undefined.
+   *
+   * Writes nothing and returns undefined in two cases:
+   * - `lease` is given, but that delivery has already ended.
+   * - `lease` is undefined, but a worker has the job.
+   *
+   * @param lease identifies the job's current delivery
    */
   async #takeOut<T>(
     offset: Offset,

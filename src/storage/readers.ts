@@ -43,22 +43,24 @@ export function groupReader(group: string): string {
 }
 
 /**
- * The name of a stored marker in a channel. New shared subscriptions never start before the marker.
- * The marker is stored like a read position. Its name has no topic filter, so no subscription can
- * have the same name.
+ * The name under which a channel stores the earliest offset at which a new shared subscription may
+ * start.
  *
- * An upgrade from the oldest storage format writes the marker. That format stored no read positions
- * for shared subscriptions of clean sessions. Without the marker, these subscriptions would get old
- * messages again.
+ * This offset is written during an upgrade from the oldest storage format. That format did not
+ * record how far the shared subscriptions of clean sessions had read. Without a start offset, they
+ * would get old messages again.
+ *
+ * The offset is stored among the read positions of subscriptions. The names cannot collide, because
+ * a subscription's name always includes a topic filter.
  */
 export const GROUP_START = "group:$start";
 
 /**
- * Returns a read position at the current end of a channel, as a list with one item. An upgrade from
- * the oldest storage format stores this position, so that new shared subscriptions do not receive
- * old messages.
+ * Returns the read positions to add to a channel during an upgrade from the oldest storage format.
  *
- * The list is empty unless the channel is a message log (`append`) that has messages.
+ * A message log (`append` channel) that has messages gets one position, at its current end. New
+ * shared subscriptions never start before that position, so they do not receive old messages. The
+ * broker's internal broadcast log and all other channels get none.
  */
 export function groupStartMark(
   { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },
@@ -85,8 +87,9 @@ export function clientOfReader(reader: string): string | undefined {
 }
 
 /**
- * Prepares the log of messages for offline sessions for saving, by adding each session's read
- * position. If `channel` is not that log, it is returned unchanged.
+ * Returns `channel` with each session's read position added, ready to be saved. This applies only
+ * to the broadcast log, which stores messages for offline sessions. Any other channel is returned
+ * unchanged.
  */
 export function withSessionCursors<Channel extends ChannelImage>(
   channel: Channel,

@@ -64,12 +64,13 @@ export interface Message {
   readonly clientId: string;
   readonly qos: QoS;
   /**
-   * A flag whose meaning depends on the field `onlyFor`:
+   * A flag with two separate uses. The use depends on `onlyFor`, the client id of the message's
+   * only recipient.
    *
-   * - If `onlyFor` is empty, true marks a copy of a channel's message that is queued for shared
-   *   subscriptions.
-   * - If `onlyFor` is set, true means that several sessions share the payload (see
-   *   `shared_payload.ts`). The record holds that payload or refers to it.
+   * - For a message without such a recipient, true means: this is a copy of a channel's message,
+   *   queued for shared subscriptions.
+   * - For a message with such a recipient, true means: several sessions share one stored payload
+   *   (see `shared_payload.ts`). This record holds the payload or refers to it.
    */
   readonly groupCopy: boolean;
   /**

@@ -58,9 +58,10 @@ export class TopicHolders<T> {
   #older = new Map<string, FilterClaim<T> | null>();
 
   /**
-   * Builds the table that finds the owner of a topic.
-   * @param pairs valid topic filters without `{a,b}` alternatives, each with its owner; an owner
-   *   may have several filters
+   * Builds a lookup table that finds the owner of a topic, such as the channel that stores the
+   * topic's messages.
+   * @param pairs each pair is a topic filter and the owner of the topics that it matches. The
+   *   filters must be valid and have no `{a,b}` alternatives. An owner may have several filters.
    * @throws Error if a filter appears twice, which a validated configuration never contains
    */
   constructor(pairs: Iterable<readonly [filter: string, value: T]>) {
@@ -180,9 +181,12 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Finds the owners, such as channels, of the topics that match `filter`. A topic belongs to the
-   * owner with the most specific matching filter. Each owner is returned with the intersection of
-   * its own filter and `filter`.
+   * Finds the channels, or other owners, that hold topics matching `filter`. Each owner is returned
+   * with a filter for the topics that match both its own filter and `filter`. For example, with the
+   * filter `+/temp`, a channel for `home/#` is returned with `home/temp`.
+   *
+   * If the filters of several owners match a topic, only the owner with the most specific filter
+   * holds that topic.
    */
   holding(filter: string): FilterClaim<T>[] {
     const held: FilterClaim<T>[] = [];

@@ -69,8 +69,9 @@ export function valueAt<V>(leaf: Leaf, place: number): V | undefined {
 }
 
 /**
- * Returns a copy of the subscription array `leaf` with one subscription set. If `place` is -1, the
- * subscription is appended. Otherwise the value of the subscription at `place` is replaced.
+ * Adds or updates one subscription, and returns the result as a copy of the array `leaf`. If
+ * `place` is -1, the subscription is appended. Otherwise the subscription at index `place` gets the
+ * new `value`.
  */
 export function withSubscription(
   leaf: Leaf,

@@ -17,9 +17,11 @@ import {
  */
 const LEAVES_FROM = 1_024;
 /**
- * The maximum depth at which the subscription tree stores a small subtree as a flat array (see
- * `leaf.ts`). Such arrays save memory. The depth is limited so that splitting a full array stays
- * cheap.
+ * The subscription tree saves memory by storing a small subtree as a flat array (see `leaf.ts`),
+ * but only in this many top levels.
+ *
+ * A full array is split by moving its subscriptions one level down. If their filters share many
+ * levels, the split repeats at each of those levels. The depth limit keeps that work small.
  */
 const LEAF_LEVELS = 16;
 
@@ -92,8 +94,9 @@ class TreeNode<V, K> {
   here: Subscribers<V, K> | undefined;
   hash: Subscribers<V, K> | undefined;
   /**
-   * The short lists of subscriptions (leaves) below this node, keyed by the next topic level. A
-   * leaf takes the place of a child node, so a level never has both.
+   * Small branches below this node, each stored as a flat list of subscriptions (a leaf) instead of
+   * as nodes. The key is the next topic level. For example, in the node `a`, the key `b` holds the
+   * subscriptions to `a/b` and `a/b/c`. A level has either a leaf or a child node, never both.
    */
   leaves: Map<string, Leaf> | undefined;
   /**
@@ -102,8 +105,9 @@ class TreeNode<V, K> {
    */
   path = "";
   /**
-   * The character index at which the next topic level begins, in any filter that passes through
-   * this node.
+   * The length of this node's topic prefix, including the final slash. For the node `a/b`, the
+   * prefix is `a/b/` and the length is 4. In a filter with this prefix, the next topic level begins
+   * at this index.
    */
   readonly childrenAt: number;
 
@@ -112,8 +116,9 @@ class TreeNode<V, K> {
   }
 
   /**
-   * Stores a short list of subscriptions (`leaf`) as a child of this node. Its key is the topic
-   * level of `filter` that follows this node. An empty list removes the child.
+   * Stores `leaf`, a short list of subscriptions, below this node. `filter` decides where: for the
+   * node `a` and the filter `a/b/c`, the list is stored under the key `b`. If `leaf` is empty, that
+   * key is deleted.
    */
   setLeaf(filter: string, leaf: Leaf): void {
     const level = this.levelOf(filter);
@@ -124,16 +129,17 @@ class TreeNode<V, K> {
   }
 
   /**
-   * Returns the rest of `filter` after the topic level that follows this node. For the node `a` and
-   * the filter `a/b/c`, this is `/c`.
+   * Returns the end of `filter`, without this node's topic levels and without the next level. For
+   * the node `a` and the filter `a/b/c`, it removes `a/b` and returns `/c`.
    */
   suffixOf(filter: string): string {
     return filter.slice(levelEnd(filter, this.childrenAt));
   }
 
   /**
-   * Returns the list of subscriptions (leaf) below this node that would hold `filter`. Returns an
-   * empty list if that leaf does not exist. `filter` must begin with this node's topic levels.
+   * Looks up the short list of subscriptions (the leaf) in which `filter` belongs. For the node `a`
+   * and the filter `a/b/c`, this is the list under the key `b`. Returns an empty list if there is
+   * none. `filter` must begin with this node's topic levels.
    */
   leafOf(filter: string): Leaf {
     if (this.leaves === undefined || this.childrenAt > filter.length) return EMPTY_LEAF;
@@ -196,8 +202,10 @@ class TreeNode<V, K> {
 }
 
 /**
- * A list of subscriptions that may match a topic, found in a search of the subscription tree. The
- * three items are the arguments for the function `matchLeaf`, which tests each subscription.
+ * One result of a search in the subscription tree, to be checked by `matchLeaf`:
+ * - `leaf`: a list of subscriptions that may match the topic.
+ * - `prefix`: the topic levels with which all their filters begin.
+ * - `end`: the index in the topic at which those levels end.
  */
 type ReachedLeaf = readonly [leaf: Leaf, prefix: string, end: number];
 

@@ -1,8 +1,11 @@
 import { Fifo } from "../../platform/fifo.ts";
 
 /**
- * A publish in an AMQP channel's work queue. It may start while earlier publishes are still
- * running, but not before earlier methods have finished. Publishes finish in the order of arrival.
+ * A basic.publish in an AMQP channel's work queue.
+ *
+ * Several publishes in a row may run at the same time, but they finish in the order of arrival. A
+ * publish that follows another method, such as queue.declare, starts only after that method has
+ * finished.
  */
 export interface PublishStep {
   readonly kind: "publish";
@@ -54,8 +57,11 @@ export class ChannelSteps {
   }
 
   /**
-   * Adds an already started publish to the channel's work queue, so that later requests finish
-   * after it. Call this method only when the work queue is empty.
+   * Adds a publish that is already running to the channel's work queue.
+   *
+   * When the work queue is empty, the caller starts a publish directly, without queueing it. If the
+   * publish cannot finish at once, the caller adds it here, so that later requests finish after it.
+   * The work queue must still be empty at that point.
    */
   addStarted(step: PublishStep): void {
     this.#waiting.push(step);

@@ -55,8 +55,11 @@ export class QueueTurns {
   }
 
   /**
-   * Records that `consumer` has received a message. If the message came from a job queue, that
-   * queue's turn to deliver ends, and the connection's next queue may deliver.
+   * Records that `consumer` has received a message.
+   *
+   * The queues of a connection deliver one after another. A job queue must first read its message
+   * from storage, and the other queues wait meanwhile. If this is the message that they were
+   * waiting for, the next queue may now deliver.
    */
   served(consumer: RotatingConsumer): void {
     consumer.servedAt = ++this.#deliveries;
@@ -99,8 +102,12 @@ export class QueueTurns {
   }
 
   /**
-   * Gives a job queue its turn to deliver to this connection. Returns true if the queue has begun
-   * to search for a job. The other queues must then wait for the result.
+   * Asks the job queue `source` to read its next job from storage and deliver it to this
+   * connection. Returns true if the read has started.
+   *
+   * The read takes time, and the connection's other queues could use up the prefetch limit
+   * meanwhile. They therefore wait until the job is delivered, the read ends, or `LONGEST_TURN_MS`
+   * has passed.
    */
   #beginJobTurn(source: ConsumerSource): boolean {
     const hasCapacity = this.#waiting.get(source)!.values().some((consumer) =>

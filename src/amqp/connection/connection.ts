@@ -211,11 +211,13 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   }
 
   /**
-   * Whether the broker may stop reading from this connection while memory is short. It may do so
-   * only if the client only publishes and uses no confirms.
+   * Whether the broker may stop reading from this connection while memory is short. True for a
+   * client that does nothing but publish, without publisher confirms.
    *
-   * For other clients, the broker keeps reading and refuses their publishes. Those clients can
-   * receive a nack, or may free memory by sending acknowledgements or a commit.
+   * The broker keeps reading from all other clients, and refuses their publishes instead:
+   *
+   * - A client that uses confirms can be told of the refusal with a nack.
+   * - Other clients may send an acknowledgement or a commit, which frees memory.
    */
   get #mayWaitForMemory(): boolean {
     return this.consumers.count === 0 && this.partial.bytes === 0 && this.channels.onlyPublish;

@@ -58,9 +58,11 @@ export class MemoryPace {
   #rest: { readonly timer: Timer; end(): void } | undefined;
   #checkTimer: Timer | undefined;
   /**
-   * The reason why this connection is blocked for lack of memory, or undefined if there is none. It
-   * is the name of a large queue that the connection has published to, or "" if the broker's whole
-   * memory is full.
+   * Why this connection is blocked for lack of memory:
+   *
+   * - A queue name: the connection has published to that queue, which uses much memory.
+   * - The empty string: the broker's whole memory is full.
+   * - undefined: the connection is not blocked for either reason.
    */
   #feeds: string | undefined;
   /** The large incoming messages that are waiting until memory can be reserved for them. */
@@ -103,11 +105,12 @@ export class MemoryPace {
   }
 
   /**
-   * Reserves memory for a large incoming message. If there is not enough, the connection stops
-   * reading until there is.
+   * Reserves memory for a large incoming message. If there is not enough memory, the connection
+   * stops reading until there is.
    *
-   * Call this method for each frame of the message. Other clients can use up the reserved memory
-   * while the message arrives. The message then loses its reservation and waits for a new one.
+   * A reservation is not a guarantee: other clients can still fill the memory while the message
+   * arrives. So call this method again for each frame of the message. If the message no longer
+   * fits, it gives up its reservation and waits for a new one.
    */
   reserve(content: LargeContent): void {
     if (this.#waiting.has(content)) return;

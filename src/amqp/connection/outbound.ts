@@ -89,12 +89,13 @@ export class Outbound implements WriteEvents {
   }
 
   /**
-   * Returns a promise if the broker must stop reading from the client, because too many replies are
-   * unsent.
+   * Returns a promise if the broker must stop reading from the client, because too many replies
+   * (such as publisher confirms) are waiting to be sent.
    *
-   * Only replies that were buffered after the last delivery are counted, because deliveries have
-   * their own limit. This lets a consumer publish and acknowledge while it is still receiving a
-   * large message.
+   * Deliveries share the output buffer with replies, but have their own limit. So only the bytes
+   * behind the last delivery in the buffer are counted. Otherwise, one large delivery would stop
+   * the reading, and the client could not publish or acknowledge until it had received that
+   * delivery.
    */
   untilRoomForReplies(): Promise<void> | undefined {
     if (!this.full) return undefined;

@@ -13,12 +13,14 @@ export class DottedLevels {
   readonly #known = new Map<string, readonly boolean[] | null>();
 
   /**
-   * Detects a binding that matches an MQTT topic only because AMQP splits the topic at its dots.
-   * For example, the binding key `a.b.*` matches the topic `a.b/c` in this way.
+   * Detects a binding that matches an MQTT topic only because a topic level contains a dot.
+   *
+   * For example, the topic `a.b/c` has two levels, `a.b` and `c`. Its routing key `a.b.c` has three
+   * words, so the binding key `a.b.*` matches. The binding key spells out the level `a.b`, but
+   * covers `c` with a wildcard. The result is therefore `[true, false]`.
    * @param bindingKey must match the routing key of `topic`
-   * @returns undefined for a normal match. For a match caused by dots, one flag for each topic
-   *   level: true if the binding key contains that level literally. The example gives `[true,
-   *   false]`.
+   * @returns one flag for each topic level, true if the binding key spells out that level. Returns
+   *   undefined if the match does not depend on dots.
    */
   spelledOut(bindingKey: string, topic: string): readonly boolean[] | undefined {
     const pair = `${topic}\0${bindingKey}`;

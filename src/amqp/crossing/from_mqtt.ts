@@ -85,11 +85,14 @@ export class FromMqtt implements Copying {
   }
 
   /**
-   * Returns the full AMQP queues that an MQTT publish skips, so that the publish does not fail. A
-   * queue is skipped if its user has only read permission on the topic, because a reader must not
-   * be able to block publishers.
+   * Returns the full AMQP queues that an MQTT publish should skip.
    *
-   * Returns undefined if no queue is full, or if the message has no other receiver.
+   * A full queue that rejects messages normally makes the publish fail. A user who may only read a
+   * topic could thus block its publishers, by binding a queue and letting it fill up. So a full
+   * queue is skipped if the user who declared or bound it may not publish to the topic.
+   *
+   * Returns undefined, meaning that nothing is skipped, if no queue is full or if skipping would
+   * leave the message without any receiver.
    */
   #fullReadersQueues(
     { topic, payload, retain }: Pick<OfferedMessage, "topic" | "payload" | "retain">,

@@ -16,11 +16,13 @@ type Sent = Pick<AcceptedPublish, "message" | "user">;
  */
 export class Replies {
   /**
-   * For each AMQP queue, the users who have published to it through the default exchange.
+   * For each AMQP queue, the users who have sent ordinary messages to it through the default
+   * exchange. This record protects their messages from theft.
    *
-   * A message from one of these users counts as a reply to an MQTT request only if it has the
-   * request's correlation id. Without this rule, an MQTT client could steal the queue's messages by
-   * using the queue's name as its Response Topic.
+   * Suppose that a service sends messages to the queue `orders.new`. An MQTT client then sends the
+   * service a request with the Response Topic `orders/new`. The service's next messages to the
+   * queue would look like replies, and could go to that client. So a message from a recorded user
+   * counts as a reply only if it has the request's correlation id.
    */
   readonly #senders = new WeakMap<AmqpQueue, Set<string | null>>();
 
@@ -65,9 +67,11 @@ export class Replies {
   /**
    * Handles an AMQP publish to the default exchange that was not forwarded to MQTT.
    *
-   * - For a normal message to a queue, it records the sender. An MQTT client then cannot steal that
-   *   sender's messages by using the queue's name as its Response Topic.
-   * - For a reply to an MQTT request that the ACL blocked, it counts and logs the refusal.
+   * - For an ordinary message to a queue, it records the sender in `#senders`. An MQTT client might
+   *   later use the queue's name as its Response Topic, so that messages for the queue look like
+   *   replies. A recorded sender's messages still go to the queue, unless they have the request's
+   *   correlation id.
+   * - For a reply to an MQTT request, it counts and logs the refusal if the ACL blocked the reply.
    */
   stayedInAmqp({ message, user }: Sent): void {
     const { host } = this;

@@ -34,8 +34,11 @@ export interface ResponseTopic {
    */
   readonly receivers: Set<string | null>;
   /**
-   * The routing key of the MQTT request, if that request was restored from storage. Storage does
-   * not record who sent a request, so the broker uses this key to find the possible senders.
+   * The AMQP routing key that the request was published with. It is set only if the request was
+   * loaded from storage after a restart.
+   *
+   * Storage does not record who sent a request. The broker therefore treats any user who may
+   * publish with this routing key as a possible sender.
    */
   readonly restoredKey: string | undefined;
 }
@@ -51,16 +54,18 @@ const UNKNOWN_REQUESTER: RequestingUser = { name: "", reads: undefined };
  * service publishes its answer with the request's `reply_to` as the routing key. This class maps
  * that key back to the MQTT topic.
  *
- * The mapping applies only to AMQP users who have seen the request. Without this rule, an MQTT
- * client could steal unrelated messages by using their routing key as its Response Topic.
+ * The routing key alone does not make a message an answer. If it did, an MQTT client could choose
+ * the Response Topic `orders` and receive everyone's messages with the routing key `orders`. So the
+ * sender must also have received the request, or must give the request's correlation id.
  */
 export class ResponseTopics {
   /** The Response Topics by routing key, oldest first. */
   readonly #byKey = new Map<string, ResponseTopic>();
   readonly #keysOf = new Map<string, Set<string>>();
   /**
-   * The most recent MQTT requests, each as a string made of its `reply_to` key and its correlation
-   * id. They are used to recognize answers.
+   * Identifies the most recent MQTT requests, so that the broker can recognize AMQP replies to
+   * them. Each string joins two parts of a request: its Response Topic, converted to a routing key,
+   * and its correlation id.
    */
   readonly #correlations = new Set<string>();
 
@@ -99,10 +104,11 @@ export class ResponseTopics {
   }
 
   /**
-   * Records that an AMQP user has received a message. If the message is an MQTT request, that
-   * user's replies will be forwarded to the request's Response Topic.
-   * @param restored true if the message was stored before a restart, so that its Response Topic
-   *   must be registered again
+   * Called when a message is delivered to the AMQP user `user`. If the message is an MQTT request,
+   * notes that this user may reply to it. The broker then forwards the user's replies to the
+   * request's Response Topic.
+   * @param restored true if the message was stored before a restart. Response Topics are kept only
+   *   in memory, so the topic is then rebuilt from the message's `reply_to`.
    */
   delivered(user: string | null, message: AmqpMessage, restored = false): void {
     if (this.#byKey.size === 0 && !restored || !hasProperty(message, "reply_to")) return;
@@ -116,13 +122,14 @@ export class ResponseTopics {
   }
 
   /**
-   * Returns the MQTT Response Topic for an AMQP message that answers an MQTT request. Returns
-   * undefined for any other message.
+   * If `message` is an AMQP reply to an MQTT request, returns the Response Topic of that request.
+   * Otherwise returns undefined.
    *
-   * A message is an answer if both conditions hold:
+   * The message's routing key must be the request's `reply_to`. In addition, one of these must be
+   * true:
    *
-   * - Its routing key is the request's `reply_to`.
-   * - It has the request's correlation id, or `user` has received the request.
+   * - The message has the request's correlation id.
+   * - The request was delivered to `user`, the publisher of the message.
    */
   answeredBy(user: string | null, message: AmqpMessage): ResponseTopic | undefined {
     const { routingKey: key } = message;

@@ -68,9 +68,11 @@ export function declareExchange(
 }
 
 /**
- * Changes an exchange's owner to `user`, who is declaring it again. This happens only if the old
- * owner may no longer write to the alternate exchange. Forwarding to the alternate exchange uses
- * the owner's permissions, so it can work again after the change.
+ * Called when `user` declares an exchange that already exists. Makes `user` its owner if the old
+ * owner has lost the permission to write to the alternate exchange.
+ *
+ * Messages are forwarded to the alternate exchange with the owner's permissions. Without a new
+ * owner, this forwarding would stay blocked.
  */
 async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
   const { name, type, durable, autoDelete, internal, args, declaredBy } = found;

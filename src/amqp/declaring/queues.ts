@@ -160,9 +160,12 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
 }
 
 /**
- * Changes a queue's owner to the user who is declaring it again. This happens only if the old owner
- * may no longer publish the queue's dead letters. Dead-lettering uses the owner's permissions, so
- * it can work again after the change.
+ * Called when a user declares a queue that already exists. Makes this user its owner if the old
+ * owner has lost the permission to publish the queue's dead letters. An import of a definitions
+ * file never changes the owner.
+ *
+ * Dead letters are published with the owner's permissions. Without a new owner, they would stay
+ * blocked.
  */
 async function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: Asker) {
   const found = host.queues.get(name);
@@ -182,8 +185,8 @@ async function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: 
 }
 
 /**
- * Returns true if the queue dead-letters to `amq.topic`, but the ACL does not let `user` publish
- * any of those dead letters there.
+ * Returns true if the queue's dead letters go to `amq.topic`, and the ACL would block all of them
+ * there. The check uses the topic permissions of `user`.
  */
 function deadLettersLackTopic(host: VirtualHost, queue: AmqpQueue, user: string | null): boolean {
   const { deadLetterExchange: exchange, deadLetterKey: key } = policyOf(queue.args);

@@ -155,9 +155,12 @@ export function effectiveArguments(args: FieldTable, applied: AppliedPolicies): 
 }
 
 /**
- * Returns true if the value `field` overrides the value `stronger` for the policy key `key`.
- * Normally `stronger` wins, as a queue argument wins over a policy. `field` wins only if `stronger`
- * is not set, or if the key is a limit and `field` is lower.
+ * Returns true if a policy's value for a setting is the one to use. The same setting may also come
+ * from a source with higher precedence, such as a queue argument. That source normally wins. But
+ * for a limit, such as `max-length`, the lower value wins.
+ * @param key the name of the setting
+ * @param field the policy's value
+ * @param stronger the value with higher precedence. If it is undefined, the policy's value is used.
  */
 function replaces(key: string, field: FieldValue, stronger: FieldValue | undefined): boolean {
   return stronger === undefined || LIMIT_KEYS.includes(key) && limitOf(field) < limitOf(stronger);

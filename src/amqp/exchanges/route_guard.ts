@@ -146,12 +146,13 @@ export class RouteGuard {
   }
 
   /**
-   * Returns true if a dead letter may follow a binding. The check stops accidental matches that
-   * dots in the original MQTT topic can cause.
+   * Returns false if a dead letter matches a binding only by accident, because its original MQTT
+   * topic contains a dot.
    *
-   * For example, `a.b/c` and `a/b/c` have the same routing key, so a binding for one also matches
-   * the other. The ACL cannot decide such a case, because a dead letter's publisher is unknown.
-   * Instead, the binding key must literally contain each level with a dot, here `a.b`.
+   * For example, the topic `a.b/c` becomes the routing key `a.b.c`. This key matches the binding
+   * `a.*.c`, which is meant for topics such as `a/b/c`. The publisher of a dead letter is unknown,
+   * so the broker cannot check that user's permissions. It therefore accepts such a match only if
+   * the binding key contains `a.b` without wildcards, as in `a.b.*`.
    */
   #deadLetterPassesDots({ exchange, routingKey, destination }: Binding, key: string): boolean {
     const topic = this.origin?.topic;
@@ -164,10 +165,11 @@ export class RouteGuard {
 
   /**
    * Returns true if a message may follow a binding. The check stops a publisher from bypassing the
-   * ACL with dots in an MQTT topic.
+   * ACL with a dot in an MQTT topic.
    *
-   * For example, `a.b/c` and `a/b/c` both become the routing key `a.b.c`. A message on `a.b/c` may
-   * follow a binding for `a/b/c` only if its publisher also has permission for that routing key.
+   * For example, a client publishes to `a.b/c`, which becomes the routing key `a.b.c`. The topic
+   * `a/b/c` has the same key, so the message could reach a queue meant for `a/b/c`. The broker
+   * allows this only if the client also has permission for the key `a.b.c`.
    */
   passesDots(binding: Binding, key: string): boolean {
     const { topic } = this.author;
@@ -183,12 +185,13 @@ export class RouteGuard {
   }
 
   /**
-   * Whether the ACL lets a message use a binding that matches its routing key exactly, as in a
-   * direct exchange.
+   * Returns true if the ACL lets a message be routed by its exact routing key, as in a direct
+   * exchange. Only MQTT messages with a dot in their topic are checked. For the rest, the result is
+   * true.
    *
-   * If the message's MQTT topic contains a dot, the publisher needs permission for the routing key
-   * as well as for the topic. The reason is that `a.b/c` and `a/b/c` both become the key `a.b.c`. A
-   * message on one topic could thus reach a queue meant for the other. Other messages always pass.
+   * For example, a client publishes to `a.b/c`, which becomes the routing key `a.b.c`. The topic
+   * `a/b/c` has the same key, so the message could reach a queue meant for `a/b/c`. The client
+   * therefore needs permission for the key `a.b.c`, and not only for its own topic.
    */
   passesByName(key: string, destination: string): boolean {
     const { topic } = this.author;

@@ -34,11 +34,12 @@ const NO_QUEUES: readonly AmqpQueue[] = [];
  * exchanges. Each queue is listed once. Each exchange is visited once, so cycles end.
  *
  * @param keys the routing key and the keys in the `CC` and `BCC` headers
- * @param guard checks the ACL's topic permissions, and records the destinations that it blocks
- * @param follows selects the bindings to follow in a trial routing. By default all active bindings
- *   are followed.
- * @param trace records whether a binding or an alternate exchange was skipped for lack of
- *   permission
+ * @param guard checks the ACL's topic permissions for this message, and records the destinations
+ *   that it blocks
+ * @param follows selects the bindings to follow, for a dry run that delivers nothing. By default
+ *   all active bindings are followed.
+ * @param trace gets a flag if a binding or an alternate exchange is skipped because its creator has
+ *   lost a permission
  */
 export function route(
   topology: Topology,
@@ -70,9 +71,12 @@ export function routeDeadLetter(
 }
 
 /**
- * Whether an MQTT message needs a header with its original topic while it is in AMQP queues. The
- * header is needed if dead-lettering could bring the message to a user who may not read that topic.
- * The ACL check cannot use the routing key instead, because `a.b/c` and `a/b/c` have the same key.
+ * Returns true if the broker must save an MQTT message's topic in a header before the message
+ * enters AMQP queues.
+ *
+ * The message may later become a dead letter and be routed to a user who is forbidden to read that
+ * topic. To stop this, the ACL check needs the exact topic. The routing key is not enough: `a.b.c`
+ * could come from `a.b/c` or from `a/b/c`.
  */
 export function deadLettersNeedTopic(
   topology: Topology,
@@ -124,10 +128,12 @@ function deadLettersKeepKeys({ policy }: AmqpQueue): boolean {
 }
 
 /**
- * Returns false if dead-lettering from the queue `first` could send the message to a topic that its
- * publisher may not write.
+ * Returns true if the ACL lets a message enter the queue `first`, given where the message could go
+ * from there.
  *
- * This ACL check runs at publish time, because a queue does not record who published a message.
+ * The message could later become a dead letter and reach `amq.topic`, perhaps through more queues.
+ * The result is false if the publisher is forbidden to write to the topic that it would reach. This
+ * must be checked at publish time, because a queue does not record who published a message.
  */
 function staysPermitted(
   topology: Topology,

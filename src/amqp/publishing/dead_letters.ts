@@ -106,8 +106,8 @@ class DeadLetterBacklog {
   #held: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
   /**
-   * The number of dead letters that were ever queued here for routing. To wait for all current dead
-   * letters, pass this number to `tried`.
+   * Counts the dead letters that were added to this backlog. A retry counts again, and the count
+   * never decreases. Call `tried(added)` to wait until the broker has tried to route all of them.
    */
   added = 0;
   caused = 0;
@@ -120,8 +120,9 @@ class DeadLetterBacklog {
   #most = Infinity;
   #sinceTurn = 0;
   /**
-   * The cached result of the last `#diedIn` call: a list of the queues that have dead-lettered a
-   * message. The cache saves memory, because messages from the same queues can share one list.
+   * A cache that saves memory. Each dead letter carries a list of the queues that have
+   * dead-lettered it. `before` is the most recent such list, and `after` is that list with this
+   * queue added. Messages that arrive with the same `before` list all share one `after` list.
    */
   #path: { before: QueueEntry["diedIn"]; after: readonly string[] } | undefined;
   #stopped = false;

@@ -11,8 +11,9 @@ import type { AmqpPermissions } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 
 /**
- * The inputs that were used to route one message. The broker keeps them to repeat the routing as a
- * trial, which finds the queues that missed the message.
+ * The inputs that were used to route one message. With them, the broker can route the message again
+ * as a dry run. The dry run shows, for example, which queues did not get the message because of a
+ * missing permission.
  */
 export interface Routing {
   readonly message: AmqpMessage;
@@ -54,14 +55,16 @@ export function behindSuspendedBindings(
 }
 
 /**
- * Whether `queue` could let a user with only read permission block publishers. This is true if both
- * conditions hold:
+ * Returns true if `queue` must not block publishers when it is full. A user who may only read a
+ * topic could otherwise stop all publishing to it, by binding a small queue that rejects publishes.
+ *
+ * The result is true if both conditions hold:
  *
  * - The queue rejects publishes when it is full.
- * - The queue, or a binding that is needed to reach it, was created by a user without publish
- *   permission on the message's topic.
+ * - A user who may not publish to the message's topic either declared the queue, or created a
+ *   binding that is needed to reach it.
  *
- * The caller skips such a queue when it is full, if the message has another receiver.
+ * If such a queue is full and the message has another receiver, the caller skips the queue.
  */
 export function isReadersBoundedQueue(
   host: Topology & {

@@ -88,8 +88,9 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   /** The name of a destination queue that is among the largest users of memory, if any. */
   largeQueue: string | undefined;
   /**
-   * The queues that have dead-lettered this message since a client last published or rejected it.
-   * To prevent a loop, the message must not enter them again. Set this field before `offer()`.
+   * The queues that have already dead-lettered this message. To prevent a loop, the message must
+   * not enter them again. The list is cleared when a client publishes or rejects the message. Set
+   * this field before `offer()`.
    */
   diedIn: QueueEntry["diedIn"];
   /**
@@ -230,11 +231,12 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   }
 
   /**
-   * Makes the destination queues share one stored copy of the message body, if that saves enough
-   * space. Each queue has its own database row. Call this before adding another row.
+   * Lets all destination queues share one stored copy of the message body, if that saves enough
+   * space. Returns the id of the shared body, or undefined if the body is not shared.
    *
-   * If the body is shared, this method removes it from the earlier rows and returns its id. The
-   * caller must then put the body in the new row.
+   * Each queue has its own database row. Call this method before adding another row. Only the last
+   * row carries a shared body, so that the body is written once. This method therefore removes the
+   * body from the earlier rows, and the caller must put it in the new row.
    */
   #shareBody(bytes: number): number | undefined {
     const rows = this.rows as AmqpCopyRow[];

@@ -193,10 +193,11 @@ export class JobQueue implements ConsumerSource {
 
   /**
    * Puts delivered jobs back into the queue.
-   * @param failed true if the consumer sent a nack or reject, and false if it disconnected.
    *
-   * A nack or reject counts as a failed attempt if the setting `requeueCountsAttempt` is on. A
-   * disconnect counts as a failed attempt for one job at most, which `blameOldestJob` selects.
+   * After a nack or reject, each job uses up one of its delivery attempts, if the setting
+   * `requeueCountsAttempt` is on. After a lost connection, only the oldest unacknowledged job can
+   * use up an attempt (see `blameOldestJob`).
+   * @param failed true if the consumer sent a nack or reject, and false if it disconnected
    */
   requeue(items: readonly QueueItem[], failed = false): void {
     const counts = failed && this.host.settings.requeueCountsAttempt;

@@ -139,12 +139,13 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * Returns the user whose permissions are checked when this queue dead-letters a message. This is
-   * the user who declared the queue. The result is null if an operator's policy chooses the
-   * destination.
+   * Returns the user whose permissions are checked when this queue publishes a dead letter. This is
+   * normally the user who declared the queue.
    *
-   * A policy with the default exchange and no routing key chooses no destination, because the
-   * message's own routing keys select the queues.
+   * The result is null if the dead-letter exchange comes from an operator's policy, because the
+   * operator then chose the destination. There is one exception: the default exchange without a
+   * dead-letter routing key. A dead letter could then reach any queue that its own routing keys
+   * name, so the declaring user is still checked.
    */
   deadLettersSetBy({ deadLetterExchange, deadLetterKey }: QueuePolicy): string | null {
     const open = deadLetterExchange === "" && deadLetterKey === undefined;

@@ -8,8 +8,9 @@ import type { QueueEntry } from "./entry.ts";
 const COMPACT_AT = 1024;
 
 /**
- * The maximum number of requeued messages that are inserted into the queue one by one, which is
- * faster than sorting. A larger number is appended, and the whole list is then sorted.
+ * If at most this many messages are requeued at once, each one is inserted at its place in the
+ * queue. This is faster than sorting. If there are more messages, they are all appended, and the
+ * list is then sorted.
  */
 const FEW = 8;
 
@@ -20,8 +21,9 @@ const FEW = 8;
 const URGENT_FROM = 5;
 
 /**
- * In a quorum queue, one in this many deliveries takes the oldest message, whatever its priority.
- * This keeps messages of normal priority from starving.
+ * A quorum queue normally delivers high-priority messages first. But every third delivery takes the
+ * oldest message, whatever its priority. Otherwise a steady flow of high-priority messages would
+ * block the other messages forever.
  */
 const OLDEST_EVERY = 3;
 

@@ -51,9 +51,10 @@ export class Removals implements Flushable {
   }
 
   /**
-   * Waits until queued changes (message deletions and updates) are written to storage. Returns
+   * Waits until the first `mark` message deletions and updates are written to storage. Returns
    * undefined if they are already written.
-   * @param mark a value of the counter `added`. Changes that were queued later are not required.
+   * @param mark a value of the field `added`, which counts all deletions and updates queued so far.
+   *   Pass its current value to wait for all of them.
    * @throws StorageFailure
    */
   gone(mark: number): Promise<void> | undefined {

@@ -66,9 +66,11 @@ export class AmqpRules {
    */
   #branches: ReadonlySet<string> | undefined;
   /**
-   * The patterns of reserved queue and exchange names, collected from all `amqp:` rules in the ACL
-   * file. Users without an `amqp:` rule are not allowed to declare these names. This stops them
-   * from reading messages that are meant for other users.
+   * The name patterns of all `amqp:` rules in the ACL file, except the pattern `*`. A matching
+   * queue or exchange name is reserved for the users who have a rule for it.
+   *
+   * For example, Alice has a rule for `orders`, and Bob has no `amqp:` rule. Bob cannot declare a
+   * queue named `orders`, so he cannot read the messages meant for Alice.
    */
   readonly #claimed: readonly { readonly names: Pattern; readonly vhost: Pattern | undefined }[];
 
@@ -103,8 +105,8 @@ export class AmqpRules {
   }
 
   /**
-   * The roles that get access to every queue and exchange by default. This happens only if the ACL
-   * file has no `amqp:` rule.
+   * If the ACL file has no `amqp:` rule at all, users get access to every queue and exchange by
+   * default. Returns the roles that have access for this reason.
    */
   get grantedBySilence(): { readonly role: string; readonly everyTopic: boolean }[] {
     if (!this.#silent) return [];
@@ -119,8 +121,9 @@ export class AmqpRules {
   }
 
   /**
-   * The roles that rely on default AMQP permissions, while other AMQP users in the ACL file have
-   * explicit rules. This is probably a mistake, so the broker warns about these roles.
+   * The roles whose users get AMQP access by default, although the ACL file restricts other AMQP
+   * users with rules. The operator has probably forgotten to write rules for these roles, so the
+   * broker warns about them.
    */
   get implicitBesideRules(): string[] {
     if (!this.document.implicitAmqpRights) return [];
@@ -132,9 +135,15 @@ export class AmqpRules {
   }
 
   /**
-   * Returns the level of a user's default AMQP permissions. It is highest if the ACL file has no
-   * `amqp:` rule and the user has no topic rule. It is lowest if the user has an `amqp:` rule. The
-   * setting `implicit_amqp_rights`, which can turn these permissions off, is not checked here.
+   * Returns how much AMQP access a user gets by default, without a rule that grants it. The first
+   * matching case applies:
+   *
+   * - The user has an `amqp:` rule: no default access (`Nothing`).
+   * - The ACL file has other `amqp:` rules: the user's own queues and exchanges (`OwnNames`).
+   * - The user has a topic rule: all queues and exchanges (`EveryName`).
+   * - Otherwise: all queues and exchanges, and bindings to all topics (`EveryTopic`).
+   *
+   * The setting `implicit_amqp_rights` can turn default access off. It is not checked here.
    */
   implicitLevel({ roles }: UserEntry): Implicit {
     if (roles.some((role) => this.#byRole.get(role)?.length)) return Implicit.Nothing;
@@ -145,19 +154,22 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the default AMQP permissions of an ACL entry's users are above the level `limit`. Users
-   * get default permissions where the ACL file has no rule. Returns false if these users may not
-   * log in to AMQP.
+   * Returns true if the users of an ACL entry would get more AMQP access by default than `limit`
+   * allows. Default access is what users get when they have no `amqp:` rule. For example, access to
+   * all queues (`EveryName`) is more than access to one's own queues (`OwnNames`).
+   *
+   * Returns false if these users are not allowed to log in to AMQP.
    */
   exceeds(entry: UserEntry, limit: Implicit): boolean {
     return this.implicitLevel(entry) > limit && entry.roles.some(connects);
   }
 
   /**
-   * Whether a user's default permissions allow binding queues to every topic of `amq.topic`. This
-   * is true if the ACL file has no `amqp:` rule and the user has no topic rule.
-   * @param limit the highest level of default permissions that the user may have. Any level below
-   *   `EveryTopic` makes the result false.
+   * Returns true if a user may bind queues to every topic of `amq.topic` without a rule that allows
+   * it. A user gets this permission by default if the ACL file has no `amqp:` rule and the user has
+   * no topic rule.
+   * @param limit the most access that this user may get by default. The result can be true only if
+   *   `limit` is `EveryTopic`.
    */
   bindsEveryTopic(entry: UserEntry | undefined, limit: Implicit = Implicit.EveryTopic): boolean {
     return this.#silent && entry !== undefined && limit === Implicit.EveryTopic &&
@@ -165,12 +177,14 @@ export class AmqpRules {
   }
 
   /**
-   * Guesses whether `topic` is an MQTT topic rather than an AMQP queue name. Returns true if an
-   * allow rule in the ACL file has the same first topic level. For example, a rule for `replies/%u`
-   * gives true for `replies/d1`.
+   * Guesses whether the name `topic` is an MQTT topic rather than an AMQP queue name. Returns true
+   * if the name begins like the topic filter of an allow rule in the ACL file. A name without `/`
+   * always gives false.
    *
-   * If a rule's first level contains `%u` (user name) or `%c` (client id), the second levels are
-   * compared instead. A name without `/` always gives false.
+   * - Normally the first topic levels are compared. With a rule for `replies/%u`, the name
+   *   `replies/d1` gives true.
+   * - If the filter's first level contains `%u` (user name) or `%c` (client id), the second levels
+   *   are compared. With a rule for `%u/replies`, the name `d1/replies` gives true.
    */
   namesBranchOf(topic: string): boolean {
     const levels = topic.split("/");
@@ -183,9 +197,11 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the queue or exchange name `name` is reserved. A name is reserved if it matches any
-   * user's `amqp:` rule in the ACL file, other than the pattern `*`.
-   * @param defaultHost the name of the default virtual host, which holds the queue or exchange
+   * Returns true if any user's `amqp:` rule in the ACL file matches the queue or exchange name
+   * `name`. Such a name is reserved for the users who have a rule for it. A rule with the pattern
+   * `*` reserves nothing.
+   * @param defaultHost the name of the default virtual host. Only rules that apply to this host are
+   *   checked.
    */
   claims(name: string, defaultHost: string): boolean {
     return this.#claimed.some(({ names, vhost }) =>
@@ -194,9 +210,11 @@ export class AmqpRules {
   }
 
   /**
-   * Whether the ACL file lets the user open a virtual host. A user may open every host that one of
-   * the user's `amqp:` rules applies to. The default host is also open to users who have a topic
-   * rule, and to users without `amqp:` rules.
+   * Returns true if the ACL file lets the user open the virtual host `host`.
+   *
+   * For most hosts, the user needs an `amqp:` rule that applies to that host. The default host is
+   * less strict. It also admits a user who has a topic rule, and a user who has no `amqp:` rule at
+   * all.
    */
   opens(entry: UserEntry | undefined, user: string, host: RuledHost): boolean {
     const roles = entry?.roles ?? [];
@@ -207,8 +225,9 @@ export class AmqpRules {
   }
 
   /**
-   * Returns a function that tests the user's permissions on AMQP queues and exchanges. `limit` caps
-   * the permissions that a user without `amqp:` rules gets by default.
+   * Returns a function that tests the user's permissions on AMQP queues and exchanges. A user
+   * without `amqp:` rules gets some access by default. `limit` is the maximum for that default
+   * access.
    */
   grant(
     entry: UserEntry | undefined,

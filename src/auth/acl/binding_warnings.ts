@@ -11,15 +11,20 @@ import { Pattern } from "./pattern.ts";
 type GrantingRule = ChannelRule | TopicRule;
 
 /**
- * Warns about roles that probably lack the topic `read` permission that is needed to bind a queue
- * to `amq.topic`. Each returned warning lists the ACL rules to add.
+ * Binding a queue to `amq.topic` needs the `read` permission on the topics. Returns warnings about
+ * roles that probably lack it. Each warning lists the ACL rules to add.
  *
- * The broker cannot know which bindings clients will create, so it guesses:
+ * The broker cannot know which bindings clients will create, so it guesses. In an ACL file without
+ * `amqp:` rules, it warns about:
  *
- * - In an ACL file without `amqp:` rules, it warns if a user can read no topic. It also warns if a
- *   user can write a topic but not read it.
- * - In a file with `amqp:` rules, it warns if a user can read queues or exchanges but no topic. The
- *   user must also be able to write topics, or have a rule for `amq.topic`.
+ * - a user who has topic rules but can read no topic
+ * - a user who can write a topic but not read it
+ *
+ * In a file with `amqp:` rules, it warns only about users who can read no topic. Of these, it
+ * selects:
+ *
+ * - a user who can write topics and can read queues or exchanges
+ * - a user who has a `read` rule for the exchange `amq.topic`
  */
 export function bindingWarnings(
   { amqp, channels }: Configuration,

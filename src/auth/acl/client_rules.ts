@@ -27,13 +27,17 @@ export interface ClientRules {
   /**
    * Whether the client may publish with the AMQP routing key of `topic`. This check is needed
    * because different topics can share a key: `a.b/c` and `a/b/c` both become `a.b.c`.
-   * @param whole returns true for a topic level that one `+` in an ACL rule may match even if the
-   *   level contains dots
+   * @param empty true if the message has no payload. In a `latest` channel, such a message deletes
+   *   the stored value and needs the `delete` permission.
+   * @param whole decides how a topic level with dots, such as `a.b`, is matched. If it returns
+   *   true, one `+` in an ACL rule can match all of `a.b`. Otherwise a `+` matches only `a` or only
+   *   `b`.
    */
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean;
   /**
-   * Whether an ACL deny rule forbids publishing to `topic` when it is converted to an AMQP routing
-   * key. For example, a rule that denies `a/b` also denies `a.b`, because both have the key `a.b`.
+   * Returns true if an ACL deny rule forbids publishing to `topic`, with `.` and `/` treated as the
+   * same character. For example, a rule that denies `a/b` also denies `a.b`, because both topics
+   * become the AMQP routing key `a.b`.
    */
   deniesKey(topic: string): boolean;
   deniesReading(topic: string): boolean;

@@ -176,10 +176,11 @@ export class Grants {
   }
 
   /**
-   * Whether an ACL rule allows the action `verb` on the AMQP routing key of `topic`. For example, a
-   * rule for `a/b` also matches `a.b`, because both have the key `a.b`.
-   * @param channel the name of a configured group of topics whose rules are checked, or undefined
-   *   to check the `topic:` rules
+   * Returns true if an ACL rule allows the action `verb` on `topic`, with `.` and `/` treated as
+   * the same character. For example, a rule for `a/b` also matches `a.b`, because both topics
+   * become the AMQP routing key `a.b`.
+   * @param channel selects the rules to check: the `channel:` rules for this channel, or the
+   *   `topic:` rules if it is undefined
    */
   includesKey(
     verb: Verb,

@@ -20,14 +20,14 @@ export const Implicit = {
    */
   OwnNames: 1,
   /**
-   * By default, the user may use every queue and exchange. This level applies if the ACL file has
-   * no `amqp:` rule.
+   * The user may use every queue and exchange. Users get this access if the ACL file has no `amqp:`
+   * rule at all.
    */
   EveryName: 2,
   /**
-   * The highest level of default AMQP permissions. The user may use every queue and exchange, and
-   * may bind to every topic of `amq.topic`. It applies if the ACL file has no `amqp:` rule and the
-   * user has no topic rule.
+   * The user may use every queue and exchange, and may bind to every topic of `amq.topic`. A user
+   * gets this access when nothing restricts it: the ACL file has no `amqp:` rule, and the user has
+   * no topic rule.
    */
   EveryTopic: 3,
 } as const;
@@ -40,21 +40,27 @@ interface CompiledAcl {
 }
 
 /**
- * Prevents a reload of the ACL file from raising any user's default AMQP permissions. It remembers
- * each user's lowest level since the broker started, and uses that level as an upper limit.
+ * Prevents a reload of the ACL file from giving users more AMQP access by accident.
+ *
+ * Users without an `amqp:` rule get some access by default, so deleting a rule can increase a
+ * user's access. This class remembers the least default access that each user has had since the
+ * broker started. The user gets no more than that until the next restart.
  */
 export class ImplicitLimits {
   /**
-   * The upper limit for each user's default AMQP permissions. The key is a user name or a pattern
-   * from the `users:` section of the ACL file.
+   * For each user, the most AMQP access that the user may get without an `amqp:` rule. A reload of
+   * the ACL file can lower this limit but never raise it. The key is a user name, or a pattern such
+   * as `sensor-*`, from the file's `users:` section.
    */
   readonly #byName = new Map<string, Implicit>();
   readonly #patterns = new PatternIndex<Pattern>();
 
   /**
-   * Returns the upper limit for the default AMQP permissions of `user`. A reload of the ACL file
-   * must not raise these permissions, so the limit comes from earlier versions of the file. A user
-   * who was in no earlier version gets the highest level.
+   * Returns the most AMQP access that `user` may get by default, without an `amqp:` rule.
+   *
+   * A reload of the ACL file must not increase this access. The result is therefore the least
+   * access that any earlier version of the file gave the user. If no earlier version listed the
+   * user, there is no limit, and the result is `EveryTopic`.
    */
   of(user: string): Implicit {
     const exact = this.#byName.get(user);
@@ -67,8 +73,9 @@ export class ImplicitLimits {
   }
 
   /**
-   * Called with the old ACL when a reload replaces it. Records each user's level of default AMQP
-   * permissions, so that the new ACL cannot give a higher level.
+   * Called with the old ACL when a reload replaces it. Users without an `amqp:` rule get some AMQP
+   * access by default. This method records how much each user had, so that the new ACL cannot
+   * increase it.
    */
   record(acl: CompiledAcl): void {
     const names = new Set(this.#byName.keys());
@@ -88,9 +95,11 @@ export class ImplicitLimits {
   }
 
   /**
-   * Returns the user names and patterns that will gain AMQP permissions at the next restart. The
-   * reloaded ACL file `acl` gives them more default permissions than before, but such an increase
-   * takes effect only after a restart.
+   * Returns the users who will get more AMQP access after the next restart. Each item is a user
+   * name, or a pattern such as `sensor-*`.
+   *
+   * Users without an `amqp:` rule get some access by default. The reloaded ACL file `acl` would
+   * increase that access for these users, but a reload is not allowed to do so.
    */
   limitedIn(acl: CompiledAcl): string[] {
     if (!acl.document.implicitAmqpRights) return [];

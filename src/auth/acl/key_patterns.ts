@@ -19,17 +19,19 @@ export function splitAtDots(topicOrFilter: string): string {
 }
 
 /**
- * Whether an ACL topic filter matches `topic` in its form as an AMQP routing key. Both are split
- * into words at every `/` and `.`, and a `+` matches one word.
- * @param whole returns true for a topic level that one `+` may match even if it has several words,
- *   such as `a.b`
+ * Returns true if an ACL topic filter matches `topic`, with `.` treated as a separator like `/`.
+ * This is how AMQP sees a topic. For example, `a.b/c` has the three parts `a`, `b` and `c`, and a
+ * `+` normally matches one part.
+ * @param whole is called with the index of each topic level. If it returns true, one `+` can also
+ *   match that entire level, such as `a.b`.
  */
 export function matchesKey(filter: string, topic: string, whole: WholeLevels): boolean {
   const words: string[] = [];
   /**
-   * Maps the index of a topic level's first word to the index after its last word. It lets one `+`
-   * match a level of several words, such as `a.b`. It has only the levels for which `whole` returns
-   * true.
+   * Records which entries of `words` came from one topic level, so that one `+` can match them
+   * together. For example, the topic `x/a.b` is split into `x`, `a` and `b`. The level `a.b` gives
+   * the map entry 1 → 3: its start index and its exclusive end index. The callback `whole` selects
+   * the levels to record.
    */
   const ends = new Map<number, number>();
   topic.split("/").forEach((level, index) => {

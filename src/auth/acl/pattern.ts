@@ -101,11 +101,14 @@ export class PatternIndex<T> {
   }
 
   /**
-   * Yields the values of the wildcard patterns that might match a name. Only the start and the end
-   * of each pattern are compared, so the caller must still test the full pattern. To look up one
-   * name, pass it as both arguments.
-   * @param first is compared with the part of a pattern before its first `*`
-   * @param last is compared with the part of a pattern after its last `*`
+   * Finds the wildcard patterns that might match a name, and yields the value that was added with
+   * each pattern. Only the start and the end of a pattern are compared, so the caller must still
+   * test the full pattern.
+   *
+   * To look up a name, pass it as both arguments. The arguments differ only in a search for
+   * overlapping patterns: for `a*z`, pass `a` and `z`.
+   * @param first must begin with the pattern's text before its first `*`
+   * @param last must end with the pattern's text after its last `*`
    */
   *within(first: string, last: string): Generator<T> {
     for (const ends of this.#beginnings.of(first, "beginning")) {
@@ -115,9 +118,9 @@ export class PatternIndex<T> {
 }
 
 /**
- * The maximum number of patterns that one pattern is compared with, when an ACL file is checked for
- * ambiguous patterns. The limit keeps validation fast. Only an invalid file can reach it, so it
- * only shortens the list of errors.
+ * The check for ambiguous patterns in an ACL file compares each pattern with at most this many
+ * others. The limit keeps validation fast. A file that reaches the limit is invalid anyway. It is
+ * still rejected, but some of its errors may not be listed.
  */
 const MOST_RIVALS = 64;
 

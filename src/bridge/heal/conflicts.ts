@@ -42,15 +42,18 @@ interface LostChanges {
  */
 export class Conflicts {
   /**
-   * The topics whose last message the bridge must send again after a conflict between the two
-   * brokers. Without the resend, the remote broker could keep the message that lost the conflict.
-   * The set is used only if the remote broker cannot compare retained messages by checksum.
+   * The topics whose retained message the bridge must send again. A topic is added when both
+   * brokers have changed it independently, for example during an outage. The bridge then picks one
+   * of the two messages, but the remote broker may still retain the other one.
+   *
+   * The set is not used if the bridge can query the remote broker's retained messages, because the
+   * bridge then finds the differences directly.
    */
   readonly contested = new Set<string>();
   /**
-   * Records which local messages were still unsent when each message from the remote broker
-   * arrived. The key is the remote message. The value is a function that returns true for such an
-   * unsent message.
+   * Used to detect that both brokers changed a topic at the same time. Each key is a message that
+   * arrived from the remote broker. Its value is a function that answers this question: was a given
+   * local message still waiting to be sent at that arrival?
    */
   readonly #pendingAtArrival = new WeakMap<PublishRequest, IsPending>();
   #peer: PeerQueries | undefined;
@@ -72,14 +75,17 @@ export class Conflicts {
    */
   readonly #lost = new Map<string, LostChanges>();
   /**
-   * True until the bridge has checked whether the remote broker has deleted the retained messages
-   * that the bridge is about to send. The check is needed because this broker may have been
-   * restored from a backup, which would make its unsent messages outdated.
+   * True from startup until the bridge has checked its unsent retained messages against the remote
+   * broker.
+   *
+   * This broker may have been restored from a backup. Its unsent messages could then be old, and
+   * the remote broker may have deleted them since. Sending them would undo those deletions.
    */
   #mayBeRestored = true;
   /**
-   * The payload hash of each message that the remote broker delivered from its queue after the
-   * bridge connected, by topic.
+   * While the bridge is offline, the remote broker queues messages for it. This map holds the
+   * payload hash of each such message that has arrived since the bridge connected, by topic. The
+   * bridge uses it to avoid sending a message that the remote broker already has.
    */
   readonly #heard = new Map<string, string>();
   /**
@@ -121,16 +127,21 @@ export class Conflicts {
   }
 
   /**
-   * Called when the bridge has nothing left to send. Clears the list of outdated outbound messages,
-   * which the bridge keeps in order to drop them.
+   * Called when the bridge has nothing left to send. Clears the list that says which outbound
+   * messages are outdated and must not be sent. With an empty send queue, the list is no longer
+   * needed.
    */
   delivered(): void {
     this.#lost.clear();
   }
 
   /**
-   * Called for each message that the bridge sends. Records the current time if the message is the
-   * last value of a topic that is bridged in both directions.
+   * Called for each message that the bridge sends. Records the time of sending if the message is
+   * the last value of a topic that is bridged in both directions. A last value is a message of a
+   * `latest` channel, or a retained message on a topic without a channel.
+   *
+   * A remote message that arrives soon after this time may have passed the sent one on the network.
+   * The bridge then checks for a conflict.
    */
   sent(message: Message): void {
     if (this.#both && this.#isValue(message) && this.#sourceOf(message.topic) !== undefined) {
@@ -273,10 +284,13 @@ export class Conflicts {
   }
 
   /**
-   * Returns true if the remote broker sends back a retained message that this broker has lost, for
-   * example in a restore from a backup. The message must then be stored again.
+   * Returns true if this broker has lost a retained message and must store it again.
+   *
+   * For example, this broker sends a retained message to the remote broker, and is then restored
+   * from an older backup. The remote broker later sends the message back. The message was lost if
+   * the local topic now has no message, or an older one.
    * @param request the message that came back
-   * @param mine the topic's local message. If it is missing or older, `request` counts as lost.
+   * @param mine the topic's current local message, if any
    */
   hasForgotten(request: PublishRequest, mine: Message | undefined): boolean {
     const { topic } = request;

@@ -24,8 +24,10 @@ const MOST_BYTES = 4 * 1024 * 1024;
  */
 export class ValueCopier {
   /**
-   * Counts the retained messages and `latest` values that the bridge has copied to make both
-   * brokers agree. `out` counts those queued for the remote broker, and `in` those fetched from it.
+   * Counts the messages that the bridge has copied because the two brokers had different last
+   * messages on a topic. A last message is a retained message, or the stored message of a `latest`
+   * channel. `out` counts the copies queued for the remote broker, and `in` counts those fetched
+   * from it.
    */
   readonly copied = { out: 0, in: 0 };
   #values = 0;

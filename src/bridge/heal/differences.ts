@@ -50,9 +50,11 @@ export interface Difference {
  */
 export class Differences {
   /**
-   * The checksum differences that later comparisons with the remote broker skip, because there was
-   * nothing to copy. The key is the number of a bucket, which is a group of topics. The value holds
-   * both brokers' checksums. If either checksum changes, the bucket is compared again.
+   * The groups of topics (buckets) that the next comparison with the remote broker can skip.
+   *
+   * The two brokers compare one checksum for each bucket. Sometimes the checksums differ, but a
+   * check of each topic finds no message that should be copied. This map remembers both checksums
+   * by bucket number, so that the check is not repeated until one of them changes.
    */
   #accepted = new Map<number, string>();
 
@@ -108,8 +110,11 @@ export class Differences {
   }
 
   /**
-   * Makes the next comparison with the remote broker check all topics whose checksums differ.
-   * Normally, a difference is skipped if an earlier comparison found nothing to copy for it.
+   * Makes the next comparison with the remote broker check every group of topics whose checksums
+   * differ.
+   *
+   * Sometimes a group's checksums differ although no message needs to be copied. The bridge
+   * remembers such groups and normally skips them. This method clears that memory.
    */
   forget(): void {
     this.#accepted.clear();

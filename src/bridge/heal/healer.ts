@@ -65,13 +65,18 @@ interface HealedLink {
 class LinkLost extends Error {}
 
 /**
- * Synchronizes the last message of each bridged topic, so that both brokers have the same one. This
- * covers retained messages and the values of `latest` channels, but never jobs or message logs
- * (`append` channels). It runs after each connect, once the queued messages are delivered.
+ * Makes sure that both brokers have the same last message on each bridged topic. This covers
+ * retained messages and `latest` channels, but never jobs or message logs (`append` channels). It
+ * runs after each connect, once the queued messages are delivered.
  *
- * - With a remote saguin broker, the bridge compares the messages and copies those that differ.
- * - With any other broker, the bridge resends all of them if that broker has lost the bridge's
- *   session. After each start, it also asks that broker for its retained messages.
+ * If the remote broker is saguin, the bridge compares the last messages and copies those that
+ * differ.
+ *
+ * Other brokers do not support this comparison, so the bridge does two things instead:
+ *
+ * - After each start, it asks for the remote broker's retained messages.
+ * - If the remote broker has lost the bridge's session, the bridge resends all local retained
+ *   messages.
  */
 export class Healer {
   readonly memory: HealingMemory;
@@ -263,9 +268,14 @@ export class Healer {
   }
 
   /**
-   * Synchronizes retained messages with a remote broker that cannot compare them by checksum. The
-   * bridge requests the remote messages at most once after it starts. It resends its own messages
-   * if they were in a conflict, or if the remote broker may have lost them.
+   * Synchronizes retained messages with a remote broker that does not support saguin's comparison
+   * queries, such as mosquitto.
+   *
+   * - The bridge asks for the remote broker's retained messages, at most once after the bridge
+   *   starts.
+   * - It resends a local retained message if both brokers changed that topic independently, for
+   *   example during an outage.
+   * - It resends the local retained messages if the remote broker may have lost them.
    */
   async #resend(link: HealedLink, round: HealingRound): Promise<void> {
     const { terms: { retains, relays } } = link;

@@ -63,8 +63,9 @@ export class RuleComparison {
   readonly #earlierInbound: readonly TopicMapping[];
   readonly #differences: Differences;
   /**
-   * The local topics that comparisons skip, because the remote broker does not keep their last
-   * message or does not let this bridge read it.
+   * The local topics that the bridge skips when it compares the two brokers' retained messages. For
+   * these topics, the remote broker either stores no message, or does not let the bridge read the
+   * stored message.
    */
   readonly #valueless = new Set<string>();
 

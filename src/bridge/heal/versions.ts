@@ -29,13 +29,15 @@ export function peerVersion(version: ValueVersion, aheadMs: number): ValueVersio
 }
 
 /**
- * Returns true if one broker's last message on a topic (`source`) must overwrite the other broker's
- * message (`held`).
- * - If `source` is missing, the result is false, so an empty broker never erases the other broker's
- *   data.
- * - If `source` is newer and different, the result is true.
- * - If `source` is older, it wins only if all of these hold: the bridge rule is one-way (`both` is
- *   false), the bridge itself wrote `held`, and neither message is a deletion.
+ * Decides whether to copy a topic's last message from one broker to the other. Returns true if
+ * `source` must overwrite `held`, the message at the destination.
+ *
+ * Normally the newer message wins. Nothing is copied if the payloads are equal. Nothing is copied
+ * if `source` is missing, so an empty broker never erases the other broker's data.
+ *
+ * With a one-way bridge rule (`both` is false), the destination should mirror the source. So even
+ * an older `source` overwrites a message that the bridge itself wrote. This exception does not
+ * apply if either message is a deletion.
  */
 export function replaces(
   source: ValueVersion | undefined,

@@ -13,9 +13,11 @@ import { Note } from "../notes.ts";
 import type { PeerSubscriptions } from "./subscriptions.ts";
 
 /**
- * Bridges store no more payload hashes once their stored state has this many entries of any kind. A
- * hash is stored to detect duplicates when a retained message from the remote broker goes into a
- * local message log or job queue.
+ * Limits the growth of the table in which bridges store their state. When the table has this many
+ * entries in total, no more payload hashes are added to it.
+ *
+ * A bridge adds a hash when it puts a remote retained message into a local message log or job
+ * queue. The hash lets the bridge recognize the message if it arrives again.
  */
 const MOST_NOTES = 100_000;
 
@@ -55,20 +57,32 @@ export class Screening {
   }
 
   /**
-   * Returns true if a message must be dropped, because the remote broker has replaced it with a
-   * newer value from this bridge. A local message log, job queue or SQL table still gets the message.
+   * Returns true if an inbound message must be dropped because the remote broker has marked it as
+   * replaced. The mark means that this bridge has meanwhile sent the remote broker a newer message
+   * on the same topic.
+   *
+   * Returns false if the message goes to a local message log, job queue or SQL table. These need
+   * every message, not only the newest.
    */
   dropsReplaced(packet: Incoming, request: PublishRequest): boolean {
     return this.#placeOf(packet) === "replaced" &&
       leavesValue(this.broker.values.kindOf(request.topic), request) && !this.#keepRows(request);
   }
 
-  /** Returns true if a message has lost against a newer value, so that only SQL tables store it. */
+  /**
+   * Returns true if an inbound message must be written only to SQL tables. This happens when its
+   * topic already has a newer message. The older message must not replace the newer one, but tables
+   * that record the topic still need it.
+   */
   isForTables(request: PublishRequest): boolean {
     return this.#forTables.has(request);
   }
 
-  /** Marks an outdated value to be stored only in SQL tables. Returns false if no table wants it. */
+  /**
+   * Called for an inbound message whose topic already has a newer message. If a SQL table is
+   * configured to record this topic, marks the message to be written only to tables, and returns
+   * true. Otherwise returns false.
+   */
   #keepRows(request: PublishRequest): boolean {
     if (!this.broker.publisher.tables?.takes?.(request.topic, "mqtt")) return false;
     this.#forTables.add(request);
@@ -76,9 +90,12 @@ export class Screening {
   }
 
   /**
-   * Returns true if a looping message may be a retained message that this broker has lost. A
-   * message that returns to this broker is normally dropped as a loop. If the result is true,
-   * `refuses()` compares it with the topic's local message instead.
+   * Called when one of this broker's own messages comes back from the remote broker. Such a message
+   * is normally dropped, to prevent a loop.
+   *
+   * Returns true if the message may be a retained message sent in answer to the bridge's SUBSCRIBE.
+   * This broker may have lost its own copy, so the message must not be dropped yet. `refuses()`
+   * later drops it unless the local copy is missing or older.
    */
   mayRefill(packet: Incoming): boolean {
     if (this.placed || !this.#maySnapshot(packet)) return false;
@@ -131,8 +148,10 @@ export class Screening {
 
   /**
    * Returns true if a message from the remote broker must be dropped because it is a duplicate or
-   * is outdated. After a storage error, it returns true only for a message that this broker sent
-   * earlier and has now received back.
+   * is outdated.
+   *
+   * If a storage error prevents this check, the message is accepted. The exception is a message
+   * that this broker itself sent to the remote broker: it is dropped, to prevent a loop.
    */
   refuses(packet: Incoming, request: PublishRequest): Promise<boolean> {
     return this.#refuses(packet, request).catch((error) => {

@@ -44,8 +44,9 @@ export class PeerSubscriptions {
   #heldAsBridge = new Set<string>();
   readonly #asBridgeNote: Note<string[]>;
   /**
-   * The current JSON text of each stored list of the bridge's subscriptions. The key is the list's
-   * storage entry.
+   * The bridge stores two lists of topic filters: all its subscriptions, and those made with
+   * `try_private`. This map holds the JSON text that was last stored for each list, so that an
+   * unchanged list is not written again.
    */
   readonly #noted = new Map<Note<string[]>, string>();
   /**
@@ -139,11 +140,12 @@ export class PeerSubscriptions {
   }
 
   /**
-   * Asks the remote broker to send its retained messages again. Returns false if there is nothing
-   * to ask for.
+   * Asks the remote broker to send its retained messages again, by repeating the bridge's
+   * subscriptions. Returns false if there is nothing to ask for.
    *
-   * A topic filter is skipped if its messages go to a local message log or job queue, which would
-   * store them twice. No filter is skipped if the local broker has started with new storage.
+   * A subscription is not repeated if its messages go to a local message log or job queue, because
+   * they would be stored twice. But if the local broker has started with new storage, all
+   * subscriptions are repeated.
    */
   refresh(): boolean {
     const filters = [...this.#held].filter((filter) =>
@@ -172,9 +174,12 @@ export class PeerSubscriptions {
   }
 
   /**
-   * True while the remote broker resends retained messages that this broker received before its
-   * storage was lost or replaced. The bridge assumes this when it finds a session at the remote
-   * broker but has no local record of that session.
+   * True while the remote broker is resending retained messages that this broker has probably
+   * processed before.
+   *
+   * This is the case if the remote broker has a session for the bridge, but the bridge has no
+   * record of subscribing. The local storage must then have been lost or replaced. The bridge
+   * assumes that it received these retained messages before that loss.
    */
   get inherited(): boolean {
     return this.#refreshing && this.#foundSession;

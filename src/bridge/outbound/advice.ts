@@ -25,8 +25,9 @@ export class SpeedAdvice {
   constructor(private readonly deps: BridgeContext) {}
 
   /**
-   * The advice to set `inflight_per_topic`, as shown in the bridge's status. Undefined unless the
-   * bridge is forwarding a backlog slowly.
+   * A hint for the operator, shown in the bridge's status. It recommends a higher value for
+   * `inflight_per_topic`, so that a backlog is sent faster. Undefined unless the bridge has
+   * recently been slow to send a backlog.
    */
   get text(): string | undefined {
     return this.deps.context.clock.monotonic() - this.#slowAt < SHOWN_MS ? this.#text : undefined;

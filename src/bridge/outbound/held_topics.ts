@@ -91,8 +91,11 @@ export class HeldTopics {
   /** The refused topics whose state has changed and must be written to storage. */
   readonly #changed = new Set<string>();
   /**
-   * True if the list of topics that wait for a retry must be stored before the bridge rule's read
-   * position. Otherwise a crash could lose their unsent records.
+   * True if the list of refused topics has a change that must be saved first, and the bridge rule's
+   * read position only afterwards.
+   *
+   * The read position moves past the unsent records of a refused topic. If a crash left the new
+   * position without the new list, these records would never be sent.
    */
   #urgent = false;
   /**
@@ -188,8 +191,8 @@ export class HeldTopics {
   }
 
   /**
-   * Returns true if the record at `offset` still has to be sent, because the remote broker has
-   * refused its topic.
+   * Returns true if the record at `offset` is waiting for a retry. When the remote broker refuses a
+   * topic, the bridge keeps that topic's records and sends them later.
    */
   #needs(topic: string, offset: Offset): boolean {
     const held = this.#topics.get(topic);
@@ -214,10 +217,11 @@ export class HeldTopics {
 
   /**
    * Pauses a topic because the remote broker has refused one of its records. Returns false if too
-   * many topics are paused already. After a successful call, the caller must pass the topic's
-   * unsent records to `takes`.
+   * many topics are paused already. After a successful call, the caller must pass each unsent
+   * record of the topic to the method `takes()`, which schedules it for a retry.
    * @param unsent the topic's oldest record that the remote broker has not accepted
-   * @param accepted the later offsets of the topic that the remote broker has accepted
+   * @param accepted the offsets of the topic's records after `unsent` that the remote broker has
+   *   already accepted
    */
   hold(
     topic: string,
@@ -458,11 +462,13 @@ export class HeldTopics {
   }
 
   /**
-   * Stores a bridge rule's progress. This is its read position, which `savePosition` writes, and
-   * the retry state of the topics that the remote broker has refused.
+   * Stores a bridge rule's read position, and the list of topics that wait for a retry because the
+   * remote broker refused them.
    *
-   * The state of a newly refused topic is written first. The read position skips that topic's
-   * unsent records, so in the opposite order a crash could lose them.
+   * The read position moves past the unsent records of a refused topic, so only the list still
+   * points to them. A newly refused topic is therefore stored first. Otherwise a crash between the
+   * two writes could lose its records.
+   * @param savePosition writes the read position
    * @throws StorageFailure
    */
   async storeWith(savePosition: () => Promise<void>): Promise<void> {

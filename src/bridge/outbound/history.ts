@@ -48,8 +48,8 @@ export class RuleHistory {
   }
 
   /**
-   * Loads the bridge's rules from the previous configuration, and opens the outage buffers of both
-   * the previous and the current rules.
+   * Loads the rules that the bridge had in the previous configuration. Also opens the buffers in
+   * which the previous and the current rules store messages while the remote broker is unreachable.
    * @throws StorageFailure
    */
   static async load(deps: BridgeContext, broker: Broker, home: Provider): Promise<RuleHistory> {
@@ -70,9 +70,9 @@ export class RuleHistory {
   }
 
   /**
-   * Returns true if `store` has messages or may still get some. `store` is a buffer in which a
-   * bridge keeps messages during an outage. A bridge rule that is being replaced can still write to
-   * it.
+   * Returns true if `store`, a buffer for a bridge's unsent messages, has messages or may still get
+   * some. An empty buffer may still get messages during a configuration reload, because the old
+   * rule writes to it until that rule is stopped.
    */
   mayHold(store: AppendStore): boolean {
     const { name } = this.deps.settings;
@@ -118,8 +118,12 @@ export class RuleHistory {
   }
 
   /**
-   * Returns the offset at which a bridge rule resumes forwarding a `latest` channel. Returns
-   * undefined if the rule has no stored or inherited position there.
+   * Returns the offset at which a bridge rule resumes forwarding a `latest` channel, which stores
+   * the newest message of each topic.
+   *
+   * The offset is the rule's stored read position. After a configuration change, it can be the
+   * position of an old rule that forwarded the same topics. Returns undefined if neither position
+   * exists.
    * @throws StorageFailure
    */
   startInLatest(channel: LatestChannel, rule: OutboundRule): Promise<Offset | undefined> {

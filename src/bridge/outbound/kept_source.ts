@@ -25,8 +25,9 @@ export interface OutageBuffer {
    */
   readonly start: Offset | undefined;
   /**
-   * The readers of this stored buffer, one for each bridge rule. A buffer has several readers if a
-   * configuration change has split its rule into several rules.
+   * The readers of this stored buffer. Normally there is one, for the bridge rule that created the
+   * buffer. If a configuration change replaces that rule with several rules, each new rule has its
+   * own reader.
    */
   readonly readers: LogSource[];
   /**
@@ -108,9 +109,10 @@ export class KeptSource implements BridgeSource {
   }
 
   /**
-   * Looks for an unsent message that matches one of `filters` in the bridge's stored buffer.
-   * @return undefined if there is none. Otherwise a function that tells whether the buffer's
-   *   current backlog is still being sent.
+   * Lets the caller wait for buffered messages that match one of `filters`.
+   * @return undefined if the bridge's stored buffer has no such unsent message. Otherwise a
+   *   function for the caller to poll. The function returns true while the bridge is still sending
+   *   the messages that were in the buffer at this call.
    * @throws StorageFailure
    */
   async backlogOf(filters: readonly string[]): Promise<(() => boolean) | undefined> {
@@ -156,9 +158,10 @@ export class KeptSource implements BridgeSource {
   }
 
   /**
-   * Returns an optional storage write that copies `message` into the bridge's buffer. The publish
-   * succeeds even if this write fails.
-   * @param instead the fallback if the write fails; it returns a copy that is kept only in memory
+   * Prepares a best-effort write of `message` to the bridge's stored buffer. If the write fails,
+   * the publish still succeeds.
+   * @param instead is called if the write fails. It prepares to queue the message in memory
+   *   instead.
    */
   optionalCopies(message: Message, instead: () => Copies | undefined): Copies {
     const stored = this.copies(message);

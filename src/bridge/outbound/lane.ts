@@ -24,8 +24,9 @@ export interface Parcel {
    */
   done(): void;
   /**
-   * Asks whether an unsent message can be removed from the send queue, to be read from storage
-   * again later. Returns true if it can. In that case, `done` is never called.
+   * Tries to hand this unsent message back to its source, which will read it from storage again
+   * later. Returns true on success. The caller must then remove the message from the send queue,
+   * without calling the message's `done()` callback.
    * @param refusal why the remote broker refused this message, or undefined if the message was only
    *   queued behind a refused one
    */
@@ -72,8 +73,8 @@ interface TopicWindow {
    */
   readonly out: Fifo<Parcel>;
   /**
-   * The number of this topic's messages that are ready to send or in flight. Messages that still
-   * wait behind them are not counted.
+   * The number of this topic's messages that are in flight or in `ready`, the list of messages that
+   * may be sent now. Messages in the field `waiting` are not counted.
    */
   open: number;
   waiting: Fifo<Parcel> | undefined;
@@ -91,11 +92,12 @@ interface TopicWindow {
 }
 
 /**
- * A queue of messages that a bridge must send to the peer. The queue has no size limit, so the
- * caller must limit it.
+ * A queue of messages that a bridge must send to the remote broker. The queue has no size limit, so
+ * the caller must limit it.
  *
- * Messages of one topic are sent in order, and different topics are sent in parallel. If the peer
- * refuses a message that is also in local storage, only the topic of that message waits.
+ * Messages of one topic are sent in order, and different topics are sent in parallel. If the remote
+ * broker refuses a stored message, the bridge retries it later. Its topic pauses until then, and
+ * the other topics continue.
  */
 export class BridgeLane implements HoldOwner {
   /**
@@ -106,9 +108,10 @@ export class BridgeLane implements HoldOwner {
   readonly holds = new Set<TopicHold>();
   readonly retry = { count: 0 };
   /**
-   * True if a single topic may fill the bridge's whole in-flight window, whatever type the remote
-   * broker is. This is faster, but later messages can overtake one that the remote broker refuses.
-   * The flag has no effect if the bridge's `whole_window` setting is false.
+   * True if one topic of this queue may fill the bridge's whole in-flight window, even if the
+   * remote broker is not saguin. This is faster, but later messages can overtake one that the
+   * remote broker refuses. The operator can turn this off for all queues of the bridge with
+   * `whole_window: false`.
    */
   wholeWindow = false;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
@@ -304,12 +307,12 @@ export class BridgeLane implements HoldOwner {
   }
 
   /**
-   * Frees space in the send queue after the remote broker has refused a repair message, so that
-   * other topics are not blocked. A repair message resends a value that differs between the two
-   * brokers.
+   * Stops a refused repair message from blocking other topics. A repair message is a topic's last
+   * message, sent again because the two brokers had different ones.
    *
-   * If a newer value of the topic is queued, the repair message is dropped. Otherwise the topic's
-   * later messages leave the queue, and are read from storage again later.
+   * While the repair message waits for a retry, later messages of its topic could fill the send
+   * queue. If one of them replaces the repair message, the repair message is dropped. Otherwise the
+   * later messages are removed from the queue, to be read from storage again later.
    */
   #makeWay(line: TopicWindow): void {
     const waiting = line.waiting!;
@@ -327,8 +330,8 @@ export class BridgeLane implements HoldOwner {
   }
 
   /**
-   * Drops the first `count` waiting messages of a topic that the remote broker has refused. Sending
-   * of the topic then continues.
+   * Drops the first `count` waiting messages of a paused topic, and resumes sending the topic. The
+   * topic was paused because the remote broker refused its first message.
    */
   #giveUp(line: TopicWindow, count: number): void {
     const parcels = Array.from({ length: count }, () => line.waiting!.shift()!);

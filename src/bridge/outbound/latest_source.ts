@@ -60,9 +60,10 @@ export class LatestSource implements BridgeSource {
   /**
    * Creates the object that forwards `channel` for a bridge rule. It loads the rule's stored read
    * position and finds the changes that were not sent yet.
-   * @param inherited the read position taken over from a rule of the previous configuration
-   * @param waits returns true while the bridge must first send older, buffered values of the same
-   *   topics
+   * @param inherited if set, replaces the stored read position. After a configuration change, a new
+   *   rule thus continues where the old rule stopped.
+   * @param waits returns true while forwarding must pause. The bridge may still have older messages
+   *   on the same topics in a buffer, and must send those first.
    * @throws StorageFailure
    */
   static async open(

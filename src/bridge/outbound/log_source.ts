@@ -287,8 +287,9 @@ export class LogSource implements BridgeSource {
   }
 
   /**
-   * Passes a record to `HeldTopics` for a later retry, if the remote broker has refused the
-   * record's topic. Returns true if the caller does not need to send the record.
+   * If the record's topic is paused, passes the record to `HeldTopics`, which sends it later. A
+   * topic is paused after the remote broker has refused one of its messages. Returns true if the
+   * record was passed on or was already finished, so that the caller must not send it.
    */
   #handOver(taken: TakenRecord): boolean {
     if (!taken.done && this.held.takes(taken.topic, taken.offset)) this.#done(taken);

@@ -14,21 +14,23 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
 const PAUSE_MS = 5_000;
 
 /**
- * Forwards a bridge rule's messages on ordinary topics (those without a channel). Each message
- * waits either in the rule's stored outage buffer, or only in memory.
+ * Forwards ordinary MQTT messages, which no channel stores, for one bridge rule. Until a message is
+ * sent, it waits in storage or only in memory. The rule's `keep` setting decides where:
  *
- * - If the rule sets `keep`, every message is stored. The publish is refused if storing fails.
- * - By default, only QoS 1 and 2 messages and retained messages are stored. A failure to store them
- *   never refuses the publish.
+ * - `keep` is not set: QoS 1 and 2 messages wait in storage. So do retained QoS 0 messages, while
+ *   the bridge is offline or has a stored backlog. If storing fails, the publish still succeeds.
+ * - `keep` is a size: every message waits in storage. If storing fails, the publish is refused.
+ * - `keep: none`: messages wait only in memory.
  */
 export class OrdinarySource implements BridgeSource {
   readonly lane: BridgeLane;
   #pausedUntil = 0;
 
   /**
-   * Creates the source that supplies a bridge rule with messages on topics without a channel.
-   * @param buffers the stored buffers that the rule reads, oldest first. Some may be left over from
-   *   rules of an earlier configuration.
+   * Creates the object that forwards ordinary MQTT messages for one bridge rule. No channel stores
+   * these messages, so the bridge has its own buffers in storage for them.
+   * @param buffers all buffers to send from, oldest first. Some may be left over from an earlier
+   *   configuration.
    * @param own the buffer that receives new messages, or undefined if the rule has `keep: none`
    */
   constructor(
@@ -62,11 +64,13 @@ export class OrdinarySource implements BridgeSource {
   }
 
   /**
-   * Looks for buffered messages that the bridge must send before it forwards a new channel. Such
-   * messages were published before their topics were moved to the channel. Sending them first keeps
-   * each topic in order.
+   * Keeps messages in order after the operator has added a channel to the configuration.
+   *
+   * Before the change, the bridge kept messages on the channel's topics in its own buffers. Now it
+   * reads them from the channel. If the buffers still have unsent messages on these topics, the
+   * bridge must send those first.
    * @param filters the channel's topic filters
-   * @return a function that returns true while forwarding of the channel must wait
+   * @return a function that returns true while the channel's messages must wait
    * @throws StorageFailure
    */
   async precedes(filters: readonly string[]): Promise<() => boolean> {

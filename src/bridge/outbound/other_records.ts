@@ -10,8 +10,9 @@ const READ_BYTES = 1024 * 1024;
  */
 const READS_PER_TICK = 16;
 /**
- * The maximum number of offset ranges in which a bridge rule's backlog is counted. If there are
- * more ranges, neighbouring ones are merged.
+ * To measure a bridge rule's backlog, the broker divides the log into ranges of offsets and keeps
+ * one count for each range. This is the maximum number of ranges. If there are more, neighbouring
+ * ones are merged.
  */
 const MOST_RANGES = 1_024;
 
@@ -32,8 +33,9 @@ interface CountedRange {
  */
 export class OtherRecords {
   /**
-   * The offset ranges that have already been checked for records that the bridge rule does not
-   * forward. They are sorted by offset and have no gaps.
+   * The parts of the channel's backlog that have been counted so far. Each range of offsets holds
+   * the number of records that the bridge rule will skip. These numbers are subtracted from the
+   * rule's reported lag. The ranges are sorted by offset and have no gaps.
    */
   #ranges: CountedRange[] = [];
   #counting = false;
@@ -95,8 +97,11 @@ export class OtherRecords {
   }
 
   /**
-   * Shortens the list of offset ranges by merging neighbouring pairs. The ranges at the start of
-   * the list are left alone, because the bridge rule reads them next.
+   * Shortens the list that holds a count of skipped records for each range of log offsets.
+   * Neighbouring ranges are merged in pairs.
+   *
+   * The first ranges are not merged. The bridge rule reads them next, and a partly read range must
+   * be counted again. That is cheaper if the range is small.
    */
   #merge(): void {
     const merged = this.#ranges.splice(0, MOST_RANGES / 2);

@@ -121,8 +121,8 @@ export class BridgeOutbox {
   readonly #lanes = new Set<BridgeLane>();
   readonly #rate: PublishRate | undefined;
   /**
-   * Detects publishes that the remote broker has skipped without acknowledging them. Undefined if
-   * the remote broker is a saguin, which never skips a publish.
+   * Detects a skipped publish: the remote broker acknowledges later publishes, but never this one.
+   * Undefined if the remote broker also runs saguin, because saguin never skips a publish.
    */
   #order: AnswerOrder<Flight> | undefined;
   /**
@@ -293,8 +293,8 @@ export class BridgeOutbox {
   }
 
   /**
-   * Handles publishes that the remote broker has skipped without acknowledging them. The in-flight
-   * messages of their topics are sent again in order.
+   * Handles publishes that got no acknowledgement, although the remote broker acknowledged later
+   * publishes. For each affected topic, the bridge sends the in-flight messages again, in order.
    */
   #skipped(flights: readonly Flight[]): void {
     for (const flight of flights) {

@@ -69,9 +69,11 @@ export class PublishIds {
   }
 
   /**
-   * Marks a QoS 2 packet identifier as safe to reuse. Called when the remote broker acknowledges an
-   * identifier that no in-flight message uses. For example, the bridge may have sent a PUBREL only
-   * to free that identifier.
+   * Marks a QoS 2 packet identifier as safe to reuse.
+   *
+   * After a restart, for example, the remote broker may still consider an identifier in use. The
+   * bridge sends a PUBREL only to free it, and the PUBCOMP leads to this call. Any other
+   * acknowledgement that matches no in-flight message also leads here.
    */
   freed(packetId: number): void {
     this.#doubtful.delete(packetId);

@@ -56,8 +56,9 @@ export interface HeldRecords {
   /** Returns the number of unsent records of the refused topic. */
   count(): number;
   /**
-   * Resends the topic's oldest unsent record, which the remote broker refused earlier. The result
-   * must be reported to the `TopicHold`.
+   * Tries again to forward the record that the remote broker refused. That record is the oldest one
+   * waiting on its topic. The implementation must report the result to the retry scheduler,
+   * `Parking`.
    */
   retry(): void;
   /**
@@ -78,8 +79,8 @@ export interface HoldState {
 }
 
 /**
- * The owner of a list of topics that the remote broker has refused. There is one owner for each
- * bridge rule and channel.
+ * The part of a bridge that forwards one channel for one rule, as the retry scheduler sees it.
+ * `holds` lists its topics that wait for a retry, because the remote broker refused them.
  */
 export interface HoldOwner {
   readonly filter: string;
@@ -130,8 +131,9 @@ export class Parking {
   #timer: Timer | undefined;
   #searchAt = Infinity;
   /**
-   * The kinds of refusal from which some topic has recovered since the last check for due retries.
-   * Other topics that were refused in the same way may now succeed too.
+   * The kinds of refusal, such as "busy", whose cause seems to be gone. A kind is added when the
+   * remote broker accepts a message that it refused before. The scheduler's next run retries the
+   * other topics with that kind of refusal sooner, and empties this set.
    */
   readonly #ended = new Set<PeerRefusal["kind"]>();
 
@@ -201,12 +203,14 @@ export class Parking {
   }
 
   /**
-   * Returns true if the remote broker seems to be full, so that it refuses all messages. This
-   * requires that it has accepted nothing since it first refused this topic. One of these must also
-   * be true:
-   * - Its refusal was of the kind "busy".
-   * - It closed the connection after a small message, and it has refused several topics. A full
-   *   MQTT 3.1.1 broker can refuse only in this way.
+   * Guesses whether the remote broker refused a topic only because that broker is full.
+   *
+   * Returns false if the remote broker has accepted any message since it first refused the topic.
+   * Otherwise the kind of refusal decides:
+   * - "denied": false.
+   * - "busy": true.
+   * - "hangup" (it closed the connection): true if several topics are refused and the message is at
+   *   most `SMALL_BYTES` long. A full MQTT 3.1.1 broker can refuse only by closing the connection.
    */
   #peerSeemsFull({ refusal: { kind, bytes }, acceptedBefore }: TopicHold): boolean {
     if (this.accepted !== acceptedBefore || kind === "denied") return false;
@@ -214,8 +218,8 @@ export class Parking {
   }
 
   /**
-   * Ends the current attempt to send a topic, which the remote broker has neither accepted nor
-   * refused this time. Schedules the next attempt in `waitMs`.
+   * Schedules the next retry of a refused topic in `waitMs` ms. If a retry is in progress, it is
+   * ended without counting as a success or a refusal.
    */
   postpone(hold: TopicHold, waitMs: number): void {
     this.#endTry(hold);

@@ -1,8 +1,9 @@
 import type { Context } from "../../broker/context.ts";
 
 /**
- * How many ms of lost time the rate limiter may catch up on. Without this allowance, a timer that
- * fires late would lower the publish rate.
+ * How far, in ms, the rate limiter may fall behind its schedule and still catch up. If a timer
+ * fires late, the publishes that were due meanwhile are sent at once. Otherwise every late timer
+ * would lower the publish rate.
  */
 const SAVED_MS = 20;
 

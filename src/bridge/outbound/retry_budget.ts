@@ -6,8 +6,8 @@ import type { Note } from "../notes.ts";
 export const DAY_MS = 86_400_000;
 
 /**
- * The stored state of a bridge's byte budget for retries. `bytes` is how much of the budget was
- * used up at the Unix time `ms`.
+ * A stored snapshot of the token bucket that limits how many bytes a bridge spends on retries.
+ * `bytes` is how much was missing from a full bucket. `ms` is the Unix time of the snapshot.
  */
 export interface SpentBudget {
   readonly bytes: number;
@@ -31,8 +31,10 @@ export class RetryBudget {
 
   /**
    * The capacity in bytes of the token bucket that limits a bridge's retries. It is half of the
-   * daily limit `parked_retry_bytes`, because in one day a bridge can spend a full bucket plus one
-   * complete refill.
+   * daily limit `parked_retry_bytes`.
+   *
+   * An empty bucket takes one day to refill. So in one day a bridge can spend two buckets: the full
+   * one that it starts with, and the refill.
    */
   get #size(): number {
     return this.deps.settings.parkedRetryBytes / 2;

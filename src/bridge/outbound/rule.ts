@@ -32,8 +32,9 @@ export interface BridgeSource {
   /** Called every second, so that the bridge retries any storage read or write that has failed. */
   tick(): void;
   /**
-   * The size and age of the backlog, without the records that wait for a retry after the remote
-   * broker refused their topic. Undefined if this source cannot count such records separately.
+   * The number of messages that wait to be forwarded (`lag`), and the publish time of the oldest
+   * (`since`). Messages are left out if their topic is paused because the remote broker refused it.
+   * Undefined if the implementation cannot count the paused topics separately.
    */
   readonly unheld?: Pick<BridgeSource, "lag" | "since">;
   /**
@@ -83,8 +84,9 @@ export class OutboundRule {
    */
   ordinary: BridgeSource | undefined;
   /**
-   * The hook through which the bridge rule gets a copy of each message on an ordinary topic.
-   * Undefined if all the rule's topics belong to channels.
+   * The hook that gives this bridge rule a copy of each plain MQTT publish. A publish is plain if
+   * no channel (a configured message store) takes its topic. Undefined if a channel takes every
+   * topic that the rule matches.
    */
   copying: Copying | undefined;
   /** The functions that detach the rule's sources from their channels. */
@@ -147,8 +149,9 @@ export class OutboundRule {
   }
 
   /**
-   * Returns the source that supplies the bridge with the current topic values of a `latest`
-   * channel. If `channel` is undefined, returns the source for topics that have no channel.
+   * Returns the object that forwards one `latest` channel (a store of each topic's newest value)
+   * for this rule. Pass undefined to get the object that forwards plain MQTT topics, which belong
+   * to no channel.
    */
   valueSource(channel: { readonly name: string } | undefined): BridgeSource | undefined {
     return channel === undefined ? this.ordinary : this.latest.get(channel.name);

@@ -75,9 +75,11 @@ export async function openSources(
 }
 
 /**
- * Opens the stored buffers that hold a bridge rule's messages on topics without a channel. The rule
- * reads its own buffer. After a configuration change, it also reads the buffers of the rules that
- * it replaced.
+ * Opens the stored buffers in which plain MQTT messages wait until a bridge rule forwards them.
+ * Plain messages are those that no channel (a configured message store) takes.
+ *
+ * Normally the rule reads only its own buffer. If a configuration change has replaced older rules
+ * with this one, their buffers may still hold messages. The rule then reads those buffers too.
  */
 async function openOrdinary(
   rule: OutboundRule,

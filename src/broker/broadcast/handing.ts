@@ -14,12 +14,13 @@ export interface HandingGroup {
   /** The number of members of the shared subscription. */
   readonly size: number;
   /**
-   * Returns the read position to store for the shared subscription. After a crash, delivery resumes
-   * there.
+   * Returns the offset at which the shared subscription must resume delivery after a crash. This is
+   * the offset of its oldest unacknowledged message.
    *
-   * The position is written together with `window`, the in-flight messages of one member. It may be
-   * past an unacknowledged message only if storage then lists that message as in flight or
-   * requeued.
+   * Messages that storage lists as in flight or requeued are ignored, because they are restored
+   * separately.
+   * @param window one member's in-flight messages. They are stored in the same write as the offset,
+   *   so they are ignored too.
    */
   cursorWith(window: LogWindow): Offset;
   /** Called when storage has recorded which member received the message at `offset`. */

@@ -23,8 +23,9 @@ const FILTERS_PER_READ = 256;
 export const NOTHING: Offset = Infinity;
 
 /**
- * A range of offsets that contains deletions of topic values which a session has missed. These
- * deletions must still be sent, even if the subscription does not ask for past deletions.
+ * A range of offsets in which a session has missed deletions. A deletion is an empty message that
+ * removes a topic's stored value. A subscription normally gets stored deletions only if it asks for
+ * them, but those in this range are always sent.
  */
 export interface OwedDeletions {
   readonly from: Offset;
@@ -39,8 +40,8 @@ export type ScanKind =
   /** The scan reads the values that a reconnected client has not received yet. */
   | "resume"
   /**
-   * The scan reads changed values back from storage, because they did not fit in the subscriber's
-   * in-memory queue.
+   * Catches up a slow subscriber. New messages did not fit in the subscriber's in-memory queue, so
+   * they are read from storage instead.
    */
   | "changes";
 
@@ -81,8 +82,10 @@ export class LatestScan {
    */
   #pageIsLast = false;
   /**
-   * How many of the next storage reads must fetch only one topic filter each. Normally one read
-   * fetches several filters. The scan stops doing so for a while after such a read returns nothing.
+   * Counts down the storage reads that must fetch only one topic filter.
+   *
+   * Normally one read fetches the values of several filters. That read returns nothing if the first
+   * filter alone has too many values. The scan then reads one filter at a time for a while.
    */
   #singleReads = 0;
   /**
@@ -91,8 +94,8 @@ export class LatestScan {
    */
   #backoff = 1;
   /**
-   * A function that reports how many bytes this scan has buffered. The bytes count towards a memory
-   * limit that all scans share. Undefined until the first read.
+   * The scan calls this function with the number of bytes that it has buffered. The function counts
+   * them against a memory limit that all scans share. Undefined until the first read.
    */
   #holds: ((bytes: number) => void) | undefined;
   /** True while a page is being read from the store. */
@@ -162,9 +165,9 @@ export class LatestScan {
   }
 
   /**
-   * Frees the values that the scan has read in advance, to save memory. They are read again later.
-   * The current batch of values is kept if the scan is in the middle of a topic filter. Do not call
-   * this method during a read.
+   * Frees the scan's read-ahead buffer, to save memory. The freed values are read again later. The
+   * current page is freed too, unless the scan has already moved past a value of the current topic
+   * filter. Do not call this method during a read.
    */
   shrink(): void {
     this.#walkedTree = undefined;
@@ -259,8 +262,8 @@ export class LatestScan {
   }
 
   /**
-   * Uses the values that were read in advance for the topic filter `current` as the scan's next
-   * page. Returns false if none were read in advance.
+   * Takes the scan's next page of values from the read-ahead buffer instead of from storage.
+   * Returns false if the buffer has no entry for the topic filter `current`.
    */
   #openAhead(current: ScanFilter): boolean {
     const values = this.#ahead.get(current);

@@ -22,8 +22,9 @@ interface QueuedDelivery {
   readonly filterVersion: number;
   readonly bytes: number;
   /**
-   * The end offset of the stored message log when this message was queued. Stored messages with
-   * lower offsets are older than this message. It is used to keep the two kinds in order.
+   * The end offset of the log of stored messages at the moment when this message was queued in
+   * memory. Stored messages below that offset are older than this message. The offset keeps the
+   * session's in-memory messages and stored messages in order.
    */
   readonly logEnd: Offset;
 }
@@ -56,14 +57,17 @@ export function openLiveQueue(session: Session, context: Context): LiveQueue {
 }
 
 /**
- * A session's in-memory queue of outgoing messages. It holds QoS 0 messages, and all messages for a
- * non-persistent session. Its size limit is `limits.session_queue_bytes`. While the client keeps
- * reading, the queue may exceed the limit by borrowing from a shared memory pool.
+ * A session's in-memory queue of outgoing messages. It holds the QoS 0 messages. For a
+ * non-persistent session, it holds the QoS 1 and 2 messages too.
  *
- * A persistent session has a second queue, in storage. Two rules ensure that a topic's newest value
- * arrives last, whichever queue holds it:
- * - A stored message waits for older messages in this queue.
- * - A message in this queue that has the RETAIN flag waits for older stored messages.
+ * The size limit is `limits.session_queue_bytes`. While the client keeps reading, the queue may
+ * exceed the limit by borrowing from a shared memory pool.
+ *
+ * A persistent session keeps its QoS 1 and 2 messages in a second queue, in storage. So two
+ * messages of one topic can be in different queues. If the newer one has the RETAIN flag, it must
+ * still arrive last. Two rules ensure this:
+ * - A message in storage is sent only after all older messages in memory.
+ * - A message in memory with the RETAIN flag is sent only after all older messages in storage.
  */
 export class LiveQueue implements DeliverySource, Borrower {
   readonly #waiting = new Fifo<QueuedDelivery>();
@@ -120,8 +124,9 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Pauses the session's messages after the position `mark`, whether they are queued in memory or
-   * in storage. Pass undefined to resume them.
+   * Pauses delivery to the session at `mark`, a point in its sequence of outgoing messages.
+   * Messages queued before that point are still sent. Later messages wait, both those in memory and
+   * those in storage. Pass undefined to end the pause.
    */
   holdAt(mark: Mark | undefined): void {
     if (mark === this.#held) return;
@@ -130,9 +135,11 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Updates the offset up to which the session's stored messages may be sent. This keeps stored and
-   * retained messages from overtaking the messages in this queue. Call it when the first queued
-   * message changes, and when sending is paused or resumed.
+   * Tells the sender of the session's stored messages at which offset it must stop. A stored
+   * message, retained or not, must not overtake an older message in this in-memory queue. It must
+   * also wait if delivery is paused before it.
+   *
+   * Call this method when the head of this queue changes, and when delivery is paused or resumed.
    */
   #moved(): void {
     const end = Math.min(this.#held?.logEnd ?? Infinity, this.#waiting.peek()?.logEnd ?? Infinity);

@@ -81,9 +81,9 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * The offset of the first message in the log that has not been added to its recipients' queues
-   * yet. A recipient's read position must never be higher, or the recipient could miss that
-   * message.
+   * The end of the log, as its recipients see it. Every message below this offset has been added to
+   * its recipients' queues. Later messages may be stored already, but not queued yet. A recipient
+   * could miss them if its read position moved past this offset, so that must never happen.
    */
   get end(): Offset {
     return this.#reported.next;
@@ -201,11 +201,13 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Deletes the messages that no recipient needs any more. To batch deletions, a routine call does
-   * nothing if all of these are true:
-   * - The log has grown since the previous call.
-   * - The last deletion was recent.
-   * - Few bytes have been added since that deletion.
+   * Deletes the messages that no recipient needs any more.
+   *
+   * The periodic background flush (priority "connected") waits for a larger batch while messages
+   * keep arriving. It deletes nothing if all of these are true:
+   * - A message has arrived since the previous call.
+   * - The last deletion was less than `BUSY_RELEASE_MS` ago.
+   * - Less than `BUSY_RELEASE_BYTES` has been stored since that deletion.
    */
   async flush(priority?: Priority): Promise<void> {
     const growing = this.#endAtFlush !== this.end;

@@ -51,8 +51,9 @@ export class LogReader implements DeliverySource, Recipient, Borrower {
   #loan: Loan | undefined;
   #pages: LogPages | undefined;
   /**
-   * The other senders, such as shared subscriptions, that use this reader's in-flight window. They
-   * are woken when the window has space.
+   * Other objects that send messages to this session, such as shared subscriptions. Their messages
+   * and this reader's messages count against the same in-flight limit. They are woken when another
+   * message may be sent.
    */
   #others: Set<DeliverySource> | undefined;
   #closed = false;

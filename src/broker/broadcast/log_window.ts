@@ -95,8 +95,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Tracks which QoS 2 deliveries from channels (configured message stores) are stored as in flight
-   * for this session. The object is created on first use, because most sessions never need it.
+   * Tracks the session's in-flight entries in storage for messages that come from channels. A
+   * channel is a configured message store. Only QoS 2 makes these entries necessary, so most
+   * sessions never need the object. It is created on first use.
    */
   get channelRows(): ChannelRows {
     return this.#channelRows ??= new ChannelRows(this.session.outbox, this);
@@ -374,11 +375,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the range of already sent offsets after the read position `cursor`. The session skips
-   * this range after a restart, so that acknowledged messages are not sent again.
+   * Returns the range of offsets, after the read position `cursor`, that the session must skip
+   * after a restart. All messages in the range have been sent already.
    *
-   * Unacknowledged messages in the range are not lost: they are resent from their own stored
-   * in-flight records.
+   * Skipping the acknowledged messages avoids duplicates. The unacknowledged ones are not lost:
+   * each has its own in-flight record in storage, from which it is resent.
    */
   #acknowledgedRanges(cursor: Offset): AcknowledgedRanges | undefined {
     let end = this.#unsent;
@@ -478,8 +479,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the read positions of shared subscriptions that the next write must store. A
-   * subscription is included if it has given this session a message since the last write.
+   * Returns the read position of each shared subscription that has delivered a message to this
+   * session since the last write. The next write stores these positions together with the session's
+   * in-flight messages.
    */
   #groupCursors(): Map<HandingGroup, Offset> {
     const cursors = new Map<HandingGroup, Offset>();
@@ -560,11 +562,12 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Cancels the pending writes for messages that shared subscriptions gave to this session. Call it
-   * after the session has ended.
+   * Cancels the pending writes that would record which shared-subscription messages this session
+   * received. Call it after the session has ended.
    *
-   * A redelivered message has a "requeued" mark in storage, which the cancelled write would have
-   * deleted. The shared subscription is asked to delete the mark instead.
+   * Some of these messages may have been requeued earlier, and storage still marks them as
+   * "requeued". The cancelled write would have removed those marks. So this method asks each shared
+   * subscription to remove them.
    */
   releaseAll(): void {
     for (const { group, offset, returned } of this.#changes.handOvers) {

@@ -30,9 +30,9 @@ export type WasRetained = (record: StoredRecord) => boolean;
 interface Newcomer {
   waiting: number;
   /**
-   * Maps each topic to the sequence number of the last retained publish that the session received
-   * on it since its SUBSCRIBE. To avoid duplicates, the stored retained messages of these topics
-   * are not sent.
+   * The topics on which the session has received a retained publish as a normal message since it
+   * subscribed. The value is the sequence number of the latest one. The stored retained messages of
+   * these topics are not sent, because they would be duplicates.
    */
   readonly heard: Map<string, number>;
 }
@@ -46,18 +46,20 @@ interface Newcomer {
  *   that a subscriber gets is the stored one.
  * 3. A new subscription gets earlier retained publishes as retained messages, and later ones as
  *   normal publishes. It never gets one both ways.
- * 4. The commit delay `publish_commit_interval` never holds up a QoS 0 publish or a subscription.
- *   With that setting, a QoS 0 publish is delivered before it is stored, and any write that blocks
- *   it or a subscription is committed at once.
- * 5. Messages are passed to storage in delivery order. If a retained QoS 2 publish needs two
- *   successive writes to different storage providers, later messages wait for it.
+ * 4. The setting `publish_commit_interval` delays commits, but never a QoS 0 publish or a
+ *   SUBSCRIBE. With that setting, a QoS 0 publish is delivered first and stored afterwards. If a
+ *   QoS 0 publish or a SUBSCRIBE has to wait for an earlier write, that write is committed at once.
+ * 5. Messages are passed to storage in delivery order. A retained QoS 2 publish may need two
+ *   writes, one after the other, to different storage providers. Later messages wait, so that they
+ *   do not overtake it.
  */
 export class PublishOrder {
   readonly #order = new InOrder<string | symbol>();
   readonly #newcomers = new Map<Session, Newcomer>();
   /**
-   * The new subscribers that have already received a live retained publish, while they still wait
-   * to read the stored retained messages. A session is removed when its wait ends.
+   * New subscribers wait briefly before they read the retained messages from storage. This map
+   * lists those that received a publish with the RETAIN flag during that wait. A session is removed
+   * when its wait ends.
    */
   readonly #hearers = new Map<Session, Newcomer>();
   /**
@@ -134,11 +136,14 @@ export class PublishOrder {
 
   /**
    * Notes that a retained publish on `topic` is being delivered to `subscribers`. Returns the
-   * additional sessions that must also get it.
+   * sessions outside `subscribers` that must get it too.
    *
-   * An additional session is a new subscriber that has already received an earlier retained publish
-   * on `topic`. To avoid a duplicate, it will not be sent the topic's stored retained message. So
-   * it would miss the newest value without this delivery.
+   * The result covers this case:
+   * 1. A session subscribes, and waits to read the stored retained messages.
+   * 2. Meanwhile it receives a retained publish on `topic` as a normal message. To avoid a
+   *   duplicate, the broker will not send it the stored message of `topic`.
+   * 3. A newer retained publish on `topic` follows, but its `subscribers` do not include the
+   *   session. Without the extra delivery, the session would never get this newest value.
    */
   retained(topic: string, offset: Offset, subscribers: readonly Session[]): Session[] {
     const sequence = ++this.#sequence;

@@ -44,8 +44,8 @@ export interface RetainedDependencies {
 interface Request {
   readonly scan: LatestScan;
   /**
-   * The position that the session's outgoing queues had reached when the SUBSCRIBE arrived. The
-   * retained messages are sent at that position.
+   * Marks the last message that was queued for the session when the SUBSCRIBE arrived. The retained
+   * messages are sent after that message, and before any message that was queued later.
    */
   readonly mark: Mark;
   /**
@@ -151,9 +151,10 @@ class RetainedValues implements DeliverySource, OfflineSearch {
   }
 
   /**
-   * Continues the search for retained messages after the subscribing session has gone offline. Most
-   * searches find nothing, and finishing them frees their memory. If a message is found, the search
-   * pauses until the client reconnects.
+   * Finishes looking up the retained messages for a SUBSCRIBE whose client has disconnected. An
+   * unfinished lookup would hold memory for as long as the client is offline. Most lookups find
+   * nothing, so they can end now and free that memory. A lookup that finds a message pauses until
+   * the client reconnects.
    */
   async searchOffline(): Promise<void> {
     this.#awaitsSearch = false;
@@ -174,7 +175,7 @@ class RetainedValues implements DeliverySource, OfflineSearch {
   }
 
   /**
-   * Frees this sender of retained messages after its session has gone offline. Does nothing if
+   * Detaches this object from its offline session, so that its memory can be freed. Does nothing if
    * retained messages still wait to be sent.
    */
   #endOffline(): void {

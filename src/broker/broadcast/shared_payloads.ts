@@ -123,9 +123,11 @@ export class SharedPayloads {
   }
 
   /**
-   * Handles the deletion of the records at `offsets` from full storage. Returns the offsets of the
-   * messages that are lost as a result. A message is also lost if its separately stored payload was
-   * deleted. Each lost message is reported only once.
+   * Called when storage was full and deleted the log entries at `offsets` to make room. Returns the
+   * offsets of the messages that are lost.
+   *
+   * A deleted entry may be a large payload that several messages share. All those messages are then
+   * lost too. No message is reported twice.
    */
   evicted(offsets: readonly Offset[]): readonly Offset[] {
     if (this.#byOffset.size + this.#byReference.size === 0) return offsets;
@@ -172,9 +174,11 @@ export class SharedPayloads {
   }
 
   /**
-   * Restores one record of the broadcast log at startup. The record is a large payload, or a
-   * message that refers to such a payload. Returns the message with its payload filled in. Returns
-   * undefined if the record is only a payload, or if the message's payload is missing.
+   * Loads one stored entry of the broadcast log at startup. A large payload is stored apart from
+   * the messages that share it. Call this method only for these two kinds of entry:
+   * - A payload: remembers it, and returns undefined.
+   * - A message that refers to a payload: returns the message with the payload filled in, or
+   *   undefined if the payload is missing.
    * @throws StorageFailure
    */
   async restore({ offset, message }: StoredRecord): Promise<StoredRecord | undefined> {

@@ -30,9 +30,11 @@ export class Changes {
    */
   readonly receipts: Receipt[] = [];
   /**
-   * The readers whose read positions must be stored before this batch is written. The order matters
-   * because the batch deletes finished deliveries from storage. With an outdated position, these
-   * messages would be delivered again after a crash.
+   * The readers that must store their read positions before this batch is written.
+   *
+   * The batch deletes the in-flight entries of acknowledged messages. After that, only a reader's
+   * position shows that those messages were delivered. If the broker crashed before storing the
+   * position, it would deliver them again.
    */
   origins: Set<RowOrigin> | undefined;
   /** The number of deliveries that were acknowledged in this batch. */

@@ -89,8 +89,9 @@ export class Acknowledged {
   }
 
   /**
-   * Returns true if the record at `offset` was acknowledged before the last restart. This works
-   * only for offsets that the subscriber has not read past yet.
+   * Returns true if the subscriber acknowledged the record at `offset` before the last restart. Ask
+   * only about records that delivery has not reached yet, because `skip` forgets the offsets that
+   * it passes.
    */
   covers(offset: Offset): boolean {
     return this.#ahead.some(([from, to]) => from <= offset && offset < to);

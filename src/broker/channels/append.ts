@@ -84,8 +84,9 @@ export class AppendChannel {
    */
   #upgradeSuggested = false;
   /**
-   * The offset of the last record that arrived while it had a reader. It is used to detect that
-   * nobody needs the cache of recent records, so that the cache can be cleared.
+   * The offset of the newest record that some subscriber or other reader wanted when it was
+   * published. If many records follow that nobody wants, the channel clears its cache of recent
+   * records.
    */
   #wanted: Offset = -Infinity;
   /**
@@ -220,9 +221,11 @@ export class AppendChannel {
   }
 
   /**
-   * Logs a warning that recommends the `upgrade_qos` setting, at most once per channel. Called when
-   * a QoS 0 record is sent to a subscription with a higher QoS. The warning is logged only if the
-   * subscriber was behind.
+   * Warns, at most once per channel, that stored QoS 0 records can be lost, and recommends the
+   * `upgrade_qos` setting. Called when a QoS 0 record is sent to a subscription with a higher QoS.
+   *
+   * The warning is logged only if the subscriber is reading a backlog. The backlog is sent without
+   * acknowledgements, so a crash of the subscriber would lose it.
    */
   downgraded({ offset, message }: StoredRecord, reader: string): void {
     if (this.#upgradeSuggested || offset + 1 >= this.#end) return;

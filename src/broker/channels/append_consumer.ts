@@ -226,9 +226,11 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * Called after retention has deleted the records below the offset `floor`. If the consumer has
-   * caught up but its stored position is below `floor`, saves the current position. Otherwise,
-   * after a restart, the broker would wrongly conclude that the consumer had lost records.
+   * Called after retention has deleted the records below the offset `floor`.
+   *
+   * A consumer may be at the end of the channel while storage still holds an older read position
+   * for it. If that older position is below `floor`, a restart would wrongly report that the
+   * consumer had lost records. So in that case this method saves the current position.
    */
   trimmed(floor: Offset): void {
     if (this.#position.stored.offset < floor) this.storeFollowing();

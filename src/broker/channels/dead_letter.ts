@@ -30,8 +30,9 @@ const SWEEP_JOBS = 32;
 export interface JobFailure {
   readonly queue: string;
   /**
-   * One of the queue's topic filters. It determines where the extra topic level goes when the dead
-   * letter's topic is built from the job's topic.
+   * One of the queue's topic filters. A dead letter's topic is the job's topic plus a `__dlq`
+   * level, and the filter decides where that level goes. With the filter `jobs/#`, the topic
+   * `jobs/a` becomes `jobs/__dlq/a`.
    */
   readonly filter: string;
   readonly reason: DeadLetterReason;
@@ -70,8 +71,8 @@ function rfc3339(at: Nanoseconds): string {
 }
 
 /**
- * Returns a copy of `job` that counts the delivery attempt number `attempt`, made at the time `at`.
- * Returns `job` itself if that attempt is already counted.
+ * Records a delivery attempt. Returns a copy of `job` whose attempt count is `attempt` and whose
+ * last delivery time is `at`. Returns `job` itself if its count has already reached `attempt`.
  */
 export function withAttempt(job: Job, attempt: number, at: Nanoseconds): Job {
   if (job.attempts >= attempt) return job;

@@ -48,10 +48,14 @@ async function endOfStretch(
 }
 
 /**
- * Deletes a channel's oldest records if their timestamps are in the future. Their real age is
- * unknown, so they are deleted only when they are certainly too old. One of these must be true:
- * - The broker's uptime `runMs` exceeds the retention period `periodMs`.
- * - The record that follows them has expired.
+ * Deletes expired records that a wrong clock has dated in the future. Only the records at the start
+ * of the channel are checked.
+ *
+ * Their timestamps do not show their real age. So they are deleted only if one of these facts
+ * proves that they have expired:
+ * - The broker's uptime `runMs` exceeds the retention period `periodMs`. The records were written
+ *   before the broker started.
+ * - The next record, which was written after them, has expired.
  */
 export async function trimFuture(
   store: AppendStore,
@@ -79,10 +83,9 @@ export async function trimFuture(
 /**
  * Finds the first record that was stored at or after `time`.
  *
- * A timestamp in the future comes from a wrong clock, so the record's real age is unknown. The
- * search then assumes that the record is as far in the past as its timestamp is in the future. For
- * example, a record dated one hour ahead counts as one hour old. If `time` is in the future too,
- * timestamps are compared unchanged.
+ * A wrong clock may have dated a record in the future, so its real age is unknown. The search has
+ * to guess: a record dated one hour ahead counts as one hour old, two hours ahead as two hours old,
+ * and so on. If `time` itself is in the future, all timestamps are used as they are.
  */
 export async function firstSince(
   store: AppendStore,
@@ -105,8 +108,9 @@ export async function firstSince(
  * Deletes the stored values whose timestamps are in the future. An earlier run of the broker wrote
  * them with a different clock, and normal retention would keep them too long.
  *
- * Call this function only after the broker has run for longer than the retention period. Only then
- * have the values certainly expired. The function reads the whole store.
+ * Call this function only when the broker's uptime exceeds the retention period. The values were
+ * written before this run began, so by then their real age exceeds the period too. The function
+ * reads the whole store.
  */
 export async function removeFutureValues(store: LatestStore, clock: Clock): Promise<Removed> {
   const total = { removed: 0, freed: 0 };

@@ -29,18 +29,20 @@ interface RecordAttempts {
 }
 
 /**
- * Finds the records that make the members of a consumer group fail, by counting unacknowledged
- * deliveries. The counts cover one channel and are kept only in memory.
+ * Detects poison messages in a consumer group: records that crash or hang the member that receives
+ * them. It counts each record's unacknowledged deliveries. The counts cover one channel and are
+ * kept only in memory.
  *
- * A member that fails usually has many records in flight, and any of them may be the cause. If
- * attempts are limited, these records are redelivered one at a time. A record becomes a dead letter
- * only if it was the failing member's only record in flight.
+ * A member that crashes usually has many records in flight, and any of them may be the cause. If
+ * the number of attempts is limited, these records are redelivered one at a time. A record is
+ * dead-lettered only if it was the member's only record in flight.
  */
 export class GroupAttempts {
   readonly #records = new Map<Offset, RecordAttempts>();
   /**
-   * The number of records that are suspected of making a group member fail. They were in flight at
-   * a failure and are not finished yet.
+   * The number of records that may have crashed a member of the group. A record counts if a
+   * member's connection was lost while the record was in flight. It stops counting when the group
+   * is done with it, for example after an acknowledgement.
    */
   #suspects = 0;
   /**
@@ -59,9 +61,11 @@ export class GroupAttempts {
   }
 
   /**
-   * Returns true if the group member `session` may get another record now. If attempts are limited
-   * and a member has failed, records are sent one at a time to find the cause. During that time, a
-   * member with a record in flight gets no other.
+   * Returns true if the group member `session` may get another record now.
+   *
+   * A member may lose its connection because one of its unacknowledged records crashed it. If the
+   * number of delivery attempts is limited, the group must find out which record that was. So until
+   * those records are resolved, each member gets only one record at a time.
    */
   admits(session: Session): boolean {
     return this.#suspects === 0 || !this.#inFlight.has(session);
@@ -126,8 +130,9 @@ export interface FailedRecord {
   readonly group: string;
   readonly attempts: number;
   /**
-   * Returns true if the broker should still copy the record to the dead-letter channel. For
-   * example, it returns false after a client has moved the group's read position.
+   * Returns false if copying the record to the dead-letter channel has been cancelled. That happens
+   * when the group is closed. It also happens when a client moves the group's read position,
+   * because the group then starts afresh from the new position.
    */
   wanted(): boolean;
 }

@@ -21,9 +21,11 @@ export interface HandoverOwner {
   readonly group: string;
   readonly position: StoredPosition;
   /**
-   * Called before a QoS 2 record is sent to a non-persistent session. The group must mark the
-   * record as delivered in its next write to storage. Otherwise, a second member could get the
-   * record after a crash.
+   * Tells the consumer group to mark a QoS 2 record as delivered in its next write to storage.
+   * Called before the record is sent to a non-persistent session.
+   *
+   * That session stores nothing itself. Without the mark, the group could send the record to a
+   * second member after a broker crash.
    */
   reserved(open: OpenRecord): void;
   /**
@@ -68,26 +70,31 @@ interface Handover {
    */
   readonly rows: ChannelRows | undefined;
   /**
-   * The QoS 2 record that is being assigned to the member. Undefined once the assignment is stored.
+   * The QoS 2 record, while it waits to be sent. Before sending it, the broker writes to storage
+   * that the record has been given to a member. Undefined once that write is complete.
    */
   open: OpenRecord | undefined;
   /**
-   * The consumer group's queue from which the record was taken. If the group guarantees per-topic
-   * order, that queue is reserved for one member while this field is set.
+   * The queue from which the record was taken; a consumer group can have several. To keep per-topic
+   * order, a group may give a queue's records to only one member at a time. The field is cleared
+   * when this delivery no longer ties the queue to its member.
    */
   lane: GroupLane | undefined;
 }
 
 /**
- * Sends the QoS 2 records of a consumer group (a shared subscription) to its members. A QoS 2
- * record must never go to a second member (MQTT-4.8.2-5), even after a crash. The class therefore
- * writes to storage before it sends the PUBLISH. After that write (the "handover"), the group
- * treats the record as delivered.
+ * Sends the QoS 2 records of a consumer group (a shared subscription) to its members.
  *
- * What is written depends on the member's session:
- * - Persistent session: an in-flight entry of that session. The entry is kept at least until the
- *   group's read position has been stored too.
- * - Non-persistent session: the group's read position, with the record marked as delivered.
+ * A QoS 2 record must never go to a second member (MQTT-4.8.2-5), even after a crash. So each
+ * delivery has two steps. First the broker writes to storage that the record is taken. Then it
+ * sends the PUBLISH. The write is called the "handover", and after it the group treats the record
+ * as delivered.
+ *
+ * For a non-persistent member, the write saves the group's read position, with the record marked as
+ * delivered.
+ *
+ * For a persistent member, the write adds the record to the session's in-flight messages. That
+ * entry stays at least until the group's read position has been saved too.
  */
 export class GroupHandovers implements WindowSource, RowOrigin {
   readonly neverSkips = true;
@@ -100,9 +107,9 @@ export class GroupHandovers implements WindowSource, RowOrigin {
    */
   readonly #storing = new Map<Session, number>();
   /**
-   * The offsets of the QoS 2 records that are about to be sent to non-persistent sessions. The
-   * group stores them as delivered before it sends them. This prevents a second delivery after a
-   * crash.
+   * The offsets of the QoS 2 records that wait to be sent to non-persistent members of a consumer
+   * group. Each record is first marked as delivered in storage, and only then sent. So a crash
+   * cannot cause a second delivery.
    */
   readonly #reserved = new Set<Offset>();
   /**
@@ -181,8 +188,9 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Ends the wait of a QoS 2 delivery. Such a delivery waits for a storage write before its PUBLISH
-   * is sent. Returns the delivery's record, or undefined if the delivery was not waiting.
+   * Marks a QoS 2 delivery as no longer waiting for its storage write. This method sends nothing:
+   * the caller goes on to send the PUBLISH or to cancel the delivery. Returns the delivery's
+   * record, or undefined if the delivery was not waiting.
    */
   #endStoring(handover: Handover | undefined): OpenRecord | undefined {
     if (handover?.open === undefined) return undefined;
@@ -225,10 +233,11 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Handles a QoS 2 delivery whose consumer group member has disconnected. Returns true if the
-   * record goes back to the group. Only an unsent record of a non-persistent session goes back.
+   * Called for an unfinished QoS 2 delivery when its group member disconnects. Returns true if the
+   * group may give the record to another member. That is allowed only if the PUBLISH has not been
+   * sent yet and the session is not persistent.
    *
-   * In every case, other members may now receive the later records of the same topic.
+   * Whatever the result, the later records of the same topic no longer wait for this member.
    */
   takesBack(entry: WindowEntry): boolean {
     const handover = this.#handovers.get(entry);
@@ -284,13 +293,13 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * Updates a consumer group's QoS 2 deliveries after its read position has moved to `offset`.
-   * Unsent deliveries are cancelled, and sent deliveries continue.
+   * Called when the consumer group's read position has been moved to `offset`. Cancels the QoS 2
+   * deliveries whose PUBLISH has not been sent yet. The other deliveries continue.
    *
-   * The records from `offset` on must be delivered again. But after a restart, the group would skip
-   * any record that is stored as in flight. So the stored deliveries are changed to no longer refer
-   * to these records.
-   * @return the sessions whose stored in-flight deliveries have changed
+   * The group must now deliver every record from `offset` on again. Storage may still list some of
+   * those records as in flight, and a restart would treat them as delivered. To prevent that, this
+   * method removes the link to the record from each of those in-flight entries.
+   * @return the sessions whose stored in-flight entries have changed
    */
   seek(offset: Offset): Set<Session> {
     const changed = new Set<Session>();

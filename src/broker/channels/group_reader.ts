@@ -362,9 +362,9 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Tells the consumer group at startup which QoS 2 records it had already assigned to members. The
-   * group marks these records as delivered. Its stored read position may be older than the
-   * assignments, so it could otherwise send the records twice.
+   * Marks as delivered the QoS 2 records that were assigned to members before the broker restarted.
+   * Called at startup. The group's stored read position may be too old to include these deliveries.
+   * Without this call, the group could send the records a second time.
    */
   restoreHandovers(handed: readonly HandedByGroup[]): void {
     this.#begin(withDone(this.position.stored, handed.map(({ offset }) => offset)));
@@ -386,11 +386,12 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Decides whether the consumer group skips a record that no connected member can receive. Returns
-   * true if it is skipped, and false if the group must wait. A record is skipped in two cases:
-   * - It exceeds the members' Maximum Packet Size, and no member has a persistent session.
-   * - The ACL lets every member read the channel but not this topic, and `wide_filters` is
-   *   `narrow`.
+   * Handles a record that no connected member of the consumer group can receive. Returns true if
+   * the group skips the record, and false if the group must wait. The group skips it in two cases:
+   * - The record exceeds the members' Maximum Packet Size, and no member has a persistent session.
+   * - The ACL forbids the record's topic to every member, although each may read other parts of the
+   *   channel. This applies only with the ACL setting `wide_filters: narrow`, which leaves out
+   *   forbidden messages instead of refusing the subscription.
    */
   #skipOrHold(record: StoredRecord): boolean {
     const { offset, message } = record;
@@ -531,9 +532,12 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   /**
-   * Rewrites the stored in-flight deliveries after the consumer group's read position has moved.
-   * This covers `sessions` and all group members. With outdated entries, a restart could make the
-   * group skip records that it must deliver again.
+   * Saves the in-flight messages of `sessions` and of all group members. Called after the consumer
+   * group's read position has been moved.
+   *
+   * At a restart, the group treats every record that is stored as in flight as already delivered.
+   * After a move backwards, old entries would make the group skip records that it must deliver
+   * again.
    */
   async #storeRows(sessions: Set<Session>): Promise<void> {
     for (const { session } of this.group.members.all) sessions.add(session);

@@ -49,15 +49,17 @@ export class LeasedJob {
   /** The time at which the visibility timeout began. It is Infinity until then. */
   startedAt = Infinity;
   /**
-   * The time of the worker's last response to this job, or to an earlier job that is now finished.
-   * The timeout of a prefetched job restarts at this time.
+   * The last time at which the worker made progress that concerns this job. Progress is a response
+   * to this job, or to an earlier job that has since finished. If this job is prefetched, its
+   * timeout is counted from that time, because the job may have been waiting for its turn.
    */
   progressAt = -Infinity;
   /** The time at which the worker last asked for more time for this job (the `extend` response). */
   extendedAt = -Infinity;
   /**
-   * True if the job's worker uses prefetch. The job's timeout then restarts when the client
-   * responds to an earlier job, or to a job of the same batch.
+   * True if the worker uses prefetch, so this job may wait in the client while the client works on
+   * other jobs. That wait must not make the job time out. So the timeout restarts whenever the
+   * client answers a job that was sent before this one or together with it.
    */
   prefetched = false;
   batch!: JobBatch;
@@ -103,13 +105,16 @@ export interface LeaseTerms {
 }
 
 /**
- * Lists the unfinished jobs of one connection in the order in which they were sent. The order
- * decides when a job's timeout restarts. The list covers all queues, because a single-threaded
- * client works on one job at a time.
+ * Lists the unfinished jobs of one connection in the order in which they were sent. The list covers
+ * all queues, because a single-threaded client works on one job at a time.
  *
- * A prefetched job waits while the client works on other jobs. So its timeout restarts when the
- * client answers an earlier job, or a job of the same batch. Answers to later jobs do not restart
- * it, so that a forgotten job still times out.
+ * The order decides when the timeout of a prefetched job restarts. Suppose that a client holds job
+ * A and then gets job B:
+ * - An answer to A restarts the timeout of B, because B had to wait for A.
+ * - An answer to B does not restart the timeout of A, so a forgotten job still times out.
+ *
+ * There is one exception. Jobs that were sent with no answer from the client in between form a
+ * batch. An answer to any job of a batch restarts the timeouts of the whole batch.
  */
 export class JobOrder {
   #first: LeasedJob | undefined;

@@ -179,9 +179,9 @@ export class LatestChannel {
   }
 
   /**
-   * Removes the topic filters that `session` no longer subscribes to from its delivery state,
-   * `view`. This only frees memory, because such filters cause no deliveries. So nothing is done
-   * until `view` has at least twice as many filters as the session has subscriptions.
+   * Frees memory by removing unsubscribed topic filters from `view`, the session's delivery state.
+   * Leftover filters cause no deliveries, so the cleanup is not urgent. It runs only when `view`
+   * has at least twice as many filters as `session` has subscriptions.
    */
   #forgetUnsubscribed(view: LatestView, session: Session): void {
     if (view.filters.size < 2 * session.subscriptions.size) return;

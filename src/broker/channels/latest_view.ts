@@ -67,21 +67,21 @@ export interface ViewRequest {
 
 /**
  * Delivers a `latest` channel (a store of the newest value of each topic) to one session. The
- * session first gets the current values, which are read by a scan of storage. It then gets each
- * change.
+ * session first gets the current values, which a scan reads from storage. It then gets each change.
  *
  * Values are sent in this order:
- * 1. The values from the scan in progress.
- * 2. The values from the scan for later subscriptions, if there is one.
+ * 1. The values from the running scan.
+ * 2. The current values for any SUBSCRIBE that arrived during that scan. A second scan reads them.
  * 3. The changes that are queued in memory, at most one for each topic.
- * 4. The changes that did not fit in memory, which are read from storage again.
+ * 4. The changes that did not fit in memory. They are read from storage.
  *
  * The client never gets an older value of a topic after a newer one. Two rules ensure this without
- * remembering every topic: changes are queued while a scan runs, and a scan skips a value if a
- * newer change is queued.
+ * remembering every topic:
+ * - While a scan runs, changes are queued instead of sent.
+ * - A scan skips a value if a newer one is queued.
  *
- * While the session is offline, nothing is queued. The class only remembers the offset from which
- * delivery must continue.
+ * While the session is offline, nothing is queued. The class only remembers the offset at which to
+ * continue.
  */
 export class LatestView implements DeliverySource {
   readonly neverSkips = true;
@@ -96,9 +96,11 @@ export class LatestView implements DeliverySource {
   #spilled: Offset = NOTHING;
   #mark: Offset = NOTHING;
   /**
-   * The lowest offset of a value that was not sent because it exceeded the client's Maximum Packet
-   * Size. Each reconnect retries delivery from this offset. The field is reset only when the client
-   * subscribes again and asks for the current values.
+   * The offset of the oldest message that could not be sent because it exceeded the client's
+   * Maximum Packet Size.
+   *
+   * The client may reconnect with a larger limit, so every reconnect tries again from this offset.
+   * The field is reset only when the client subscribes again and asks for the current values.
    */
   #held: Offset = NOTHING;
   /**
@@ -108,9 +110,9 @@ export class LatestView implements DeliverySource {
   #refused: Offset = NOTHING;
   #refusedKept: Offset = NOTHING;
   /**
-   * The offset range of the deletions that were still unsent when the client disconnected. A
-   * deletion is a message with an empty payload. These deletions are sent when the client
-   * reconnects, but those that happen while it is offline are not.
+   * The offset range of the deletions that were waiting to be sent when the client disconnected. A
+   * deletion is a message with an empty payload. When the client reconnects, it gets only the
+   * deletions in this range. It is not told about topics that were deleted while it was offline.
    */
   #owedDeletions: OwedDeletions | undefined;
   /**
@@ -164,8 +166,9 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Returns the lowest offset of a value that still has to be sent to the session. Values that
-   * exceed the client's Maximum Packet Size are ignored here, but the `mark` getter includes them.
+   * Returns the lowest offset among the values that still have to be sent to the session. The
+   * result ignores values that were too large for the client's Maximum Packet Size. Use `this.mark`
+   * to include those values.
    */
   #owedFrom(): Offset {
     // QoS 0 filters do not count, because all their values are sent again at every resume.
@@ -264,8 +267,9 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Forwards a QoS 0 message that could not be stored, for example on a full disk, directly to the
-   * session. The message is dropped if stored values still have to be sent first.
+   * Sends the session a QoS 0 message that could not be stored, for example because the disk is
+   * full. If the session still has a backlog from this channel, the message is dropped instead,
+   * because it would overtake older messages.
    */
   passOn(message: Message): void {
     if (this.#offline) return;
@@ -509,11 +513,14 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides whether a resumed session keeps an unacknowledged delivery. Returns true to keep it.
+   * Decides what happens to an unacknowledged delivery when the client reconnects. Returns true if
+   * the delivery stays in flight.
    *
-   * The PUBLISH is not resent if its value is outdated or expired, or if the client may no longer
-   * read it. At QoS 2, a PUBREL is sent instead, to free the packet identifier. Otherwise the
-   * client could treat the next message with that identifier as a duplicate.
+   * Normally the PUBLISH is resent. It is not resent if its value is outdated or expired, or if the
+   * client may no longer read it. In those cases:
+   * - QoS 1: returns false, and the delivery is dropped.
+   * - QoS 2: returns true, and a PUBREL is sent to free the packet identifier. Otherwise the client
+   *   could treat the next message with that identifier as a duplicate.
    */
   resend(entry: WindowEntry): boolean {
     if (entry.state !== "sent") return true;
@@ -530,11 +537,13 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * Decides whether a resumed session keeps an unacknowledged delivery from a channel that it had
-   * unsubscribed from. Returns true to keep the delivery.
-   * - If the session is still unsubscribed, the delivery is resent.
-   * - If it has subscribed again, the value may be outdated. A QoS 1 delivery is dropped, and a QoS
-   *   2 delivery continues with PUBREL.
+   * Decides what happens to an unacknowledged delivery when a client reconnects after it had
+   * unsubscribed from the channel. Returns true if the delivery stays in flight.
+   *
+   * - Still unsubscribed: returns true, and the PUBLISH is resent.
+   * - Subscribed again: the PUBLISH is not resent, because the new subscription may already have
+   *   brought a newer value. At QoS 1, returns false. At QoS 2, returns true, and a PUBREL finishes
+   *   the exchange.
    */
   #resendLeft(entry: WindowEntry): boolean {
     return this.channel.view(this.session) === undefined || endedByRelease(entry);

@@ -15,12 +15,14 @@ interface ChannelReader extends WindowSource {
 
 /**
  * Lists the unacknowledged deliveries from one append channel to one session, in offset order.
- * Moving the session's read position empties the list, but the client can still acknowledge those
- * deliveries.
  *
- * Normally the list is only in memory. It is written to storage before each QoS 2 message is sent
- * to a persistent session. That write includes all older unacknowledged deliveries. So after a
- * restart, an older message that is missing from the stored list is known to be acknowledged.
+ * Normally the list is only in memory. Before a QoS 2 message is sent to a persistent session, the
+ * whole list is written to storage. So after a restart, an older message that is missing from the
+ * stored list needs no resending. For example, if the stored list holds the offsets 5 and 8, no
+ * other message below 8 is resent.
+ *
+ * A seek (a move of the read position) empties the list. The client may still acknowledge the
+ * removed deliveries, but that no longer affects the read position.
  */
 export class OpenDeliveries implements RowOrigin {
   #oldest: WindowEntry | undefined;
@@ -63,8 +65,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * True while a delivery waits until its in-flight state has been written to storage. No later
-   * message may be sent before that delivery.
+   * True if a delivery is waiting for the storage write that records it as in flight. Later
+   * messages must not overtake that delivery.
    */
   get storing(): boolean {
     return this.#newest?.state === "storing";

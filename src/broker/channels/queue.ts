@@ -68,8 +68,8 @@ export class QueueChannel implements WorkerEvents {
 
   /**
    * Creates the queue.
-   * @param filter one of the queue's topic filters; it determines how a job's topic is changed when
-   *   the job is dead-lettered
+   * @param filter one of the queue's topic filters. It decides where the level `__dlq` goes in a
+   *   dead letter's topic. With `jobs/#`, the topic `jobs/a` becomes `jobs/__dlq/a`.
    * @param deadLetters the channel that receives the failed and expired jobs
    */
   constructor(

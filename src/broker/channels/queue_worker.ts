@@ -79,11 +79,12 @@ export interface WorkerEvents {
 }
 
 /**
- * For each session, the workers that wait for space in its in-flight window, oldest first. A
- * session has one worker for each queue that it consumes.
+ * For each session, the line of workers that wait for a free in-flight slot, oldest first. A
+ * session has one worker for each queue that it consumes. Only the first worker in the line may
+ * take a free slot.
  *
- * Only the first worker may use free space. This keeps a queue with jobs in memory from starving a
- * queue that must read its jobs from storage.
+ * Without the line, the fastest queue would take every slot. A queue that must first read its jobs
+ * from storage would never get one.
  */
 const waitingWorkers = new WeakMap<Session, Set<QueueWorker>>();
 
@@ -170,16 +171,17 @@ export class QueueWorker implements DeliverySource, Worker {
   }
 
   /**
-   * True if this work queue is the next one allowed to use free space in the session's in-flight
-   * window. All queues that the session consumes share that window.
+   * True if it is this queue's turn to send a job to the session. A session can consume several
+   * queues, but has only one limit on in-flight messages. When that limit is reached, the queues
+   * wait in line for the next free slot.
    */
   get #hasTurn(): boolean {
     return this.#waiting.size === 0 || this.#waiting.values().next().value === this;
   }
 
   /**
-   * Ends this queue's turn to use free space in the session's in-flight window. A session can
-   * consume several queues, and the next waiting queue now gets its turn.
+   * Lets the next waiting queue send a job to this session. A session can consume several queues,
+   * and they take turns when the session's in-flight limit is reached.
    */
   endTurn(): void {
     if (this.#waiting.delete(this) && this.#waiting.size > 0) this.session.outbox.roomMade();
@@ -260,8 +262,9 @@ export class Workers {
    */
   readonly #idle = new Set<Worker>();
   /**
-   * The idle MQTT workers that had to wait for space in their session's in-flight window. For each
-   * such session, this queue may use the free space before the session's other queues.
+   * The idle MQTT workers whose sessions have a free in-flight slot reserved for this queue. Each
+   * of these workers had to wait for a slot. If this queue has no job to send, `endTurns` releases
+   * the slots to the sessions' other queues.
    */
   readonly #unblocked = new Set<QueueWorker>();
 

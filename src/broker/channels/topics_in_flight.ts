@@ -3,8 +3,8 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 interface Topic {
   entries: number;
   /**
-   * The sequence number (normally the storage offset) of the newest value of the topic that was
-   * sent to the session.
+   * Identifies the newest value that the session has been sent on this topic. It is the value's
+   * sequence number, which is normally its storage offset.
    */
   sent: number;
   /**
@@ -54,9 +54,10 @@ export class TopicsInFlight {
   }
 
   /**
-   * Returns true if the value of `topic` with the sequence number `order`, or a newer value, has
-   * been sent. Only topics with an unacknowledged delivery are tracked. For other topics, returns
-   * false.
+   * Returns true if the session has already been sent a given value of `topic`, or a newer one.
+   * Always returns false if `topic` has no unacknowledged delivery, because other topics are not
+   * tracked.
+   * @param order the sequence number of the value
    */
   carries(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);

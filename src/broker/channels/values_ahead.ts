@@ -23,8 +23,9 @@ export class ValuesAhead {
   }
 
   /**
-   * Returns true if the session has already been sent this value of `topic`, or a newer one. Call
-   * it when storage reports that the value is committed.
+   * Called when storage announces that a new value of `topic` is committed. A storage read may have
+   * found the value, or a newer one, and sent it before the announcement arrived. Returns true in
+   * that case, so that the caller does not send a duplicate.
    * @param order the sequence number of the value, which is normally its storage offset
    */
   reported(topic: string, order: number): boolean {

@@ -39,8 +39,9 @@ const QUERY_BYTES = 128 * 1024;
  */
 const ANSWER_BYTES = 512 * 1024;
 /**
- * The approximate size in bytes of one topic's version information, without the topic name. A
- * remote bridge gets a list of such entries when it compares its values with this broker's.
+ * The approximate size in bytes of one topic's entry in an answer, without the topic name. The
+ * entry describes the topic's stored value, for example by its hash, time and size. Another
+ * broker's bridge uses the entries to find the values that differ from its own.
  */
 const VERSION_BYTES = 100;
 /**
@@ -119,8 +120,9 @@ function isValid(asked: ComparisonQuery): boolean {
 }
 
 /**
- * Answers one query of a remote bridge that compares topic values. It reads only the values that
- * the ACL allows the bridge's session to see.
+ * Answers one query from another broker's bridge. The bridge sends these queries to find the topics
+ * whose stored values differ between the two brokers. The answer covers only the values that the
+ * ACL lets the bridge see.
  */
 class Comparison {
   constructor(
@@ -232,8 +234,9 @@ class Comparison {
   }
 
   /**
-   * Returns true if the requesting client, a remote bridge, published `value` itself and may still
-   * publish to its topic.
+   * Returns true if the stored message `value` came from the client that sent this query, which is
+   * another broker's bridge. The ACL must also still allow that client to publish to the message's
+   * topic.
    */
   #isOwn(value: Message): boolean {
     return value.clientId === this.session.clientId && this.#mayPublish(value.topic);

@@ -47,8 +47,9 @@ export interface PositionLoss {
 export class PositionLosses {
   readonly #losses = new Map<string, PositionLoss>();
   /**
-   * Counts the readers that lost messages but are not listed in this table, because it was full.
-   * Evicted entries count too, so a reader can be counted more than once.
+   * Counts how often a reader was left out of `#losses` because that map was full. The map lists
+   * the readers whose unread messages were deleted by retention. Removing a reader to make room for
+   * another counts too, so one reader can be counted several times.
    */
   untracked = 0;
 

@@ -1,6 +1,8 @@
 /**
- * Logs MQTT packets and AMQP methods: all of them at the log level `debug`, or those of one client
- * or topic while an operator's trace runs. The protocols choose the fields, and never pass a
+ * Logs MQTT packets and AMQP methods. At the log level `debug`, all of them are logged. An operator
+ * can also start a trace, which logs those of one client or topic.
+ *
+ * The MQTT and AMQP code decides which fields of a packet appear in the log. It never includes a
  * password or a payload.
  */
 import { type Clock, toMilliseconds } from "../../platform/clock.ts";

@@ -1,6 +1,8 @@
 /**
- * Sets up the channels that a configuration reload adds. Existing subscribers start to read them,
- * and matching retained messages are moved or deleted.
+ * Sets up the channels that a configuration reload adds. Existing subscribers start to read them.
+ *
+ * A new channel may take over topics that have retained messages. Those messages are moved into the
+ * channel if its type is `latest`. For any other type, they are deleted.
  */
 import { errorText } from "../../platform/log.ts";
 import { type LatestStore, type Provider, sessionReader } from "../../storage/contract.ts";
@@ -49,8 +51,9 @@ export class AddedChannels {
   /** The offset at which the existing subscribers begin to read each new `append` channel. */
   readonly #starts = new Map<AppendChannel, Offset>();
   /**
-   * The topics that have received a publish since the new `latest` channels became active. Only
-   * topics of those channels are listed.
+   * The topics on which clients have published since this reload added a `latest` channel for them.
+   * The old retained messages of these topics are outdated, so they must not be moved into the
+   * channel.
    */
   readonly #published = new Set<string>();
   readonly #watcher: Copying;
@@ -167,9 +170,11 @@ export class AddedChannels {
   }
 
   /**
-   * Waits for the writes of all retained messages that were published before the call of `route`.
-   * Storage completes writes in order. So this method submits one more write that changes nothing,
-   * and waits for it.
+   * Waits for the retained messages that were still being written when publishes were switched to
+   * the new channels.
+   *
+   * The method submits a dummy write and waits for it. Storage completes writes in order, so all
+   * earlier writes are complete by then.
    */
   #earlierPublishes(): Promise<unknown> {
     const { publisher, retained: store, retainedProvider } = this.deps;

@@ -28,8 +28,11 @@ interface Queue {
   /** Maps each waiting CONNECT to a number that gives its order of arrival. */
   readonly order: Map<WaitingConnect, number>;
   /**
-   * The result of the last successful CONNECT with this client id. `order` is its arrival number.
-   * Any waiting CONNECT with a lower number is treated as if its session had been taken over.
+   * The result of the last successful CONNECT with this client id. CONNECTs are numbered as they
+   * arrive, and `order` is the number of that one.
+   *
+   * An older CONNECT that only resumes the session may still be waiting. The broker treats it as if
+   * it had connected and the newer CONNECT had then taken its session over.
    */
   owned: (Owned & { readonly order: number }) | undefined;
 }
@@ -74,8 +77,10 @@ export class ConnectTurns {
   }
 
   /**
-   * Lets a newer CONNECT with the same client id go first, and resolves to its result. Resolves to
-   * "again" if the newer CONNECT fails. The caller must then process its own CONNECT, `turn`.
+   * Makes the CONNECT `turn` wait while a newer CONNECT with the same client id is processed.
+   *
+   * If the newer CONNECT succeeds, the promise resolves to the newer CONNECT's result. If it fails,
+   * the promise resolves to "again", and the caller must process `turn` after all.
    */
   pass(turn: WaitingConnect): Promise<Owned | "again"> {
     const queue = this.#queues.get(turn.clientId)!;
@@ -83,8 +88,10 @@ export class ConnectTurns {
   }
 
   /**
-   * Called when a CONNECT has been processed. Older CONNECTs with the same client id may be waiting
-   * for its result, so they are woken. `owned` is the result, or undefined if the CONNECT failed.
+   * Called when a CONNECT has been processed. Wakes the older CONNECTs with the same client id.
+   * They let this one go first, because it would take over their session anyway. If it failed, they
+   * get their own turn.
+   * @param owned the result of the successful CONNECT, or undefined if it failed
    */
   end(turn: WaitingConnect, owned: Owned | undefined): void {
     const queue = this.#queues.get(turn.clientId)!;

@@ -17,9 +17,11 @@ export class LateWrites {
   ) {}
 
   /**
-   * Keeps trying to store a session that could not be stored when it was resumed, because the disk
-   * was full. The retries stop when the connection `link` closes, because the session is stored at
-   * every disconnect anyway.
+   * Retries saving a resumed session. The first attempt, during the CONNECT, failed because the
+   * disk was full.
+   *
+   * The retries stop when the connection `link` closes. They are no longer needed, because every
+   * disconnect saves the session.
    */
   storeResumed(session: Session, link: ClientLink): void {
     const attempt = async () => {

@@ -12,9 +12,12 @@ import { sessionRecord } from "../broadcast/session_record.ts";
 const NO_SESSION = "";
 
 /**
- * Tracks the replacement of an old session by a new one with the same client id. The replacement is
- * final only when the CONNACK is sent. Until then, nothing is stored for the old session. If the
- * CONNACK fails, this object writes the old session back to storage.
+ * Replaces a client's old session with a new one, in a way that can be undone until the CONNACK is
+ * sent.
+ *
+ * The new session overwrites the old one in storage. The old session stays in memory, but its
+ * changes are no longer saved. If the CONNACK cannot be sent, this object writes the old session
+ * from memory back to storage.
  */
 export class Replacing {
   private constructor(
@@ -113,9 +116,11 @@ export class Replacing {
 }
 
 /**
- * Requeues the unacknowledged QoS 1 messages of the session `old` in their shared subscriptions.
- * This is written to storage, so other members get the messages even if the broker crashes while it
- * replaces `old`.
+ * Before the session `old` is replaced, puts its unacknowledged QoS 1 messages back into the queues
+ * of their shared subscriptions.
+ *
+ * The change is written to storage. So other subscribers get these messages even if the broker
+ * crashes during the replacement.
  */
 async function storeReturns(
   old: Session,

@@ -52,11 +52,12 @@ export interface SessionRow extends InFlight {
 }
 
 /**
- * Restores each session's unacknowledged deliveries from channels at startup. Returns the
- * deliveries that came through a consumer group.
+ * At startup, restores the channel messages that were in flight to each session. Returns the
+ * deliveries that were made through a consumer group.
  *
- * Rebuild the sessions' offline message queues before calling this function. It saves each
- * session's queue position, which would be wrong if the queue were incomplete.
+ * Call this function only after the sessions' offline queues have been rebuilt. The function also
+ * saves each session's position in its offline queue, and an incomplete queue would give a wrong
+ * position.
  */
 export async function restoreChannelRows(
   all: readonly SessionRow[],
@@ -134,8 +135,10 @@ async function readUnanswered(
 /** Restores the unacknowledged deliveries of one channel at startup, session by session. */
 class ChannelRestoration {
   /**
-   * Maps each delivery that was loaded from storage to its new entry in the session's in-flight
-   * window. For an `append` channel, only deliveries from consumer groups are listed.
+   * The in-flight entry that was rebuilt in memory for each stored delivery.
+   *
+   * The map leaves out deliveries that a session read directly from an `append` channel, without a
+   * consumer group. `#restoreConsumer` restores those.
    */
   readonly entries = new Map<SessionRow, WindowEntry>();
 
@@ -172,9 +175,9 @@ class ChannelRestoration {
   /**
    * Restores a session's read position in an `append` channel at startup.
    *
-   * The stored position may be out of date, so it is corrected with `rows`, the stored
-   * unacknowledged deliveries. Messages are sent in order. So a message before the last of `rows`
-   * has been acknowledged, unless it is in `rows` itself.
+   * The stored position may be out of date. It is corrected with `rows`, the stored deliveries that
+   * are still unacknowledged. Messages are sent in order. So if `rows` has the offsets 5 and 8, the
+   * client has acknowledged every other message below 8 that it had to receive.
    */
   async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
     const position = await channel.store.position(sessionReader(session.clientId));

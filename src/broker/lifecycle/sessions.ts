@@ -43,29 +43,32 @@ const NEVER_SECONDS = 0xffff_ffff;
 /**
  * Gives each CONNECT a new or resumed session, and closes the client's old connection.
  *
- * Which session a CONNECT gets:
- * - An existing session is resumed, unless the CONNECT asks for a clean start, the session has
- *   expired, or retention has deleted messages that it had not read. Then a new session replaces
- *   it.
- * - A session belongs to the user who authenticated for it. Other users are refused with 0x85
- *   (Client Identifier not valid). They are accepted only if the ACL file lets users share the
- *   client id, or no longer lets the owner use it.
+ * An existing session is resumed. It is replaced by a new session instead if:
+ * - the CONNECT asks for a clean start,
+ * - the session has expired, or
+ * - retention has deleted messages that the session had not read.
+ *
+ * A session belongs to the user who authenticated for it. Other users are refused with 0x85 (Client
+ * Identifier not valid). The exception is an ACL file that lets users share the client id, or no
+ * longer lets the owner use it.
  *
  * The steps for one CONNECT:
- * 1. If an ended session with this client id is still in storage, it is deleted. If that fails, the
- *   CONNECT is refused.
- * 2. The session is stored. Meanwhile the old connection stays open, but nothing is stored for a
- *   session that is being replaced. On a full disk, a resumed session is stored later instead,
- *   because delivering its messages frees space.
- * 3. The CONNACK is written. If that fails, step 2 is undone.
- * 4. The new connection gets the session, and the old one is closed with 0x8E (Session taken over).
- *   The old Will is published, unless it has a delay and the session was resumed.
- * 5. A replaced session is deleted. Only then are the new connection's packets processed.
+ * 1. Delete any ended session of this client id that is still in storage. If that fails, refuse the
+ * CONNECT.
+ * 2. Save the new or resumed session. The old connection is still open. A session that is being
+ * replaced is no longer saved.
+ * 3. Send the CONNACK. If that fails, undo step 2.
+ * 4. Give the session to the new connection, and close the old one with 0x8E (Session taken over).
+ * Publish the old Will, unless it has a delay and the session was resumed.
+ * 5. Delete the replaced session, if any. Only then process the new connection's packets.
  *
- * CONNECTs with the same client id are served one at a time, in the order of arrival. As a
- * shortcut, a CONNECT that would resume a session is skipped if a newer one is waiting. If the
- * newer one succeeds, the skipped one gets a CONNACK and then 0x8E. Otherwise it is served after
- * all.
+ * If the disk is full in step 2, a session is still resumed, and is saved later. Delivering its
+ * messages frees disk space.
+ *
+ * CONNECTs with the same client id are served one at a time, in order of arrival. There is one
+ * shortcut. Suppose that CONNECT A asks to resume a session, and a newer CONNECT B is already
+ * waiting. B is served first. If B succeeds, A only gets a CONNACK and then 0x8E. If B fails, A is
+ * served normally.
  */
 export class Sessions {
   readonly registry: SessionRegistry;
@@ -323,10 +326,11 @@ export class Sessions {
   }
 
   /**
-   * Creates and stores a new session for a CONNECT, replacing the session `old` if there is one.
-   * @param passed given only if `old` cannot be resumed because retention has deleted its unread
-   *   messages. It lists the affected channels. In all other channels, the new session inherits the
-   *   read positions of `old`.
+   * Creates and stores a new session for a CONNECT. The new session replaces `old`, if there is
+   * one.
+   * @param passed the channels in which retention has deleted messages that `old` had not read. The
+   *   new session keeps the read positions of `old` in all other channels. Undefined unless this
+   *   loss is the reason why `old` is replaced.
    */
   async #begin(
     request: ConnectRequest,

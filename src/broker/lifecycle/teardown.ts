@@ -171,9 +171,11 @@ export class SessionTeardown {
   }
 
   /**
-   * Deletes a session from storage. The same write requeues the session's unacknowledged messages
-   * in the shared subscriptions that sent them. If storage has no space to requeue them, only the
-   * session is deleted.
+   * Deletes a session from storage.
+   *
+   * The session may have unacknowledged messages from shared subscriptions. The same write requeues
+   * these messages for the other subscribers. If storage has no space for that, the session is
+   * deleted and nothing is requeued.
    * @return the requeued messages
    */
   async #storeEnd(
@@ -194,10 +196,12 @@ export class SessionTeardown {
   }
 
   /**
-   * Removes an ended session from its shared subscriptions in memory. Each message that it did not
-   * acknowledge is requeued or dropped. A message is requeued only if it is in `rows` and its
-   * subscription still has members.
-   * @param rows the messages that have already been requeued in storage
+   * Removes an ended session from its shared subscriptions in memory. The caller has already
+   * updated storage.
+   *
+   * The session may have unacknowledged messages. Those listed in `rows` go back into their
+   * subscription's queue in memory, if the subscription still has members. All others are dropped.
+   * @param rows the messages that the caller has requeued in storage
    */
   #finishGroups(
     { session, groups, handed }: Retired,

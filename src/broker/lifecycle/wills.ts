@@ -74,8 +74,8 @@ export class Wills {
   }
 
   /**
-   * Discards the Will of the session `old` if only a broker restart disconnected its client. Called
-   * when that client reconnects and gets a new session.
+   * Called when a client reconnects and gets a new session in place of `old`. If the client lost
+   * its previous connection because the broker restarted, the Will of `old` is discarded.
    */
   returned(old: Session): void {
     if (old.will.cutByRestart) this.resumed(old, false);

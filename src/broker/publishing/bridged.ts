@@ -1,6 +1,9 @@
 /**
- * Handles the publishes that arrive over a bridge. On a two-way bridge, a value can be older than a
- * change at this broker (see `two_way.ts`). An older value is stored only as rows of SQL tables.
+ * Handles the publishes that arrive over a bridge.
+ *
+ * On a two-way bridge, a retained or `latest` message can arrive when this broker already has a
+ * newer one for the topic (see `two_way.ts`). The older message does not replace the newer one and
+ * is not delivered. It is only added to the SQL tables that record the topic's history.
  */
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { StorageFailure } from "../../storage/contract.ts";
@@ -89,8 +92,10 @@ export class BridgedPublisher {
   }
 
   /**
-   * Stores a bridged message only as rows of SQL tables. It is used for a value that lost against a
-   * newer value of its topic, because a table keeps the topic's history.
+   * Adds a bridged message to the SQL tables, without retaining or delivering it.
+   *
+   * This is used when the topic already has a newer value. The tables record the topic's whole
+   * history, so they still need the older message.
    */
   toTables(
     request: PublishRequest,
@@ -120,8 +125,11 @@ export class BridgedPublisher {
   }
 
   /**
-   * Returns the change at this broker that is newer than a value from a remote bridge, if the
-   * bridge has not acknowledged that change yet.
+   * Checks whether a message from a remote bridge is outdated.
+   *
+   * The message is outdated if this broker has a newer update of the topic (a new value or a
+   * deletion), and the bridge has not yet acknowledged receiving that update. Returns the newer
+   * update, or undefined if there is none.
    */
   #newerChange({ topic, retain, arrival }: PublishRequest, clientId: string) {
     const { steps } = this;

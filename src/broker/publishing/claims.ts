@@ -35,9 +35,11 @@ interface ClaimCounts {
 }
 
 /**
- * Removes the retained messages whose topics a configuration change has assigned to a channel. New
- * publishes go to the channel, so nothing would ever replace these messages. They are moved into
- * the channel if its type is `latest` (last value per topic). Otherwise they are deleted.
+ * Cleans up retained messages after a configuration change.
+ *
+ * A topic that has a retained message may now belong to a channel. New publishes go to the channel,
+ * so nothing would ever replace the retained message. If the channel's type is `latest` (last value
+ * per topic), the message is moved into the channel. Otherwise the message is deleted.
  *
  * At startup, this runs before sessions are restored, so that sessions receive the moved messages.
  * @param published the topics that clients publish to while this function runs. Their retained

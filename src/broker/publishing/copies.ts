@@ -4,8 +4,8 @@ import type { Message } from "../../storage/record.ts";
 import type { Refusal } from "../refusals/reason.ts";
 
 /**
- * The copies of a published message that one component needs, such as the copies for AMQP queues.
- * The publish is refused if the copies cannot be stored.
+ * The copies of a published message for one extra destination, such as AMQP queues, SQL tables or
+ * an outgoing bridge. The publish is refused if the copies cannot be stored.
  */
 export interface Copies {
   readonly provider: Provider;
@@ -16,33 +16,41 @@ export interface Copies {
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
   /**
-   * True if these copies are not rolled back when another write of the same publish fails. To avoid
-   * duplicates, they are not written again when a QoS 2 publish is retried.
+   * True if these copies of a published message, such as rows in SQL tables, stay stored even when
+   * another write of the same publish fails.
+   *
+   * When a failed QoS 2 publish is retried, the broker skips the copies that are already stored.
+   * This avoids duplicates.
    */
   readonly permanent?: true;
   /**
-   * Called if storing a component's own copies of a message fails. Setting this callback makes the
-   * copies optional: the publish waits for their write, but is accepted even if that write fails.
+   * Called if the extra copy of a published message cannot be stored. An example of such a copy is
+   * the record of a deleted retained message, which is kept for bridges.
+   *
+   * Setting this callback makes the copy optional. The publish still waits for the write, but is
+   * accepted even if the write fails.
    */
   readonly unstored?: () => void;
   /**
-   * Called when a publish is accepted, before the publisher gets its acknowledgement. The component
-   * may now deliver its own copies of the message.
+   * Called when the broker accepts a publish, before it acknowledges the publisher. The copies of
+   * the message, such as those in AMQP queues, may now be delivered.
    */
   accepted(): void;
   /**
-   * Called when a publish is refused after this component has prepared its own copies of the
-   * message.
-   * @param written true if those copies were stored anyway, because only a write to another storage
-   *   backend failed
+   * Called when the broker refuses a publish whose copies, such as those for AMQP queues, were
+   * already prepared.
+   * @param written true if the copies are in storage despite the refusal. This happens when the
+   *   publish writes to two storage backends, and only the other backend fails.
    */
   refused(written: boolean): void;
 }
 
 /**
- * The storage write that marks an incoming QoS 2 publish as complete after its PUBREL. It runs
- * after the message's writes to other storage backends. If the broker crashes in between, the
- * publish is still pending and the client repeats its PUBREL.
+ * The storage write that marks an incoming QoS 2 publish as complete, after the client's PUBREL.
+ *
+ * If the message goes to other storage backends, those are written first and this write comes last.
+ * So after a crash before this write, the publish is still pending, and the client repeats its
+ * PUBREL.
  */
 export interface Release {
   readonly provider: Provider;
@@ -81,8 +89,8 @@ export interface Rights {
  */
 export interface Copying {
   /**
-   * Checks that this component has space for its copy of an MQTT publish. Returns a refusal if it
-   * has none, in which case the publish must not be acknowledged.
+   * Checks that an extra destination, such as an AMQP queue, has space for a copy of an MQTT
+   * publish. Returns a refusal if there is no space. A refused publish must not be acknowledged.
    */
   noRoom?(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined;
   /**
@@ -91,9 +99,11 @@ export interface Copying {
    */
   takes?(topic: string, origin: Protocol): boolean;
   /**
-   * Returns this component's copies of a published message, or undefined if it wants none. It is
-   * called only for messages that have passed all checks. It is not called for jobs in a `queue`
-   * channel, which go to exactly one worker.
+   * Prepares the copies of a published message for an extra destination, such as AMQP queues or SQL
+   * tables. Returns undefined if the message does not go to that destination.
+   *
+   * Called only for messages that have passed all checks. Not called for jobs in a `queue` channel,
+   * because a job goes to exactly one worker.
    */
   copies(message: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined;
 }

@@ -74,9 +74,11 @@ class Qos2Exchange {
 const MOST_REMEMBERED_BYTES = 8 * 1024 * 1024;
 
 /**
- * The size limit, in bytes, for all unfinished QoS 2 publishes of one session. It applies only when
- * the session has more than `max_inflight_per_client` of them. That is allowed because an MQTT
- * 3.1.1 client cannot be told the maximum number.
+ * Limits the total bytes of one session's unfinished QoS 2 publishes.
+ *
+ * These publishes are normally limited by count, with `max_inflight_per_client`. But an MQTT 3.1.1
+ * client cannot be told that count. So the broker refuses a new publish only when the session has
+ * reached both the count and this size.
  */
 const MOST_HELD_BYTES = 64 * 1024 * 1024;
 

@@ -38,12 +38,15 @@ export function atFirstReceipt(message: Message): Message {
 }
 
 /**
- * Prepares `delivery` for sending to another broker. Removes the User Properties that this broker
- * has added. A channel also forwards expired messages. Such a message gets its expiry time as the
- * User Property `saguin-expires`, so that the receiver does not treat it as valid.
- * @param saguin true if the receiver is a saguin broker. An expired message then also gets a
- *   Message Expiry Interval of 0, for older saguin versions. Other brokers get no interval, because
- *   mosquitto reads 0 as "never expires".
+ * Prepares `delivery` for sending to another broker, by removing the User Properties that this
+ * broker has added.
+ *
+ * The message may have expired, because a channel forwards expired messages too. The receiver must
+ * not treat it as valid. So an expired message is sent with its expiry time in the User Property
+ * `saguin-expires`.
+ * @param saguin true if the receiver is a saguin broker. It affects only the Message Expiry
+ *   Interval of an expired message. If true, the interval is 0, which older saguin versions need.
+ *   If false, the interval is left out, because mosquitto reads 0 as "never expires".
  */
 export function forAnotherBroker(delivery: Delivery, saguin: boolean): Delivery {
   const { message, message: { properties: { messageExpiry } } } = delivery;

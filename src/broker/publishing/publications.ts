@@ -36,9 +36,10 @@ function channelRow(channel: Destination, message: Message): ChannelRow {
 }
 
 /**
- * Returns the storage write that copies a channel's message for shared subscriptions. The copy goes
- * into the log of messages for offline subscribers, `broadcastLog`. A flag on the copy makes
- * non-shared subscribers skip it.
+ * Returns the storage write that saves a copy of a channel's message for shared subscriptions.
+ *
+ * Shared subscriptions read their queued messages from `broadcastLog`, so the copy goes there.
+ * Ordinary subscribers read that log too. The flag `groupCopy` tells them to skip the copy.
  */
 function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
   return {
@@ -500,8 +501,8 @@ export class BroadcastPublication extends LoggedPublication {
 }
 
 /**
- * Stores and delivers a publish that is written to a channel and may need further storage writes.
- * These are needed if the message:
+ * Stores and delivers a publish to a channel, in the cases where one storage write may not be
+ * enough. More writes are needed if the message:
  * - must be kept for a shared subscription with persistent members,
  * - is copied elsewhere, such as to an AMQP queue, or
  * - completes a QoS 2 exchange.

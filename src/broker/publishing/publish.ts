@@ -70,9 +70,9 @@ export class Publisher implements Pipeline {
   readonly twoWay = new TwoWayLinks();
   readonly bridged: BridgedPublisher = new BridgedPublisher(this, this.#publish.bind(this));
   /**
-   * Counts the subscribers that recent publishes have matched. Only topics without a channel count.
-   * The connection handler reads and resets this count. If the count is high, the handler lets
-   * other clients run first.
+   * The number of subscribers that publishes have matched since the connection handler last reset
+   * this number. When the number is high, the handler lets other clients run first. Publishes to a
+   * channel are not counted.
    */
   reached = 0;
   /**
@@ -317,9 +317,10 @@ export class Publisher implements Pipeline {
   }
 
   /**
-   * Returns the shared subscriptions that match `topic`, if `channel` is a `latest` channel. For
-   * other channel types, returns none: shared subscriptions read an `append` channel themselves,
-   * and cannot use a `queue` channel.
+   * Returns the shared subscriptions that the publisher must pass a message on `topic` to. Only a
+   * `latest` channel needs this, so the list is empty for the other types:
+   * - An `append` channel is a log, from which each shared subscription fetches its messages later.
+   * - A `queue` channel does not allow shared subscriptions.
    */
   #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;

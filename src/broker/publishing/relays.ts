@@ -3,16 +3,17 @@
  *
  * On a bridge connection, a message carries two User Properties. `saguin-id` is the message id.
  * `saguin-via` has the form `<seal>;<qos>;<trail>[;<own>;<after>]`:
- * - `seal` is a hash of the topic and payload. The property is ignored if the hash does not match,
- *   as when an application copies it into a reply.
+ * - `seal` is a hash of the topic and payload. If the hash does not match, the property is ignored.
+ *   This happens when an application copies the property into a reply.
  * - `qos` is the QoS of the original publish.
  * - `trail` lists the brokers that the message has passed through, separated by commas.
- * - `own` is the message's sequence number, and `after` is that of the previous message on its
- *   topic.
+ * - `own` is the message's sequence number.
+ * - `after` is the sequence number of the previous message on the same topic.
  *
- * The trail is stored with the message as `<bridge>@<trail>`, which the code calls a "mark".
- * `bridge` names the local bridge that received the message. It is empty if the other broker's
- * bridge sent it.
+ * The broker stores the trail with the message, in a string that the code calls a "mark". The mark
+ * also shows how the message arrived:
+ * - `<bridge>@<trail>`: over the bridge named `<bridge>` in this broker's configuration.
+ * - `@<trail>`: from another broker's bridge, which connected to this broker as a client.
  */
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
@@ -96,8 +97,8 @@ export interface Arrival {
 /** The metadata that a broker adds to a message that it sends to another broker over a bridge. */
 export interface RelayLabels {
   /**
-   * The message id to send to the other broker. Undefined if the message has no id, or if the id is
-   * already among its User Properties.
+   * The id to add, as a User Property, to a message that is forwarded over a bridge. Undefined if
+   * the message has no id, or if its User Properties already contain the id.
    */
   readonly id: string | undefined;
   /** The QoS of the original publish. */

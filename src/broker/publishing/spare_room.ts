@@ -32,8 +32,11 @@ export class SpareRoom {
   }
 
   /**
-   * The bytes of storage that bridges may always use to remember deleted topics. This is a
-   * sixteenth of `max_bytes`. It is available even when storage is more than half full.
+   * The bytes of storage that may always be used for records of deleted retained or `latest`
+   * values. Bridges need these records to pass deletions on.
+   *
+   * Optional data is normally refused once storage is half full. These records may still use this
+   * amount, a sixteenth of `max_bytes`.
    */
   get reserve(): number {
     return (this.maxBytes ?? Infinity) / 16;

@@ -17,9 +17,11 @@ export interface SequenceNumbers {
 type RefusalCallback = (refusal: Refusal | undefined) => void;
 
 /**
- * How many sequence numbers of stored messages are remembered for each bridge connection. A new
- * message is accepted only if the previous message of its topic is known to be stored. Otherwise it
- * is refused, and the bridge resends it.
+ * The length of the list of recently stored sequence numbers, for each bridge connection.
+ *
+ * A bridged message may carry the sequence number of the previous message on its topic. The broker
+ * waits for any pending write of that message, and then looks for the number in the list. If the
+ * number is missing, the broker refuses the new message, and the bridge resends it.
  */
 const KNOWN = 1_024;
 

@@ -1,10 +1,13 @@
 /**
- * Keeps the newer value when this broker and a remote bridge change one topic at the same time.
+ * Keeps the newer value when both ends of a bridge with `direction: both` update one topic at the
+ * same time.
  *
- * With `direction: both`, the two changes can pass each other on the link. The bridge cannot take
- * back a value that it has sent, so this broker must not store that value over a newer one. The
- * times are compared only while the bridge has not acknowledged this broker's change. A wrong clock
- * therefore cannot drop a value that was published in response to that change.
+ * For example, this broker stores value A and sends it to the remote bridge. An older value B from
+ * the bridge is already on its way here. B must not overwrite A, so this broker compares their
+ * timestamps.
+ *
+ * Timestamps are compared only until the bridge acknowledges A. A value that arrives after that
+ * always counts as newer than A. So a wrong clock cannot cause a reaction to A to be dropped.
  */
 import type { Provider } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
@@ -28,7 +31,8 @@ const NEWER_UNSTORED: Refusal = {
 type OlderAnswer = (refusal: Refusal | undefined) => void;
 
 /**
- * Returns true if a publish replaces the value of its topic.
+ * Returns true if a publish replaces the last message that is kept for its topic. This is so for a
+ * retained publish to an ordinary topic, and for every publish to a `latest` channel.
  * @param channel the topic's channel, or undefined for an ordinary topic
  */
 export function setsValue(
@@ -49,9 +53,14 @@ export class UnseenChange {
   constructor(readonly topic: string, readonly messageId: string, readonly ms: number) {}
 
   /**
-   * Answers the bridge's older value of this topic, which must not become the topic's value. The
-   * answer waits until this change is stored. If this change is refused, the bridge must send its
-   * value again.
+   * Delays the reply to an outdated PUBLISH from the bridge.
+   *
+   * This object is a newer update of the same topic, and it may still be on its way to storage.
+   * `answer` is called once the result is known:
+   * - If the update was stored, `answer` gets no refusal. The bridge's PUBLISH must not become the
+   *   topic's value.
+   * - If the update was refused, `answer` gets a refusal, and the bridge must send its PUBLISH
+   *   again.
    */
   answerOlder(answer: OlderAnswer): void {
     if (this.#result === undefined) this.#waiting.push(answer);
@@ -105,8 +114,11 @@ export class TwoWayLink {
   }
 
   /**
-   * Compares a value from the bridge with the unacknowledged change of `topic`. Returns the change
-   * if the change is newer. Otherwise marks the change as replaced.
+   * Called when the remote bridge sends a value of `topic`. This broker may have its own update of
+   * `topic`, which the bridge has not yet acknowledged receiving.
+   *
+   * Returns that update if it is newer than the bridge's value. Otherwise the bridge's value wins:
+   * the update is marked as replaced, and undefined is returned.
    * @param receivedMs the time of the bridge's value, on the bridge's clock
    */
   newerThan(topic: string, receivedMs: number): UnseenChange | undefined {
@@ -119,9 +131,11 @@ export class TwoWayLink {
   }
 
   /**
-   * Records that a value is being sent to the bridge. Returns true if the bridge must drop the
-   * value, because the bridge has sent a newer value of the same topic.
-   * @param packetId 0 if the bridge will not acknowledge the value
+   * Called when this broker sends `message` to the remote bridge.
+   *
+   * Returns true if `message` is outdated, because this broker has meanwhile received a newer value
+   * of the topic from that bridge. The bridge must then drop `message` on arrival.
+   * @param packetId 0 if the bridge will not acknowledge `message`
    */
   sending(message: Message, packetId: number): boolean {
     const change = this.#unseen.get(message.topic);
@@ -155,9 +169,10 @@ export class TwoWayLinks {
   }
 
   /**
-   * Starts to track changes for a bridge connection. Only filters to which the bridge subscribes
-   * are tracked, so the limits on subscriptions also limit these filters.
-   * @param asked the filters of the bridge's rules with `direction: both`
+   * Starts to track which topic updates a remote bridge has not acknowledged yet.
+   * @param asked the topic filters to track, from the bridge's rules with `direction: both`. A
+   *   filter is ignored unless the bridge has subscribed to it. So a bridge cannot use `asked` to
+   *   get around the limits on subscriptions.
    */
   open(session: Session, link: ClientLink, asked: readonly string[]): void {
     if (session.link !== link) return;
@@ -178,8 +193,11 @@ export class TwoWayLinks {
   }
 
   /**
-   * Records a new value or a deletion for each bridge that will receive it. Returns the callbacks
-   * for the result of the publish, or undefined if no two-way rule matches.
+   * Called when a publish sets or deletes a topic's value. For each two-way bridge (`direction:
+   * both`) that will receive the publish, adds it to that bridge's list of unacknowledged updates.
+   *
+   * Returns the callbacks `accepted` and `refused`, with which the caller reports whether the
+   * publish was stored. Returns undefined if no two-way bridge will receive the publish.
    */
   changed(message: Message, provider: Provider): Copies | undefined {
     const changes: [TwoWayLink, UnseenChange][] = [];

@@ -30,20 +30,23 @@ export interface ValueWrite {
   readonly line: TopicWrites;
   readonly turn: number;
   /**
-   * True if earlier writes of the same topic wait for the result of this write. They failed because
-   * storage was full. To save space, this write stores only the topic's new value, without the copy
-   * for offline subscribers.
+   * True if earlier writes of this topic found storage full, and are waiting to be retried. If this
+   * newer write succeeds, they need no retry.
+   *
+   * Storage is short of space, so this write stores only the topic's new value. It does not also
+   * queue the message for offline subscribers.
    */
   readonly awaited: boolean;
 }
 
 /**
- * Prevents a retried write from overwriting a newer message on the same topic, in the retained
- * messages or in a `latest` channel.
+ * Keeps a retried write from overwriting a newer retained message, or a newer value in a `latest`
+ * channel.
  *
- * Such a write normally also stores a copy for offline subscribers. If storage is too full for
- * both, the write is retried without that copy. The retry first waits for newer writes to the
- * topic, and is skipped if one of them succeeds.
+ * A publish normally stores two things: the topic's new value, and a copy for offline subscribers.
+ * If storage is too full, the write is retried with the value alone. But a newer publish to the
+ * topic may have started meanwhile. So the retry waits for the newer writes, and is skipped if one
+ * of them succeeds.
  */
 export class ValueWrites {
   readonly #lines = new TurnoverMap<string, TopicWrites>();

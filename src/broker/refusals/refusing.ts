@@ -45,7 +45,10 @@ export function refusedConnection(context: Context, who: RefusalSubject, refusal
   counters.refusedClients.add(who.clientId, who.user, reason, lastSeen, limits.maxTopicLength);
 }
 
-/** Lists a connection that was refused before it could send a client id, for example by TLS. */
+/**
+ * Adds a connection to the broker's list of recent refusals. Used when the connection was refused
+ * before it could send a client id, for example in the TLS handshake.
+ */
 export function refusedHandshake(context: Context, address: string, refusal: Refusal): void {
   traceRefusal(context, "connection", { clientId: "", user: "", address }, refusal);
 }

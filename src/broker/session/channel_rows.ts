@@ -145,11 +145,12 @@ export class ChannelRows {
   }
 
   /**
-   * Makes a stored in-flight delivery irrelevant to the client's read position after a restart.
+   * Unlinks a stored in-flight delivery from its message in the channel. After a restart, the
+   * broker will not use this delivery to work out where the client continues reading.
    *
-   * Usually the delivery is just deleted from storage. An unfinished QoS 2 delivery is kept, and
-   * only its message offset is removed. This reserves its packet identifier. If the identifier were
-   * reused, the client would discard the new message as a duplicate.
+   * Usually the delivery is just deleted from storage. An unfinished QoS 2 delivery stays stored
+   * without its message offset, so that its packet identifier stays reserved. If a new message
+   * reused the identifier, the client would discard that message as a duplicate.
    */
   disown(entry: WindowEntry): void {
     const row = this.#rowOf(entry);

@@ -81,11 +81,11 @@ export class Lifetime {
    */
   ready: Promise<boolean> = NOTHING_LEFT;
   /**
-   * The read positions that this session took over from the client's previous session, by channel
-   * name.
+   * The read positions that were copied from the client's previous session, by channel name.
    *
-   * A session cannot be resumed if retention has deleted some of its unread messages. The new
-   * session then keeps the positions in the channels that lost nothing.
+   * For example, a session reads channels A and B, and retention deletes unread messages in A. When
+   * the client reconnects, it gets a new session because of this loss. Nothing was lost in B, so
+   * the new session continues at the old position in B.
    */
   inherited: ReadonlyMap<string, Offset> | undefined;
 }

@@ -503,12 +503,12 @@ export class Outbox implements BurstReader {
   }
 
   /**
-   * Cancels the unacknowledged deliveries from `source` that have not been sent on the current
-   * connection. It is called when the client seeks to another position in a channel, which makes
-   * them obsolete.
+   * Cancels the deliveries from `source` that are waiting to be sent or resent on the current
+   * connection. Called when the client seeks to another position in a channel and so no longer
+   * needs them.
    *
-   * For a QoS 2 delivery that the client may have got earlier, a PUBREL is sent to free its packet
-   * identifier.
+   * The client may have received a QoS 2 delivery on an earlier connection. In that case a PUBREL
+   * is sent, so that the client frees the packet identifier.
    */
   dropUnsent(source: WindowSource): void {
     for (const entry of this.window.entries()) {

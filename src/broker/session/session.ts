@@ -96,9 +96,9 @@ export class Session {
   }
 
   /**
-   * The total number of partitions ("slices") that the session's subscriptions receive. A
-   * subscription can split its matching topics into partitions by hash, and choose which of them to
-   * receive.
+   * A subscription can split its topics into partitions by hash, and receive only some of the
+   * partitions. This is the number of partitions received, summed over all of the session's
+   * subscriptions.
    */
   get slices(): number {
     return this.#filters.slices;

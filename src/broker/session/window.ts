@@ -130,8 +130,8 @@ export function restoredEntry(
  */
 const FEWEST_PLACES = 8;
 /**
- * The maximum length of an empty array of in-flight deliveries that a session keeps for reuse. A
- * longer array is freed when it becomes empty.
+ * When a session's last in-flight delivery finishes, the array that held the deliveries is kept for
+ * reuse. An array with more than this many slots is freed instead.
  */
 const KEPT_PLACES = 256;
 

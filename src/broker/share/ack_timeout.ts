@@ -77,11 +77,14 @@ export class AckTimeout {
   };
 
   /**
-   * Disconnects a member of a shared subscription that has stopped acknowledging messages.
+   * Disconnects a client that has stopped acknowledging messages from a shared subscription.
    *
-   * Its messages from append channels (stored message logs) are requeued when the connection
-   * closes. Its other messages are requeued when the session ends. A persistent session does not
-   * end, so this method requeues its QoS 1 messages directly.
+   * Its unacknowledged messages must be requeued for the other subscribers:
+   * - Messages from `append` channels are requeued when the connection closes.
+   * - All other messages are requeued when the session ends.
+   *
+   * A persistent session does not end at a disconnect. So for a persistent session, this method
+   * requeues the QoS 1 messages itself.
    */
   #disconnect(session: Session, link: ClientLink): void {
     link.end({
@@ -107,9 +110,11 @@ export class AckTimeout {
   }
 
   /**
-   * Takes the stored QoS 1 messages away from a member that stopped acknowledging, and requeues
-   * them in their shared subscription groups. The requeue is written to storage before the messages
-   * leave the session, so that a crash loses none.
+   * Requeues the stored QoS 1 messages that a hung client got from shared subscriptions and never
+   * acknowledged.
+   *
+   * The messages are first requeued in storage, and only then removed from the client's session. A
+   * crash between the two steps therefore loses no message.
    */
   async #takeStored(session: Session, hung: ClientLink): Promise<void> {
     const window = logReaders.of(session)?.window;

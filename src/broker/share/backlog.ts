@@ -58,9 +58,9 @@ export interface DueDelivery {
  * The queue of stored messages that wait for a member of a shared subscription group. Requeued
  * messages are delivered first.
  *
- * The class also computes the group's read position, which is the message offset where delivery
- * resumes after a restart. The position moves past an unfinished message only after storage lists
- * that message as in flight or requeued.
+ * The class also computes the offset at which delivery resumes after a restart. A restart must not
+ * skip an unfinished message. So the offset stays at that message until the message is finished, or
+ * until storage lists it as in flight or requeued.
  */
 export class Backlog implements Flushable, Borrower {
   readonly #owed = new OwedList();
@@ -71,9 +71,9 @@ export class Backlog implements Flushable, Borrower {
    */
   readonly #rows = new Set<Offset>();
   /**
-   * The messages whose assignment to a group member has not been written to storage yet. Only
-   * members with a persistent session are tracked. Maps each message's offset to that member's
-   * in-flight window.
+   * Maps a message's offset to the in-flight window of the group member that was given the message.
+   * An entry stays only until storage has recorded which member has the message. Used only for
+   * members with a persistent session.
    */
   readonly #handed = new Map<Offset, LogWindow>();
   /**
@@ -158,8 +158,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Schedules the removal of a message's outdated "requeued" mark from storage. Does nothing if the
-   * message at `offset` has been requeued again, because the mark is then still needed.
+   * Storage keeps a list of the shared subscription's requeued messages. This method schedules the
+   * removal of the message at `offset` from that list. It does nothing if the message has meanwhile
+   * been requeued again.
    */
   rowStale(offset: Offset): void {
     if (this.#rows.has(offset)) return;
@@ -249,9 +250,10 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message from the shared subscription's queue, because it was assigned to a
-   * member with a persistent session.
-   * @param window that member's in-flight window, which will write the assignment to storage
+   * Removes the next message from the shared subscription's queue, because a member with a
+   * persistent session gets the message.
+   * @param window holds the member's in-flight messages. When they are next saved, storage records
+   *   that this member has the message.
    */
   handedTo(window: LogWindow, due: DueDelivery): void {
     this.#shift();
@@ -261,10 +263,11 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Removes the next message from the shared subscription's queue, without storing which member
-   * received it. Used for delivery at QoS 0 or to a non-persistent session.
-   * @param keeps true for QoS 1. The message is then remembered until it is acknowledged, so that
-   *   it can be requeued.
+   * Removes the next message from the shared subscription's queue. Storage does not record which
+   * member gets the message. Used in two cases: the delivery has QoS 0, or the member's session is
+   * not persistent.
+   * @param keeps true for a QoS 1 delivery to a non-persistent session. The message stays tracked
+   *   in memory until it is acknowledged, so that it can be requeued.
    */
   lentTo(due: DueDelivery, keeps: boolean): void {
     this.#shift();
@@ -281,9 +284,12 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Records that storage now holds `cursor` as the group's read position. Schedules another write
-   * if the group has already read further. The stored position can be behind when several members
-   * save their sessions at the same time.
+   * Called after `cursor` has been saved as the group's read position. Schedules another write if
+   * `cursor` is already out of date.
+   *
+   * This can happen when several members save their sessions at the same time. Each member saves a
+   * position that stops at the other members' unsaved messages. Once all are saved, the position
+   * can move on.
    */
   cursorStored(cursor: Offset): void {
     this.cursor = Math.max(this.cursor, cursor);
@@ -326,11 +332,14 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Returns the offset from which the shared subscription must resume after a restart, so that no
-   * message is lost. This is the offset of the oldest unfinished message. Messages that are stored
-   * as in flight or requeued are ignored, because they are restored separately.
-   * @param window a member's in-flight messages that will be stored in the same write as this
-   *   offset. They are ignored too.
+   * Returns the offset at which the shared subscription must resume after a restart, so that no
+   * message is lost.
+   *
+   * A restart restores the messages that storage lists as in flight or requeued. Any other
+   * unfinished message can be found only by reading on from this offset. So the result is the
+   * offset of the oldest unfinished message that storage does not list.
+   * @param window a member's in-flight messages, which the caller saves in the same write as the
+   *   result. They count as listed.
    */
   cursorWith(window: LogWindow | undefined): Offset {
     let cursor = this.#owed.firstOffset ?? this.broadcastLog.end;
@@ -347,10 +356,11 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Saves the offset from which the shared subscription resumes after a restart.
+   * Saves the offset at which the shared subscription resumes after a restart.
    *
-   * Members with non-persistent sessions may still have unacknowledged messages below that offset.
-   * Those messages are first marked as requeued in storage, so that a restart does not skip them.
+   * A message before that offset may still be in flight to a non-persistent session. A restart
+   * would lose that session and skip the message. To prevent this, such messages are first marked
+   * as requeued in storage.
    */
   flush(priority: Priority): Promise<void> {
     return this.#writes.run(async () => {

@@ -94,11 +94,12 @@ export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
   readonly #logFeed: Feed;
   readonly #ackTimeout: AckTimeout | undefined;
   /**
-   * The offset that separates queued messages from before the last broker restart from newer ones.
-   * The shared subscription delivers the queued messages below this offset first.
+   * Queued messages below this offset were stored before the last broker restart. The shared
+   * subscription delivers them before any other message.
    *
-   * This keeps the message order. Those messages may have been copied from a channel, and be older
-   * than the ones that the group now reads directly from that channel.
+   * This keeps the message order. The group takes messages both from its queue and directly from
+   * channels. The queue may hold an old message of a channel, and newer messages from that channel
+   * must not overtake it.
    */
   logFirstBelow: Offset = 0;
   /** The number of deliveries that have been assigned to members so far. */
@@ -379,8 +380,8 @@ export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
   }
 
   /**
-   * Asks the connection of each member to notify the group when it has capacity again, so that
-   * delivery can continue.
+   * Waits until a member of the group can take more messages. Each connected member wakes the group
+   * when the member's connection has room again, and delivery continues.
    */
   #wait(): void {
     for (const member of this.members.all) {
@@ -512,12 +513,15 @@ export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------- the end of a member
 
   /**
-   * Requeues the unacknowledged messages of a shared subscription member whose non-persistent
-   * session has ended. This can happen long after the member unsubscribed.
+   * Requeues messages that a session got from this shared subscription and never acknowledged. Only
+   * deliveries that are tracked in memory are passed here. Called when the session ends, or when
+   * its client exceeds the acknowledgement timeout. The session may have unsubscribed long ago.
    *
-   * Two kinds of messages are dropped instead:
-   * - QoS 2 messages that were already sent.
-   * - Stored messages, if the group no longer has a member with a persistent session.
+   * A QoS 2 message that was already sent is dropped instead, because the client may have received
+   * it.
+   *
+   * A stored message is dropped too if the group has no persistent member left. Without a
+   * persistent member, the group has no stored queue to put the message in.
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
     const returned: LiveEntry[] = [];

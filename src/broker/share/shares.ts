@@ -112,11 +112,12 @@ export class Shares {
   }
 
   /**
-   * Marks the shared subscription groups in `images` as stored, and sets their initial read
-   * positions. Call it after the groups have been written to storage.
+   * Call this after shared subscription groups have been written to storage. It marks each group as
+   * stored, and sets the group's initial read position.
    *
-   * If a SUBSCRIBE created the groups, the subscribing session must join them in the same
-   * event-loop turn as this call.
+   * If a SUBSCRIBE created the groups, the caller must add the subscribing session to them right
+   * away, with no `await` in between.
+   * @param images the name and read position of each group that was written
    */
   founded(images: readonly GroupImage[]): void {
     for (const { name, cursor } of images) {

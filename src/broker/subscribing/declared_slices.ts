@@ -41,8 +41,9 @@ export class DeclaredSlices {
   }
 
   /**
-   * Forgets how many hash partitions a client uses to split the topics of `filter`. Called when the
-   * client unsubscribes, or subscribes again without partitions.
+   * Clients can share the work on `filter` by splitting its topics into a number of partitions.
+   * This method forgets the number that one client asked for. Called when the client unsubscribes,
+   * or subscribes again without partitions.
    */
   withdraw(filter: string, clientId: string): void {
     const declared = this.#filters.get(filter);

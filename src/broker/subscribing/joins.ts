@@ -122,9 +122,10 @@ export class Joins {
   }
 
   /**
-   * Removes a subscription from a session. The session also stops reading each channel (configured
-   * message store) that it no longer has a matching filter for. Returns false if there was no such
-   * subscription.
+   * Removes a subscription from a session. Returns false if there was no such subscription.
+   *
+   * If this was the session's last subscription to a channel (a configured message store), the
+   * session stops reading that channel.
    */
   forget(session: Session, filter: string): boolean {
     if (!session.unsubscribe(filter)) return false;

@@ -27,13 +27,15 @@ export const MOST_QUERY_TOPICS = 256;
 export interface ComparedSet {
   readonly filter: string;
   /**
-   * The template with which the bridge rewrites incoming topics. The comparison applies it before
-   * hashing each topic, so that both brokers hash the same names.
+   * The template with which the bridge renames incoming topics.
+   *
+   * Two bridged brokers compare their stored values by hashes that include the topic name. The
+   * template is applied before hashing, so that both brokers hash the same names.
    */
   readonly template?: string;
   /**
-   * If true, the comparison covers only values that were published by the bridge that sends this
-   * query.
+   * A bridge compares its stored values with those of the other broker. If this is true, the other
+   * broker includes only the values that it received from this bridge.
    */
   readonly own: boolean;
   readonly buckets: number;
@@ -61,13 +63,17 @@ export type ComparisonQuery =
    */
   | { readonly ask: "read"; readonly topics: readonly string[] };
 
-/** What a bridge with two-way rules adds to a query, so that the other broker keeps newer values. */
+/**
+ * Extra fields that a bridge with `direction: both` rules sends when it asks the other broker about
+ * its stored values. They give the two-way topic filters and the clock difference. The other broker
+ * needs both to avoid overwriting a newer value with an older one.
+ */
 export interface TwoWayTerms {
   /** The filters of the rules with `direction: both`. Only a connection's first query has them. */
   readonly both?: readonly string[];
   /**
-   * How far the other broker's clock is ahead of the bridge's clock, in ms. A query has this field
-   * only if the difference has changed.
+   * How far the other broker's clock is ahead of the bridge's clock, in ms. The bridge sends this
+   * field only if the number has changed since its previous request to that broker.
    */
   readonly aheadMs?: number;
 }
@@ -126,8 +132,10 @@ export interface ComparisonAnswer {
   /** The total number of stored values that went into the checksums of this answer. */
   readonly count?: number;
   /**
-   * The payload hash and time of each requested topic's stored value. The answer to a `list` query
-   * omits this field if the requested buckets hold too many topics for one answer.
+   * The payload hash and time of the stored value of each topic that the bridge asked about.
+   *
+   * A bridge can ask for whole groups of topics ("buckets") with a `list` query. This field is
+   * omitted if those groups have too many topics for one answer.
    */
   readonly versions?: readonly TopicVersion[];
   /**

@@ -13,9 +13,11 @@ import { setsValue } from "../publishing/two_way.ts";
 
 const DELETIONS = "$bridge/deletions";
 /**
- * The topic of a dummy entry that marks the recording of deletions as enabled. The entry keeps the
- * store of deletions from being empty, so that recording resumes after a restart. No bridge rule
+ * The topic of a dummy entry in the store that lists deleted values for bridges. No bridge rule
  * matches this topic.
+ *
+ * After a restart, the broker keeps adding to this store only if the store is not empty. The dummy
+ * entry makes sure of that, even if no value has been deleted yet.
  */
 const IN_USE = "$saguin";
 /**
@@ -32,9 +34,10 @@ const KEPT_MS = 400 * 24 * 3_600_000;
 /** The maximum number of recorded deletions. Above this number, the oldest ones are removed. */
 const MOST_ENTRIES = 100_000;
 /**
- * The size limit, in bytes, of the in-memory buffer that records deletions of retained and `latest`
- * values. The buffer is used until the first bridge is used. From then on, these records are
- * written to storage.
+ * The size limit, in bytes, of the in-memory list of deleted retained and `latest` values.
+ *
+ * Only bridges need to know about past deletions. So the broker keeps the list in memory at first,
+ * and moves it to storage when a bridge is first used.
  */
 const EARLY_BYTES = 256 * 1024;
 const ENTRY_OVERHEAD_BYTES = 200;
@@ -66,8 +69,11 @@ export class RecordedDeletions {
   constructor(private readonly room: SpareRoom, private readonly context: Context) {}
 
   /**
-   * Continues to record the deletions of topic values after a restart. This covers retained
-   * messages and `latest` channels. Does nothing if recording was not on before the restart.
+   * Called at startup. If the broker was recording deletions before the restart, turns the
+   * recording on again.
+   *
+   * Once a bridge has been used, the broker records which retained messages and `latest` values are
+   * deleted. Bridges need these records to pass deletions on.
    */
   async resume(): Promise<void> {
     if (this.room.provider.unopened?.includes(DELETIONS)) await this.start();

@@ -34,8 +34,8 @@ export interface Decoded {
   /** One JSON document for each table row that holds a measurement. */
   readonly docs: readonly string[];
   /**
-   * The JSON documents of extra rows that hold no measurement, such as a Sparkplug command. It is
-   * not an error if such a row leaves all columns empty.
+   * One JSON document for each table row that holds no measurement, such as the row for a Sparkplug
+   * command. It is not an error if such a row leaves all columns empty.
    */
   readonly others?: readonly string[];
   readonly faults?: readonly PayloadFault[];

@@ -21,8 +21,9 @@ export interface PayloadDecoder {
    */
   decode(payload: Uint8Array, topic: string, receivedMs: number): Decoded;
   /**
-   * If true, a payload that fails to decode is stored as if no payload format were configured. If
-   * false, such a payload is stored as base64.
+   * Decides how a payload is stored if this decoder fails on it:
+   * - true: as JSON or text where possible, like a payload with no configured format.
+   * - false: always as base64.
    */
   readonly readable?: boolean;
   /**

@@ -13,9 +13,11 @@ import { type Decoded, type PayloadFault, withinLimits } from "./decoded.ts";
 const KEY = "_key";
 
 /**
- * The JSON key under which conflicting fields of a message are kept when its array is split into
- * rows. Each row combines one array item with the other fields of the message. If both have a field
- * with the same name, the message's field moves under this key.
+ * The JSON key that resolves name clashes when an array in a message is split into rows.
+ *
+ * Each row has the fields of one array item, plus the other fields of the message. If both have a
+ * field of the same name, the message's field moves under this key. For example, `{"id": 1,
+ * "items": [{"id": 2}]}` gives the row `{"id": 2, "_outer": {"id": 1}}`.
  */
 const OUTER = "_outer";
 
@@ -31,10 +33,10 @@ type Container = Record<string | number, unknown>;
 
 /**
  * Splits JSON documents at an array, so that each array item becomes its own document.
- * @param paths the path to the array. For nested arrays, each further path leads from an item to
- *   its inner array.
- * @param uniqueKeys the JSON keys that the table uses to detect duplicate rows. An item with one of
- *   these keys is skipped if it is an exact copy of an earlier item in its array.
+ * @param paths one path for each level of nested arrays. For example, the paths `devices` and
+ *   `readings` give one document for each reading of each device.
+ * @param uniqueKeys the JSON keys that identify a row of the table, such as `id`. If an array has
+ *   identical items, and they contain one of these keys, only the first item is kept.
  * @throws TooManyRows
  */
 export function splitEach(
@@ -71,9 +73,10 @@ export function splitEach(
 }
 
 /**
- * Returns the JSON path of the original MQTT payload within its parsed document. The path is empty
- * if the payload is an object. It is `["payload"]` if the payload is an array, because the broker
- * wraps an array as `{"payload": [...]}`.
+ * Returns the JSON path at which the MQTT payload is found in `parsed`.
+ *
+ * A payload that is a JSON object is used as it is, so the path is empty. A payload that is an
+ * array has been wrapped as `{"payload": [...]}`, so the path is `["payload"]`.
  */
 function wholePayload(parsed: Container): DocumentPath {
   return Array.isArray(parsed.payload) ? ["payload"] : [];

@@ -65,9 +65,12 @@ interface SampleRow {
 }
 
 /**
- * Decodes a Sparkplug B payload. If it is a birth message, also caches it in `births`.
- * @param onlyCommands true if the SQL table stores only Sparkplug commands. Their values are then
- *   also stored under the JSON key `metrics`, because they cannot be mistaken for measurements.
+ * Decodes a Sparkplug B payload into JSON. If it is a birth message, also caches it in `births`.
+ *
+ * Measured values go under the JSON key `metrics`. The values of a command go under `commands`, so
+ * that nobody mistakes them for measured values.
+ * @param onlyCommands true to put a command's values under both keys. Use it for an SQL table that
+ *   stores only commands, where no such mistake is possible.
  * @throws Error if the payload is not Sparkplug B
  */
 export function decodeSparkplug(

@@ -143,9 +143,12 @@ export class Births {
   }
 
   /**
-   * Stores the Sparkplug birth messages of `senders`, as part of migrating them out of an SQL
-   * table. Finally stores the row `note`, which marks the migration as complete. A failure is only
-   * logged, so that the broker can start even if the disk is full.
+   * Writes the Sparkplug birth messages of `senders` to the internal store `$saguin/births`. This
+   * is the last step of a migration: earlier saguin versions kept birth messages only in SQL
+   * tables.
+   *
+   * A failure is only logged, so that the broker can start even if the disk is full.
+   * @param note a marker that is written last, to record that the migration is complete
    */
   async #save(senders: string[], note: MessageRecordRow): Promise<void> {
     let writes: BirthWrites[] = [];

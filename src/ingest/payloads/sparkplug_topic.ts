@@ -1,8 +1,9 @@
 /** The kind of a Sparkplug B message and its sender, as its topic gives them. */
 export interface SparkplugTopic {
   /**
-   * The Sparkplug message type. It is undefined for any other topic, including the STATE topic of a
-   * host application.
+   * The Sparkplug message type that the topic names: for example, "DATA" for NDATA and DDATA.
+   * Undefined if the topic names none of these four types, as with the STATE topic of a host
+   * application.
    */
   readonly kind: "BIRTH" | "DATA" | "DEATH" | "CMD" | undefined;
   /**

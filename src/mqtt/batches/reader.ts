@@ -20,17 +20,21 @@ import {
 } from "./format.ts";
 
 /**
- * The maximum length of a message's trail, which lists the brokers that the message has passed
- * through. The limit is needed because a trail is sent once but copied into every following message
- * of a batch.
+ * The maximum length of a message's trail: the list of brokers that the message has passed through.
+ *
+ * To save bytes, a sender leaves out the trail if it equals that of the previous message. The
+ * receiver then adds the trail again. Without this limit, one long trail could make many tiny
+ * messages very large.
  */
 const LONGEST_TRAIL = 512;
 
 /** Unpacks the batches that arrive on one connection into PUBLISH packets, one packet at a time. */
 export class BatchReader {
   /**
-   * The reason why the MQTT properties of the last unpacked message were invalid. It is set only
-   * for batches that come from a server (`ofServer`).
+   * An error text, set if the message that was just read has invalid MQTT properties.
+   *
+   * Only a bridge's reader (`ofServer` is true) sets this field. Any other reader throws an error
+   * instead.
    */
   fault: string | undefined;
   readonly #reader: PacketReader = new PacketReader();
@@ -45,9 +49,11 @@ export class BatchReader {
   #trail = "";
 
   /**
-   * @param ofServer true if this broker is the client and receives the batches from a server. An
-   *   invalid topic or property is then tolerated. Disconnecting would not help, because the server
-   *   would resend the message on every new connection.
+   * Creates a reader for batches. A batch carries many MQTT messages in one packet between two
+   * saguin brokers.
+   * @param ofServer true if the reader belongs to a bridge, which receives from a remote server.
+   *   The reader then tolerates a message with an invalid topic or property. Disconnecting would
+   *   not help, because the server would resend that message after every reconnect.
    * @param largest the receiver's limit on the size of a packet
    */
   constructor(private readonly ofServer: boolean, private readonly largest = Infinity) {

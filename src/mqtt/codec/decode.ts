@@ -185,8 +185,11 @@ export function readDeclaredLevel(
 
 /**
  * Rejects a CONNECT whose first byte has a reserved flag set. MQTT 3.1 is exempt, because its
- * clients may set these flags. `body` may be incomplete, so the packet is rejected only once a
- * received byte differs from the protocol name of MQTT 3.1.
+ * clients may set these flags.
+ *
+ * The protocol name at the start of `body` shows whether the client uses MQTT 3.1 ("MQIsdp"). Only
+ * a part of that name may have arrived so far. As long as the name could still be "MQIsdp", the
+ * packet is not rejected.
  */
 export function checkConnectHeaderFlags(
   reader: PacketReader,

@@ -100,11 +100,13 @@ export class OpeningConnection {
   }
 
   /**
-   * Waits briefly for a free slot under `limits.max_connections`. Returns true if the connection
-   * got a slot.
+   * Waits briefly for a free slot under `limits.max_connections`. Returns true if the socket stays
+   * open. There are three outcomes:
    *
-   * Without a slot, it returns true if the client is to get a "server busy" CONNACK. If not, it
-   * closes the socket and returns false.
+   * - A slot becomes free: returns true.
+   * - No slot, on a listener that refuses with a "server busy" CONNACK: returns true, so that the
+   *   CONNACK can be sent.
+   * - No slot, on any other listener: closes the socket and returns false.
    */
   async #waitForSlot(): Promise<boolean> {
     const { timers } = this.context.broker.context;

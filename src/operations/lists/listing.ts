@@ -14,10 +14,12 @@ const LONGEST_FILTER = 1_024;
 const ROWS_A_STEP = 256;
 
 /**
- * A list is sorted early only if the requested page ends within this many rows.
+ * A limit for a memory optimization in sorted lists. To return the first 100 rows, for example, a
+ * list need not keep all rows. While it collects rows, it sorts them from time to time and keeps
+ * only the first 100.
  *
- * An early sort runs while rows are still being collected. It saves memory, because rows after the
- * requested page can be discarded. With more rows, it would block the event loop.
+ * The list does this only if the requested page ends within this many rows. Sorting more rows at
+ * once would block the event loop.
  */
 export const DEEPEST_SORT = 10_000;
 

@@ -1,9 +1,9 @@
 /**
  * The handlers of the HTTP routes from which the web page loads its data, by path.
  *
- * The web page needs no permissions of its own. A permission applies to a path prefix, and each
- * path here extends a path of the public API. For example, the permission for `sessions` also
- * covers `sessions/list`.
+ * These routes use the same permissions as the public API. A permission covers all paths below it.
+ * For example, a user who may read `sessions` may also read `sessions/list` here. The routes under
+ * `messages/` are an exception: the password file must grant exactly the path `MESSAGES`.
  */
 import { ACTION_NAMES, ACTIONS, MESSAGES, scopesReach } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";

@@ -18,8 +18,9 @@ export interface KeyedTable {
 }
 
 /**
- * A query compares a number for equality numerically only if it has at most this many characters. A
- * longer number could lose digits, so it is compared as text.
+ * The maximum length of a number in a query condition such as `id=123`, in characters. A longer
+ * number is compared as text, because converting it to floating point could lose digits. The limit
+ * applies only to `=` conditions.
  */
 const LONGEST_EXACT = 15;
 

@@ -24,8 +24,12 @@ const TOPIC_BYTES = 344;
 const SILENT_SECONDS = 600;
 
 /**
- * The maximum size of a payload that the dashboard's topic list keeps in full.
- * `LONG_PAYLOADS_BYTES` limits the total size of large payloads.
+ * The dashboard's topic list keeps the last payload of each topic. Two limits decide whether it
+ * keeps the whole payload or only the first `PREVIEW_BYTES`:
+ *
+ * - `WHOLE_BYTES` is the size limit for one payload.
+ * - `LONG_PAYLOADS_BYTES` is the limit for the sum of all kept payloads that are longer than
+ *   `PREVIEW_BYTES`.
  *
  * Neither limit applies to the topic that an operator opened most recently.
  */
@@ -123,8 +127,11 @@ export class SeenTopics {
   }
 
   /**
-   * Returns a topic's entry in the dashboard's topic list. That topic's next payloads are kept in
-   * full, until this method is called for another topic.
+   * Marks `topic` as the topic that an operator is viewing in the dashboard, and returns its entry
+   * in the topic list.
+   *
+   * The list normally truncates large payloads. It keeps new payloads of the marked topic in full,
+   * if there is memory for them. Only one topic is marked at a time.
    */
   watch(topic: string): SeenTopic | undefined {
     const [before, seen] = [this.#watched, this.topics.get(topic)];
@@ -156,8 +163,9 @@ export class SeenTopics {
   }
 
   /**
-   * Records a message from storage as the last message of its topic. A message published since
-   * startup is never replaced. Returns false if there is no memory for a new topic.
+   * Adds a message that was read from storage to the dashboard's topic list, as the last message of
+   * its topic. If the topic has had a publish since startup, the list keeps that newer message
+   * instead. Returns false if the topic is new and there is no memory for it.
    */
   stored(topic: string, payload: Uint8Array, ageSeconds: number): boolean {
     const seen = this.topics.get(topic) ?? this.#admit(topic);

@@ -37,30 +37,38 @@ const [NORMAL, SHORT, SLOWING, REFUSING, FULL] = BEGINS_AT.keys();
 const HYSTERESIS = 0.02;
 
 /**
- * How far reserved memory can raise the threshold of the state `full`, as a fraction of the limit.
+ * The most that the threshold for the memory state `full` can rise, as a fraction of the limit.
  *
- * A short task that needs much memory reserves it in advance. The threshold rises by the reserved
- * amount, so that this short peak does not make the broker refuse other clients.
+ * A short task that needs much memory reserves it in advance. The task's peak could put the broker
+ * into the state `full`, in which it refuses other clients. To avoid that, the threshold for `full`
+ * rises by the reserved amount, but never by more than this fraction.
  */
 const MOST_RESERVED_PEAK = 0.04;
 
 /**
- * The broker accepts small requests until memory use reaches this multiple of the limit. The margin
- * keeps small clients working until the next cleanup, when other clients have used up the memory.
- * The largest memory users get no such margin.
+ * The broker still accepts small requests slightly above the memory limit, up to this multiple of
+ * the limit.
+ *
+ * A few heavy clients may have filled the memory. This margin lets the other clients keep working
+ * until the broker has freed memory. The heavy clients themselves get no margin.
  */
 const SMALL_WORK_UNTIL = 1.05;
 const SMALL_WORK_BYTES = 4 * 1024;
 
 /**
- * Above this fraction of the memory limit, the broker refuses new work for every client and queue
- * that holds a noticeable amount of memory. Below it, only the largest memory users are refused.
+ * When memory runs low, the broker first refuses new work only for the clients and queues that use
+ * the most memory. As memory use rises, the broker refuses smaller ones too. At this fraction of
+ * the memory limit, it refuses all but the very small ones.
  */
 const ALL_ARE_LARGE_AT = 0.9;
 
 /**
- * The smallest memory use that can count as the cause of a memory shortage, as a fraction of the
- * memory limit. It applies to the total of a group of clients, queues or broker components.
+ * When memory is low, the broker throttles the largest memory users. This constant prevents
+ * throttling where it would save almost nothing. It is a fraction of the memory limit.
+ *
+ * The largest clients and queues are throttled only if together they use at least this much memory.
+ * The same minimum applies before a whole broker component, such as `sessions`, is throttled for
+ * its size.
  */
 const LEAST_CAUSE = 0.01;
 
@@ -77,8 +85,9 @@ const MEASURE_EVERY_BYTES = 512 * 1024;
 const MEASURE_EVERY_MS = 250;
 
 /**
- * Sets the total read rate of all connections when memory is low. The rate is the memory limit
- * divided by this time.
+ * When memory is low, the broker slows down reading from its sockets. At the reduced rate, all
+ * connections together would need this many milliseconds to fill the whole memory limit. For
+ * example, a limit of 200 MB allows 10 MB per second.
  */
 const SLOW_FILL_MS = 20_000;
 

@@ -21,9 +21,12 @@ export function collectGarbage(): void {
 }
 
 /**
- * Returns a function that frees the buffers of a worker thread's finished requests. Call that
- * function after each request. Without it, an idle thread would keep the buffers until its next
- * large request. The function returns true while a collection waits for the event loop.
+ * Returns a function that a worker thread calls after each request. When enough buffers of finished
+ * requests have piled up, the function schedules a garbage collection. Without that collection, an
+ * idle thread would keep those buffers until its next large request.
+ *
+ * The function returns true if that garbage collection is scheduled but has not run yet. The thread
+ * must then return to its event loop, so that the collection can run.
  */
 export function bufferCollector(): () => boolean {
   let kept = 0;

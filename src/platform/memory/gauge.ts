@@ -2,15 +2,17 @@ import type { Clock } from "../clock.ts";
 import type { MemoryReading, ProcessMemory } from "./process_memory.ts";
 
 /**
- * The broker treats the JavaScript heap as full at this fraction of the heap limit. The rest is
- * left for garbage. It also ensures that a restart, which needs extra temporary objects, can load
- * the same data again.
+ * The broker treats the JavaScript heap as full at this fraction of the heap limit.
+ *
+ * The rest of the heap is kept free for two reasons. Garbage needs room until it is collected. And
+ * after a restart, loading the same data needs extra room for temporary objects.
  */
 const USABLE_HEAP = 0.75;
 
 /**
- * The most garbage that the broker subtracts from a memory measurement to estimate its real memory
- * use. The value is a fraction of the memory limit.
+ * A memory measurement includes garbage that has not been collected yet. The broker assumes that
+ * this garbage is never more than this fraction of the memory limit. It treats the rest as really
+ * in use.
  */
 const ASSUMED_GARBAGE = 0.05;
 
@@ -27,8 +29,9 @@ const COLLECT_AT_ONCE_FROM = 0.85;
 const GROWTH_PER_CLEANUP = 0.04;
 
 /**
- * Above this fraction of the memory limit, growth by `GROWTH_PER_CLEANUP` starts a cleanup even if
- * the last cleanup was very recent.
+ * Above this fraction of the memory limit, the broker skips the usual minimum delay between two
+ * memory cleanups. It starts the next cleanup as soon as memory use has grown by
+ * `GROWTH_PER_CLEANUP`.
  */
 const CLEAN_AT_ONCE_FROM = 0.95;
 
@@ -88,11 +91,12 @@ export class MemoryGauge {
   }
 
   /**
-   * The estimated memory use without garbage, as a fraction of the limit. The broker uses it to
-   * decide whether to refuse work.
+   * An estimate of the memory that is really in use (not counting uncollected garbage), as a
+   * fraction of the limit. The broker uses it to decide whether to refuse work.
    *
-   * The estimate is never far below the last measurement, because data can arrive faster than
-   * garbage collection frees memory.
+   * The estimate is normally the memory use after the last garbage collection. But new data can
+   * arrive faster than collections run, so that figure can be far too low. The estimate is
+   * therefore never lower than the latest measured memory use minus `ASSUMED_GARBAGE`.
    */
   get pressure(): number {
     return Math.max(this.#fill, this.fillWith(0, 0) - ASSUMED_GARBAGE);

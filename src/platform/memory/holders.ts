@@ -65,8 +65,11 @@ export interface Holdings {
   /** The estimated memory use of each part of the broker, largest first. */
   readonly holders: readonly { readonly name: string; readonly bytes: number }[];
   /**
-   * The clients, queues and other owners of memory, largest first. An owner is listed only if one
-   * broker component holds at least `SMALL_OWNER_BYTES` for it.
+   * The clients, queues and other memory users, largest first.
+   *
+   * Each broker component, such as `sessions`, reports how much memory it uses for each of them. A
+   * client or queue is listed here only if one component reports at least `SMALL_OWNER_BYTES` for
+   * it.
    */
   readonly owners: readonly OwnerBytes[];
   /**

@@ -1,16 +1,24 @@
 import { type Holdings, ownerKey, type OwnerKind } from "./holders.ts";
 
 /**
- * When memory is low, the broker throttles the clients and queues that use the most memory. It does
- * so only if those listed in `Holdings.owners` together hold at least this fraction of the
- * estimated memory use. This condition is dropped when memory is almost full.
+ * When memory is low, the broker throttles the largest clients and queues. That helps little if
+ * most of the memory is spread over many small ones.
+ *
+ * So the large ones (`Holdings.owners`) are throttled only if together they use at least this
+ * fraction of the estimated memory in use. When memory is almost full, the broker ignores this
+ * minimum.
  */
 const LEAST_SHARE_OF_OWNERS = 0.1;
 
 /**
- * The broker throttles a whole component, such as `sessions`, once it throttles this many
- * medium-sized clients or queues in it. Otherwise a stream of new client ids could fill the memory,
- * because each one alone is small enough to be accepted.
+ * Protects against many clients that each use only a moderate amount of memory.
+ *
+ * When memory is low, the broker throttles large clients and queues one by one. But new client ids
+ * could keep arriving. Each would be small enough to be accepted, and together they would fill the
+ * memory.
+ *
+ * So the broker counts the throttled clients and queues of moderate size in each component, such as
+ * `sessions`. At this count, it throttles everything in that component.
  */
 const MANY_OWNERS = 16;
 
@@ -23,11 +31,14 @@ export class LargestUsers {
   readonly #holders = new Set<string>();
 
   /**
-   * Selects the largest memory users. Clients, queues and other owners of memory are selected
-   * first, largest first. If they are not enough, whole broker components are selected too.
-   * @param share the fraction of the estimated memory use that the selection should cover
-   * @param leastBytes a group of owners with fewer bytes than this is not treated as the cause of a
-   *   memory shortage
+   * Selects the largest memory users, which the broker throttles when memory is low.
+   *
+   * It selects individual clients, queues and other users, largest first, until they account for
+   * `share` of the memory in use. If they account for less, it also selects whole broker
+   * components, such as `sessions`.
+   * @param share a fraction of the estimated memory use
+   * @param leastBytes the least memory that is worth throttling. It applies to the individual users
+   *   taken together, and to each component.
    */
   constructor({ owners, small }: Holdings, share: number, leastBytes: number) {
     const ofOwners = owners.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -52,8 +63,10 @@ export class LargestUsers {
   }
 
   /**
-   * Returns true if the client, queue or other owner `name` is among the largest memory users. Also
-   * returns true if the broker component `holder`, such as `sessions`, is among them as a whole.
+   * Returns true if a client, queue or other memory user must be throttled. That is the case if it
+   * was selected as one of the largest users, or if the whole component `holder` was selected.
+   * @param holder the broker component that keeps the user's data, such as `sessions`
+   * @param name the user's name, such as a client id
    */
   include(holder: string, kind: OwnerKind, name: string): boolean {
     return this.#holders.has(holder) || this.#owners.has(ownerKey(kind, name));

@@ -11,8 +11,9 @@ import { collectGarbage } from "./garbage.ts";
 const COLLECT_FROM = 0.7;
 
 /**
- * Sets how often garbage is collected at startup. A collection runs when the broker has used this
- * fraction of the memory that was free after the previous collection.
+ * Sets how often garbage is collected while stored data is loaded at startup. The next collection
+ * runs when this fraction of the free memory is used up. For example, if a collection leaves 100 MB
+ * free, the next one runs after another 50 MB are used.
  */
 const GROWTH_OF_ROOM = 0.5;
 

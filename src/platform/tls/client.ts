@@ -58,9 +58,12 @@ export class UntrustedCertificate extends Error {
 }
 
 /**
- * The result of the private key check for each TLS server, by `host:port`. The broker makes this
- * check only for X.509 version 1 certificates, because Deno skips it for them. The map stays small,
- * because all servers come from the configuration.
+ * For each TLS server (`host:port`), whether it has proved that it owns the private key of its
+ * certificate.
+ *
+ * Deno normally checks this during the handshake, but not for X.509 version 1 certificates. The
+ * broker checks those itself, so only their servers are in this map. The map stays small, because
+ * all servers come from the configuration.
  */
 const hasProvedKey = new Map<string, boolean>();
 
@@ -123,12 +126,13 @@ async function connectWithKeyProof(options: TlsClientOptions): Promise<TLSSocket
 }
 
 /**
- * Connects to a server without checking that it has its certificate's private key. This is needed
- * for a server with an X.509 version 1 certificate that supports only TLS 1.3. The check for such
- * certificates requires TLS 1.2.
+ * Connects to a server without proof that the server owns the private key of its certificate.
  *
- * If the server has passed the check before, the connection is refused. This stops an impostor from
- * avoiding the check by offering only TLS 1.3.
+ * This is the fallback for a server that has an X.509 version 1 certificate and supports only TLS
+ * 1.3. For such a certificate, the broker can get the proof only with TLS 1.2.
+ *
+ * An impostor could offer only TLS 1.3 on purpose, to avoid the proof. So this function refuses to
+ * connect if the server at this address has given the proof on an earlier connection.
  */
 async function connectWithoutKeyProof(
   server: string,

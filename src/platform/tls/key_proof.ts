@@ -64,8 +64,11 @@ export class HandshakeRecorder extends Duplex {
   }
 
   /**
-   * Returns true if the key of `certificate` signed the key exchange of this connection. It also
-   * stops the recording.
+   * Returns true if the server signed this connection's key exchange with the private key of
+   * `certificate`.
+   *
+   * This class records the bytes of the TLS handshake for this check. The call stops the recording
+   * and discards those bytes.
    */
   provesKeyOf(certificate: Certificate): boolean {
     const [sent, received] = [this.#recorded?.sent, this.#recorded?.received].map(clearMessages);

@@ -251,8 +251,10 @@ interface EntryRow extends SizedRow {
   readonly props: string | null;
   readonly qos: number;
   /**
-   * The delivery history of a message in a work queue. `attempts` counts its deliveries. `first`
-   * and `last` are 1 if the time of the first or last delivery is stored.
+   * How many times this work queue message has been delivered.
+   *
+   * The next two fields are flags. `first` is 1 if the time of the first delivery is stored. `last`
+   * is 1 if the time of the last delivery is stored.
    */
   readonly attempts: number;
   readonly first: 0 | 1;

@@ -25,9 +25,12 @@ const COMPARED_CHARACTERS = 512;
 type Row = readonly unknown[];
 
 /**
- * The number of source rows in one time bucket, for comparison with a table of aggregates. `groups`
- * maps each GROUP BY key to a list with one count per aggregated column. Only rows that have a
- * number in that column are counted.
+ * The row counts of one time bucket in the source table. They are used to check a table of
+ * aggregates.
+ *
+ * `groups` has one entry for each GROUP BY key. The entry has one count for each aggregated column.
+ * For example, `[10, 8]` means that 10 rows have a number in the first column, and 8 rows in the
+ * second.
  */
 export interface CountedBucket {
   readonly start: number;
@@ -124,8 +127,11 @@ export class RollupCheck {
   }
 
   /**
-   * The time bucket whose rows are currently being counted. After the last row, the caller must
-   * still compare this bucket with the stored aggregates.
+   * The time bucket that `count` is currently filling.
+   *
+   * The caller passes each finished bucket to `compare`, which checks it against the stored
+   * aggregates. `count` returns a bucket only when the next bucket begins, so it never returns the
+   * final bucket. The caller gets the final bucket here.
    */
   get last(): CountedBucket | undefined {
     return this.#current;

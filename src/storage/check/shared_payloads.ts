@@ -45,10 +45,14 @@ export function checkReference(reference: PayloadReference, findings: CheckFindi
 }
 
 /**
- * Returns an SQL query for all records that refer to a shared payload. Its columns are the four
- * fields of `PayloadReference`, with 0 and 1 for the booleans.
- * @param digits the SQL expression that reads the column `r.payload` as text
- * @param named the SQL expression that reads the same column as a number, and never fails
+ * Returns an SQL query that finds all messages that refer to a shared payload. `referenceIn`
+ * converts each result row to a `PayloadReference`.
+ *
+ * Such a message has no payload of its own. Its column `r.payload` holds the offset of the shared
+ * payload, as decimal digits. SQLite and PostgreSQL need different SQL to read that column.
+ * @param digits SQL that returns those digits as text, so that their format can be checked
+ * @param named SQL that returns the offset as a number, to look up the shared payload. It must not
+ *   fail on invalid digits.
  */
 export function referencesSql(digits: string, named: string): string {
   return `SELECT r."offset", ${digits} AS digits,

@@ -23,8 +23,9 @@ export interface StoredSubscription {
    */
   readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
   /**
-   * The end offset of the log of messages for offline sessions when the client subscribed. The
-   * subscription receives only messages from this offset on.
+   * The offset at which this subscription starts in the broadcast log, which stores the messages
+   * for offline sessions. It is where the log ended when the client subscribed. The subscription
+   * receives no messages with a lower offset.
    */
   readonly logOffset: Offset;
 }
@@ -100,11 +101,13 @@ export interface InFlight {
    */
   readonly group: string;
   /**
-   * The name of the channel that stores the delivered message. It is absent if the message is in
-   * the log for offline sessions instead. If the field `offset` is 0, the message is not stored.
+   * The name of the channel in which the delivered message is stored. The field is absent if the
+   * message is in the broadcast log, which stores the messages for offline sessions.
    *
-   * The channel may be in another database, so the session store does not check that it has the
-   * message.
+   * A message that is not stored anywhere has 0 in the field `offset`.
+   *
+   * The session store does not check that the channel has the message, because the channel may be
+   * in another database.
    */
   readonly channel?: string;
 }
@@ -150,9 +153,12 @@ export interface WindowChange {
    */
   readonly cursor?: Offset;
   /**
-   * The ranges of messages that were already sent, beyond the read position `cursor`. The session
-   * skips them when it resumes. Whenever an update sets `cursor`, this field replaces the stored
-   * ranges.
+   * The offset ranges after `cursor` that the session skips when it resumes, because their messages
+   * were already sent. Despite the field's name, some of these messages may not be acknowledged
+   * yet.
+   *
+   * The ranges are always saved together with `cursor`. An update that sets `cursor` overwrites the
+   * stored ranges with this field.
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   /**

@@ -25,8 +25,10 @@ export interface ChannelImage {
   /** The messages of a work queue, in ascending order of offset. */
   readonly jobs: Listed<Job>;
   /**
-   * The offset at which each consumer continues to read this message store. The offsets of MQTT
-   * sessions in the log of offline messages are not included. They are exported with the sessions.
+   * The offset at which each consumer continues to read this message store.
+   *
+   * MQTT sessions also have a read offset in the broadcast log, which stores the messages for
+   * offline sessions. That offset is exported with the session, and is not in this list.
    */
   readonly positions: readonly Position[];
   /** QoS 2 publishes that were answered with PUBREC and wait for PUBREL. */
@@ -46,8 +48,11 @@ export interface ChannelImage {
 export interface StorageImage {
   readonly channels: readonly ChannelImage[];
   /**
-   * The exported MQTT sessions and shared subscription groups. Both lists are empty, except in the
-   * part of the export that contains the log of messages for offline sessions.
+   * The exported MQTT sessions.
+   *
+   * An export consists of several `StorageImage` objects. All sessions are in one of them, together
+   * with the log that stores their queued messages. In the other objects, this list is empty. The
+   * same applies to the next field, `groups` (the shared subscription groups).
    */
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];

@@ -33,8 +33,9 @@ export class ChannelState {
 }
 
 /**
- * Tells the channels which messages the database deleted to make space. Each channel's `evicted`
- * callback gets the offsets. Only the log of messages for offline sessions has that callback.
+ * Tells the broadcast log (the stored messages for offline sessions) which of its messages the
+ * database deleted to make space. The offsets are passed to the log's `evicted` callback. The other
+ * channels in `states` have no such callback and are skipped.
  */
 export function reportEviction(states: readonly ChannelState[], { evicted }: Eviction): void {
   if (evicted !== undefined) { for (const state of states) state.evicted?.(evicted); }

@@ -2,9 +2,11 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { PublishEntry } from "../contract.ts";
 
 /**
- * The maximum gap between an acknowledgement and the next publish, for a client that sends retained
- * messages one at a time. The broker detects such clients so that it can commit their messages
- * without delay. The value allows for a delayed TCP ACK (40 ms).
+ * The time window for detecting a client that sends retained messages one at a time.
+ *
+ * Such a client waits for the broker's acknowledgement, and then immediately sends its next
+ * retained message. If that message arrives within this time after the previous commit, the broker
+ * commits it without delay. The value allows for a delayed TCP ACK (40 ms).
  */
 const PROMPT_MS = 150;
 
@@ -20,11 +22,11 @@ export class CommitInterval {
   #timer: Timer | undefined;
   #over = false;
   /**
-   * For each client, the number of its retained publishes (QoS 1 or 2) that wait for the next
-   * commit.
+   * Counts, for each client, the retained publishes (QoS 1 or 2) in the next commit.
    *
-   * A count of exactly one suggests that the client sends one message at a time. If that client
-   * soon sends another such publish, it is committed without delay (see `#answered`).
+   * A count of exactly one suggests that the client waits for each acknowledgement before it sends
+   * more. Delaying a commit would collect nothing more from that client. So if its next retained
+   * publish follows soon, the broker commits it at once (see `#answered`).
    */
   #announced = new Map<string, number>();
   #answered: Map<string, number> | undefined;
@@ -66,11 +68,13 @@ export class CommitInterval {
   }
 
   /**
-   * Resets the commit delay for the next batch of publishes. Call it when a transaction starts.
+   * Resets the commit delay for the next batch of publishes. Call it when a transaction starts, and
+   * call the returned function after the commit.
    *
-   * Call the returned function after the commit. It records which clients published retained
-   * messages in the transaction. The record is used to skip the delay for a client that publishes
-   * retained messages one at a time.
+   * The returned function notes, for a short time, which clients had exactly one retained publish
+   * in the transaction. Such a client probably waits for each acknowledgement, so a delay would
+   * only slow it down. If it sends another retained publish in that time, the publish is committed
+   * at once.
    */
   next(): () => void {
     this.#timer?.cancel();

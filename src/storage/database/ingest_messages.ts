@@ -8,9 +8,11 @@ import type { IngestedRow, IngestPlace, IngestQuery, IngestScan, RollupChange } 
 export interface IngestRead extends Omit<IngestQuery, "table"> {
   readonly table: string;
   /**
-   * The SQL indexes that the query may use. Each key is a comma-separated list of columns, and its
-   * value is the index name. A query consists of several read requests, and the map is empty in all
-   * but the first.
+   * The SQL indexes that this request may use. The map goes from a comma-separated list of columns
+   * to the name of the index on those columns.
+   *
+   * Only the first request of a query tries the indexes. If they do not help, further requests scan
+   * the table, and get an empty map.
    */
   readonly indexes: ReadonlyMap<string, string>;
   /** The maximum number of rows to examine, newest first. */

@@ -15,8 +15,10 @@ export interface LockWaitsOptions {
   /** Fails a publish with `failure`, because it could not be stored. */
   refuse(entry: PublishEntry, failure: StorageFailure): void;
   /**
-   * Reports the database error when a publish is refused because its table is locked. Further
-   * refusals are not reported until the delayed writes have been retried.
+   * Reports the database error when a publish is refused because its table is locked.
+   *
+   * While a table is locked, the broker tries again at intervals to write to it. Only the first
+   * refusal in each interval is reported.
    */
   failed(failure: Failure): void;
 }

@@ -56,8 +56,11 @@ export interface PackedPublishes {
   readonly ask: "publish";
   readonly pack: Pack;
   /**
-   * True if all recent publishes came from one client. No other publish is likely to arrive during
-   * this commit, so the event loop may block until the database replies.
+   * True if all recent publishes came from one client.
+   *
+   * The main thread may then block until the database replies, which is faster than getting the
+   * reply through the event loop. Blocking is unlikely to delay another publish, because no other
+   * client is publishing.
    */
   readonly lone?: boolean;
 }
@@ -95,8 +98,9 @@ export type Write =
     readonly store: number;
     readonly offset: Offset;
     /**
-     * The message to store in the dead-letter channel, serialized as a batch of one message. In
-     * that batch, the field `tag` is the channel's index and `size` is the message size.
+     * The message to store in the dead-letter channel. It is serialized with `Packer`, which
+     * attaches a few numbers to a message. Here the number `tag` is the index of the dead-letter
+     * channel, and `size` is the size of the message.
      */
     readonly deadLetter: Pack;
   }
@@ -232,9 +236,11 @@ export type Read =
   | { readonly op: "dueValues" } & ValueScanStep & RemovalCutoffs
   | {
     /**
-     * Returns the ranges of topic names in which a search may find messages. The search can skip
-     * all other topics. Only the database's write connection has the index of these ranges, so send
-     * this request there.
+     * Asks which parts of the topic range `range` may contain messages that match the criteria
+     * `sought`. A scan of stored messages can then skip all other parts.
+     *
+     * Send this request to the database's write connection. The answer comes from an index that the
+     * read connections do not have.
      */
     readonly op: "valueRanges";
     readonly store: number;

@@ -48,8 +48,10 @@ function flagsOf(message: Message): number {
 export class Packer {
   #messages: Message[] = [];
   /**
-   * The numbers that are sent with each message of the batch, in one flat list. Each message has
-   * four: `kind`, `tag`, `extra` and `size`, as passed to the method `add`.
+   * The numbers that travel with the messages to the thread that receives the batch. The list has
+   * four numbers for each message, in the order `kind`, `tag`, `extra`, `size`.
+   *
+   * `size` is the size of the message. The caller of `add` decides what the other three mean.
    */
   #numbers: number[] = [];
   #heldAt: bigint[] = [];
@@ -154,8 +156,11 @@ export class Unpacker {
   messageId = "";
   topic = "";
   /**
-   * The current message's User Properties as JSON text, or null if there are none. The four fields
-   * below are also null when empty, as in the database.
+   * The User Properties of the message that was unpacked last, as JSON text. Null if the message
+   * has none.
+   *
+   * The fields `props`, `bridge`, `client` and `onlyFor` also use null for "empty", as the database
+   * columns do.
    */
   headers: string | null = null;
   props: string | null = null;

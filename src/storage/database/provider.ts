@@ -113,8 +113,11 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   abstract abandon(): Promise<void>;
   protected abstract measure(): Measured;
   /**
-   * Loads or creates more message stores in the open database. The result covers only the added
-   * stores, and numbers them from 0.
+   * Adds message stores to a database that is already open. A store that exists in the database is
+   * loaded, and a missing store is created.
+   *
+   * Returns the counters and the consumers' read offsets of these stores only. The result
+   * identifies each store by its index in the array `stores`.
    */
   protected abstract loadStores(stores: readonly StoreSpec[]): Promise<AddedStores>;
   /**

@@ -156,9 +156,10 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Remembers the result of the transaction that wrote this batch of publishes. `tell` later
-   * reports that result to each publish.
-   * @param heard called for each publish just before the result is reported to it
+   * Saves the result of the transaction that wrote this batch of publishes. The result is used
+   * later, when the method `tell` passes it to the callback of each publish.
+   * @param heard a hook that `tell` calls with each publish, just before it calls that publish's
+   *   callback
    */
   decided(
     answer: PublishAnswer | undefined,
@@ -171,11 +172,12 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Reports the result of the transaction to each publish, in submission order. Returns false if it
-   * must continue in a later event-loop turn.
+   * Calls the callback of each publish in this batch with the result of the transaction, in
+   * submission order. Returns false if some callbacks are left. In that case, call `tell` again in
+   * a later event-loop turn.
    *
-   * The offsets of a publish and the cached channel sizes are updated before its callback runs. If
-   * a callback throws, the error is reported and the other publishes still get their result.
+   * When a callback runs, its messages already have their offsets, and the cached channel sizes are
+   * up to date. If a callback throws, the error is reported and the other callbacks still run.
    */
   tell(turn: SettleBudget): boolean {
     const { answer, failure, heard, thrown } = this.#decision!;
@@ -205,8 +207,11 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Releases the space that this batch reserved in its channels. Call it after the database has
-   * replied. The size of each channel then includes the messages that were stored.
+   * Cancels the space reservations of this batch. Call it after the database has replied.
+   *
+   * While the batch is being written, its messages count against each channel's size limit as a
+   * reservation. After the reply, the stored messages count as part of the channel's size. Keeping
+   * the reservation would count them twice.
    */
   discharge(): void {
     for (const { state, size } of this.#forming) state.formingBytes -= size;

@@ -10,9 +10,10 @@ const WRITES_PER_GROUP = 8;
  */
 const TURNS_IN_A_ROW = 4;
 /**
- * The number of queued session writes for disconnected clients at which these writes get more
- * priority. Every second batch is then used for them. They must not pile up, because each one keeps
- * a closed connection in memory.
+ * The backlog limit for the session writes of disconnected clients. When this many are queued, they
+ * get more priority: every second batch is used for them.
+ *
+ * These writes must not pile up, because each one keeps a closed connection in memory.
  */
 const MANY_DEPARTED = 512;
 
@@ -45,8 +46,10 @@ export class SessionTurns {
   };
   #counts: Record<Priority, number> = { answering: 0, departed: 0, connected: 0 };
   /**
-   * For each client id, the number of packets that cannot be answered until a storage write
-   * completes. The writes of these clients get the highest priority.
+   * The clients that are waiting for a reply, which the broker can send only after a storage write.
+   * The writes of a client in this map get the highest priority.
+   *
+   * The key is the client id. The value is the number of replies that the client is waiting for.
    */
   #marks = new Map<string, number>();
   /**

@@ -25,8 +25,9 @@ export class WaitingEntries {
   }
 
   /**
-   * Removes a finished publish from the count. Call it before notifying the publisher, so that the
-   * publisher's callback can already submit the next publish.
+   * Subtracts a finished publish from the number and total size of the publishes that wait to be
+   * written. Call this before notifying the publisher, so that the publisher's callback has room to
+   * submit the next publish.
    */
   settled(bytes: number): void {
     this.entries--;

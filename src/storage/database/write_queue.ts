@@ -56,9 +56,10 @@ export interface WriteQueueOptions {
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
   /**
-   * A flag in shared memory that asks the database's writer thread to commit its session writes
-   * early. It is nonzero while publishes or other non-session writes are queued, so that those
-   * writes wait less.
+   * A flag in shared memory that is nonzero while publishes, or other writes unrelated to sessions,
+   * wait for the database. The writer thread checks the flag during a transaction of session
+   * updates. If the flag is set, the thread commits early, so that the waiting writes can run
+   * sooner.
    */
   readonly publishWaits?: Int32Array;
   /**

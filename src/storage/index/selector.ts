@@ -26,9 +26,10 @@ export interface IndexedLog<Row> {
   /** The offset after the log's newest record. */
   readonly end: Offset;
   /**
-   * Returns one segment of the topic index. Each segment covers a fixed range of offsets. If the
-   * segment stops before offset `end`, the missing records are indexed first. The result's `read`
-   * is the number of those records.
+   * Returns one segment of the topic index. A segment lists the topics of the records in a fixed
+   * range of offsets. Segments are filled on demand: this call first adds any missing records
+   * before the offset `end`.
+   * @return the segment, and in `read` the number of records that this call added
    */
   segment(number: number, end: Offset): { readonly segment: Segment; readonly read: number };
   /**

@@ -41,11 +41,15 @@ export class ByteCount {
   }
 
   /**
-   * Adds `bytes` to the used memory, or returns false if that would exceed the limit. The last
-   * `reserveBytes` of the limit are only for writes that replace stored data. A write always fits
-   * if it does not increase the stored size.
-   * @param freed the size of the replaced data. The caller must subtract it from the count
-   *   afterwards.
+   * Adds `bytes` to the count of used memory. Returns false, and adds nothing, if the write does
+   * not fit within the memory limit.
+   *
+   * - A write of new data must leave `reserveBytes` of the limit free.
+   * - A write that replaces stored data may use the whole limit.
+   * - A write that does not increase the stored size always fits.
+   *
+   * @param freed the size of the data that the write replaces. This method does not subtract
+   *   `freed` from the used memory, so the caller must do that afterwards.
    */
   charge(bytes: number, freed = 0): boolean {
     if (bytes > freed && this.maxBytes !== undefined) {

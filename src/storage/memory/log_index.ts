@@ -21,9 +21,11 @@ export class LogIndex {
   constructor(private readonly walk: HeadWalk) {}
 
   /**
-   * Returns one segment of the log's topic index, with the segment's newest timestamp. If the
-   * segment stops before offset `end`, the missing records are indexed first. The result's `read`
-   * is the number of those records.
+   * Returns one segment of the log's topic index. A segment lists the topics of the records in a
+   * fixed range of offsets. Segments are filled on demand: this call first adds any missing records
+   * before the offset `end`.
+   * @return the segment, its newest timestamp, and in `read` the number of records that this call
+   *   added
    */
   segment(number: number, end: Offset): { segment: Segment; newest: Nanoseconds; read: number } {
     const known = this.#known.get(number) ?? { segment: new Segment(number), newest: 0n };

@@ -235,8 +235,9 @@ export class MemoryProvider implements Provider {
   }
 
   /**
-   * Reserves space within the memory limit for one publish. Returns an error if the publish cannot
-   * be stored. It assumes that a publish sets at most one value per topic.
+   * Checks whether one publish can be stored, and returns an error if not. On success, it reserves
+   * memory for the publish and returns undefined. The size calculation assumes that `rows` replaces
+   * a topic's stored message at most once.
    */
   #refusal(
     rows: readonly RecordRow[],
@@ -419,8 +420,9 @@ export class MemoryProvider implements Provider {
 }
 
 /**
- * Returns the bytes that the earlier rows of a publish add to the same store as `rows[at]`. One
- * publish can write several rows to a store, and the size check must count them all.
+ * Returns the total size of the rows before `rows[at]` that go to the same store. One publish can
+ * write several rows to a store. To check whether `rows[at]` fits, the caller must also count those
+ * earlier rows, which are not stored yet.
  */
 function pendingIn(rows: readonly RecordRow[], at: number): number {
   let bytes = 0;

@@ -58,8 +58,9 @@ export class MemorySessionStore implements SessionStore {
 
   /**
    * Creates an empty session store.
-   * @param logNext returns the next offset of the log of messages for offline sessions. It is used
-   *   to reject offsets beyond the end of that log, which would make a snapshot fail to load.
+   * @param logNext returns the end offset of the broadcast log, which stores messages for offline
+   *   sessions. The session store rejects any higher offset, because a snapshot with such an offset
+   *   would fail to load.
    */
   constructor(
     private readonly count: ByteCount,

@@ -18,11 +18,12 @@ export interface ChannelSnapshot {
    */
   readonly packed?: PackedRecords;
   /**
-   * The channel's stored messages. A queue leaves this list empty.
+   * The stored messages of an `append` or `latest` channel. For a queue, this list is empty and the
+   * messages are in `jobs`.
    *
-   * - A message log (`append` channel) lists them in offset order.
-   * - A last-value store (`latest` channel) also lists markers for deleted topics. Its list is in
-   *   offset order only when loaded from a snapshot.
+   * - `append` (a message log): the list is always in offset order.
+   * - `latest` (the last value of each topic): the list includes markers for deleted topics. It is
+   *   in offset order only when loaded from a snapshot.
    */
   readonly records: readonly StoredRecord[];
   /** The jobs of a queue in offset order. */

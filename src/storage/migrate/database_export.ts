@@ -149,9 +149,11 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Reads the sessions and shared subscription groups. If the database has an older schema, they
-   * are read from an upgraded in-memory copy of their tables. That copy is made only here, so that
-   * a damaged session does not prevent the export of channels.
+   * Reads the sessions and shared subscription groups. If the database has an older schema, this
+   * method copies the session tables into memory, upgrades the copy and reads from it.
+   *
+   * A damaged session can make that upgrade fail. The session tables are therefore upgraded
+   * separately from the other tables, so that the channels can still be exported.
    */
   #sessions(): Pick<StorageImage, "sessions" | "groups"> {
     if (this.#current === this.database) return storedSessions(this.database);

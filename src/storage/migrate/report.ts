@@ -57,8 +57,8 @@ export interface MigrationOutcome {
   /** The number of snapshot files whose channels were migrated. */
   readonly moved: number;
   /**
-   * True if the sessions and their pending messages were migrated. The field `moved`, which counts
-   * the migrated snapshot files, does not include their files.
+   * True if the sessions and their pending messages were migrated. The snapshot files of this
+   * session data are not counted in `moved`.
    */
   readonly sessions: boolean;
   readonly failed: number;

@@ -58,8 +58,9 @@ export interface LockWaitOptions {
    */
   readonly reconnectMs?: number;
   /**
-   * This broker's configured lease time on the PostgreSQL schema. A database failover can lose the
-   * active broker's stored lease. This value is then used in its place.
+   * The lease duration in this broker's own configuration, used as a fallback. Normally a standby
+   * broker waits for the duration that the active broker stored in PostgreSQL. A database failover
+   * can lose that stored duration, and the standby then waits for `leaseMs`.
    */
   readonly leaseMs?: number;
   /**

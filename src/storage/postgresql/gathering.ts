@@ -12,8 +12,8 @@ interface GatheredRead extends PromiseWithResolvers<Rows[]> {
 }
 
 /**
- * Sends the reads that are requested in one event-loop turn to the server in one round trip. If one
- * of those reads fails, all of them fail.
+ * Batches database reads. It collects the reads of one event-loop turn and sends them to the server
+ * together, in one round trip. If one read in a batch fails, all of them fail.
  */
 export class GatheringRunner implements Runner {
   readonly #calls: GatheredRead[] = [];

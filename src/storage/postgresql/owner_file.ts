@@ -61,8 +61,9 @@ export class OwnerFile {
   }
 
   /**
-   * Unlocks the file but does not delete it, so that the next broker can see that this one has
-   * stopped. This broker must not acknowledge any write afterwards.
+   * Unlocks this broker's lock file, but does not delete the file. A standby broker that finds the
+   * file unlocked knows that this broker has stopped, and may take over. A missing file would prove
+   * nothing. This broker must not acknowledge any write after the call.
    */
   unlock(): void {
     this.#file?.close();
@@ -113,7 +114,7 @@ export function removeFileOf(holder: string): void {
 
 /**
  * Returns the name of the broker that holds the lease, for a log or error message. The stored text
- * `holder` also names that broker's lock file, and this part is removed.
+ * `holder` has the form `<broker>, file <lock file>`, and the result is only `<broker>`.
  */
 export function holderText(holder: string): string {
   return holder.replace(IN_HOLDER, "");

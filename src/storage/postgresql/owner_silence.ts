@@ -24,8 +24,11 @@ export class OwnerSilence {
   }
 
   /**
-   * False if the lease that was read from PostgreSQL may be outdated. After a database failover,
-   * the new primary can lack the last change of owner until that owner reconnects.
+   * False if the lease that was read from PostgreSQL may be outdated.
+   *
+   * For example, a broker takes the lease, and the database fails over before this change is
+   * replicated. The new primary then still names the previous broker, until the real owner
+   * reconnects.
    */
   get isCurrent(): boolean {
     return !this.#afterOutage || this.#seen?.owner === 0;

@@ -28,9 +28,12 @@ function catchUp(table: string, column: string, least = "0", owner = table): Sta
 export const CATCH_UP_SUBSCRIPTIONS = catchUp("saguin_subscriptions", "place");
 
 /**
- * Returns a statement that advances a table's id sequence past the ids of its stored rows. The
- * sequence also passes the ids of deleted rows that a rollup (a table of aggregates) has counted,
- * because the rollup would skip new rows with those ids.
+ * Returns a statement that advances a table's id sequence, so that new rows get higher ids than all
+ * stored rows.
+ *
+ * A rollup (a table of aggregates) remembers the highest id that it has counted, and ignores new
+ * rows up to that id. So the sequence is advanced at least to that id too, even if the row was
+ * deleted.
  * @param owner the table that has the sequence, if `table` is a view
  */
 export function catchUpIds(table: string, owner = table): Statement {

@@ -68,8 +68,9 @@ const COUNTERS = `SELECT relname, ARRAY(SELECT quote_ident(attname) FROM pg_attr
   WHERE relnamespace = ${THIS_SCHEMA} AND relkind IN ('r', 'p')`;
 
 /**
- * SQL that merges the rows which count each table's stored bytes. Each table named in `$1` gets one
- * row with the sum. The rows for all other tables are deleted.
+ * SQL that compacts the counters of stored bytes. The size of each data table is spread over
+ * several rows in `saguin_usage` and `saguin_growth`. The SQL empties these two tables. For each
+ * data table named in `$1`, it then inserts one row with the total into `saguin_usage`.
  */
 const MERGE = `WITH was AS (DELETE FROM saguin_usage RETURNING name, bytes),
     grown AS (DELETE FROM saguin_growth RETURNING name, bytes)

@@ -43,9 +43,11 @@ export interface LoadedSnapshot {
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
   /**
-   * The number of unfinished QoS 2 publishes that were dropped while loading. A publish is dropped
-   * if its snapshot file is older than the last shutdown, because its client may have reused the
-   * packet id since then.
+   * The number of unfinished QoS 2 publishes that were dropped while loading.
+   *
+   * If the last shutdown did not rewrite a snapshot file, the file is left from an earlier run. Its
+   * unfinished publishes are dropped, because their clients may have reused the packet ids since
+   * that run.
    */
   readonly abandonedHolds: number;
   /** The time of the last shutdown, or 0n if there are no snapshots. */

@@ -66,16 +66,16 @@ export interface LoadedLog {
 }
 
 /**
- * Gives each loaded session its read position in `log`, the stored log of messages for persistent
- * sessions. A session without a position has ended, and is dropped.
+ * Combines the loaded sessions with their read positions. The positions are saved in `log`, which
+ * stores the messages for persistent sessions. If `log` has no position for a session, the session
+ * has ended and is dropped.
  *
- * A session's unacknowledged delivery of a message from `log` is dropped in two cases:
+ * Each remaining session keeps its unacknowledged deliveries, with two exceptions. Both apply only
+ * to messages from `log`, not to messages from other channels:
  *
- * - The log no longer has the message.
- * - The session has already read past the message, and did not get it through a shared
+ * - `log` no longer has the message.
+ * - The message is before the session's read position, and did not come through a shared
  *   subscription.
- *
- * Unacknowledged deliveries from any other channel are kept.
  *
  * @throws SnapshotFault if a session has more unacknowledged deliveries than its Receive Maximum,
  *   or a delivery is past the end of the log

@@ -29,10 +29,12 @@ interface RecordChunk {
  * takes a third of the memory that objects would. The encoding is that of the snapshot file, so
  * startup need not decode the records.
  *
- * The records are grouped into chunks, and the oldest chunk is removed first. After startup, all
- * chunks share the buffer of the loaded file, which cannot be freed while any of them uses it. To
- * free it sooner, each removal of a chunk also copies one of the newest chunks into its own buffer.
- * The file's buffer is then unused once half of the chunks are removed.
+ * The records are grouped into chunks, and the oldest chunk is removed first.
+ *
+ * At startup, all chunks point into one large buffer: the loaded file. That buffer stays in memory
+ * until no chunk points into it. To free it sooner, the class works from both ends. Whenever it
+ * removes the oldest chunk, it also copies the newest remaining chunk out of the large buffer. With
+ * 100 chunks, the buffer is free after 50 removals instead of 100.
  */
 export class PackedRecords {
   #pieces: RecordChunk[];

@@ -57,9 +57,10 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the manifest, which lists the snapshot files of this shutdown. The sessions file is
-   * always saved together with the file of the sessions' pending messages. If `files` includes the
-   * file of pending messages, the manifest therefore lists the sessions file too.
+   * Writes the manifest, which lists the snapshot files of this shutdown.
+   * @param files the files that hold messages. If one of them holds the sessions' pending messages,
+   *   this method also adds the sessions file to the list, because the two are always saved
+   *   together.
    */
   manifest(files: readonly ChannelsFile[]): Promise<void> {
     const entries = files.map(manifestEntry);
@@ -74,8 +75,9 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the snapshot file of the sessions. The file of messages for offline sessions must be
-   * written first. If that file is missing and the sessions file exists, the next start fails.
+   * Writes the sessions to their snapshot file. Save the messages for offline sessions before
+   * calling this, because the next start fails if it finds the sessions without the file of their
+   * messages.
    */
   sessions(sessions: readonly SessionImage[], groups: readonly GroupImage[]): Promise<void> {
     const encode = (out: ByteWriter) => encodeSessions(out, sessions, groups);

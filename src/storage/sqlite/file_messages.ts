@@ -45,7 +45,10 @@ export interface OpenReader {
   readonly ask: "open";
   readonly filePath: string;
   readonly channels: readonly string[];
-  /** The files of the writer thread. The open fails if another file has replaced one of them. */
+  /**
+   * The database files that the writer thread has open, each with its path and inode. The reader
+   * refuses to open the database if one of these paths now leads to a different file.
+   */
   readonly files?: readonly OpenedFile[];
 }
 

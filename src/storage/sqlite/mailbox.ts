@@ -21,8 +21,8 @@ const MAILBOX_BYTES = 64 * 1024;
 const AWAITED_ROWS = 32;
 
 /**
- * The count of size values, such as the database's page count, that the writer thread reports after
- * a batch of publishes. They come first in its reply.
+ * After a batch of publishes, the writer thread's reply begins with this many numbers. They are the
+ * database's page count, the number of frames in the write-ahead log, and the number of free pages.
  */
 const SIZE_NUMBERS = 3;
 

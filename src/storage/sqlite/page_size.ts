@@ -1,14 +1,18 @@
 /**
- * The default page size in bytes of a new database, if `file_path` is set in the configuration.
- * Small pages reduce the wear on an SD card, because even one small message writes three whole
- * pages. Pages of 1024 bytes would lower the maximum message rate by a fifth.
+ * The default page size in bytes of a new database. It applies if the configuration sets
+ * `file_path`; other databases have their own default.
+ *
+ * The value is a compromise between wear and speed. Larger pages wear out an SD card faster,
+ * because even one small message writes three whole pages. Smaller pages are slower: 1024 bytes
+ * would lower the maximum message rate by a fifth.
  */
 export const PAGE_SIZE = 2048;
 
 /**
  * The default page size of a new database that has a size limit (`max_bytes`). It is larger than
- * the normal default, because large pages waste less of the limit. Existing `max_bytes` settings
- * were also chosen for this page size.
+ * the normal default, because the same messages need a smaller file with large pages. Also, users
+ * chose their existing `max_bytes` values for this page size, and fewer messages would fit with
+ * smaller pages.
  */
 export const BOUNDED_PAGE_SIZE = 4096;
 

@@ -3,11 +3,15 @@
  * busy-waiting would keep the other thread from running.
  */
 const LONGEST_SPIN_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
-/** The time limit of one sleep. It is long enough for a small commit on a slow processor. */
+/**
+ * The longest time that the main thread sleeps while it waits for the writer thread to commit. It
+ * is long enough for a small commit on a slow processor.
+ */
 const LONGEST_SLEEP_MS = 2;
 /**
- * After a wait times out, the next few waits are skipped. This is the maximum number of consecutive
- * skips.
+ * A thread can block briefly to wait for data from another thread. If these waits keep timing out,
+ * the thread skips the next few and continues without blocking. It skips at most this many waits in
+ * a row.
  */
 const MOST_SKIPPED = 64;
 /**
@@ -27,8 +31,9 @@ abstract class ShortWait {
   constructor(protected readonly longestMs: number) {}
 
   /**
-   * Returns true if the caller should wait for the other thread. Call this once before each wait.
-   * The result is false for a while after waits have timed out.
+   * Returns true if the caller should block briefly until another thread changes a value in shared
+   * memory. After such waits have timed out, the next few calls return false, and the caller
+   * continues without blocking. Call this once before each wait.
    */
   worthwhile(): boolean {
     return this.longestMs > 0 && --this.#skips < 0;

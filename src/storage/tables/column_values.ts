@@ -71,9 +71,12 @@ export class RowValues {
 }
 
 /**
- * Returns the JSON path that a value has after the broker has repaired an invalid payload. The
- * repair renames the top-level key `payload` to `_payload`. Returns undefined if this does not
- * change `path`.
+ * Returns the path at which a value is found in a repaired payload, or undefined if the path is
+ * unchanged.
+ *
+ * When the broker repairs invalid JSON, it keeps the original text under the key `payload`. If the
+ * publisher also used that top-level key, the publisher's key is renamed. For example,
+ * `payload.temp` becomes `_payload.temp`.
  */
 export function repairedPath(path: DocumentPath): DocumentPath | undefined {
   return path[0] === "payload" && path.length > 1 ? path.with(0, REPAIRED_PAYLOAD) : undefined;

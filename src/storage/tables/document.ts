@@ -15,8 +15,9 @@ const DEEPEST = 256;
 const LONGEST_REPAIRED = 1024 * 1024;
 
 /**
- * The new name of the key `payload` in invalid JSON that the broker has repaired. The key is
- * renamed because the broker stores the original text under `payload`.
+ * The replacement name for a publisher's JSON key `payload`. When the broker repairs invalid JSON,
+ * it adds its own key `payload`, which holds the original text. If the publisher used the same key,
+ * the publisher's key is renamed to avoid the conflict.
  */
 export const REPAIRED_PAYLOAD = "_payload";
 
@@ -81,8 +82,8 @@ export function documentOf(payload: Uint8Array): Document {
 /**
  * Repairs a payload that is almost JSON, and returns it as a JSON object. Returns undefined if the
  * repair fails.
- * @param original the unrepaired payload, wrapped in a JSON object with one field. The result
- *   includes this field, so that the original is kept.
+ * @param original a JSON object whose only field holds the unrepaired payload, such as
+ *   `{"payload":"..."}`. This field is copied into the result, so that the original is not lost.
  */
 function repaired(text: string, original: string): Document | undefined {
   let json = repairedJson(text).trim();

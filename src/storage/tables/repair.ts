@@ -12,7 +12,10 @@ import { endOfString } from "./spellings.ts";
  */
 const STRING_OR_WORD = /"|[+-]?\b(?:nan(?:\(ind\))?|inf(?:inity)?|ovf)(?!\w)/gi;
 
-/** Matches one valid UTF-8 sequence of several bytes, in a text that has one character per byte. */
+/**
+ * Matches the 2 to 4 bytes of one valid non-ASCII character in UTF-8. A regular expression cannot
+ * search bytes directly, so the caller first decodes the bytes as Latin-1.
+ */
 const UTF8_SEQUENCE = new RegExp(
   [
     "[\xc2-\xdf][\x80-\xbf]",

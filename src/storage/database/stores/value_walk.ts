@@ -3,32 +3,37 @@ import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 
 /**
- * The number of rows that a scan of topics' latest messages reads first. Most scans need no more
- * rows. A longer scan looks up which topics it can skip, and then reads `LATER_ROWS` rows at a
- * time.
+ * The number of rows in the first read of a scan. Each row is the latest message of one topic. Most
+ * scans end after this first read. A longer scan looks up which topics it can skip, and then reads
+ * `LATER_ROWS` rows at a time.
  */
 const FIRST_ROWS = 256;
 const LATER_ROWS = 1024;
 
 /**
- * Scans a store that keeps the latest message of each topic, one step at a time. It asks the
- * database's write connection which topic ranges may contain wanted messages, and reads only those
- * ranges on a read connection. A failed read does not advance the scan.
+ * Scans a store that keeps the latest message of each topic, one step at a time. A failed read does
+ * not advance the scan.
+ *
+ * The scan avoids reading every topic. An index shows which ranges of topic names may contain
+ * matching messages. Only the database's write connection has that index, so the scan asks the
+ * write connection for the ranges. It then reads those ranges on a read connection.
  */
 export class ValueWalk {
   /** The topic ranges to read next. */
   #ranges: readonly TopicRange[];
   /**
-   * The part of the topic range that the scan has not examined yet. When the ranges in `#ranges`
-   * are read, the scan asks the database which topics of this part it can skip.
+   * The range of topic names that the scan will handle after it has finished `#ranges`.
+   *
+   * The scan does not read this whole range. It first asks the database which parts may contain
+   * matching messages, and puts only those parts into `#ranges`.
    */
   #rest: TopicRange | undefined;
   #rows = FIRST_ROWS;
 
   /**
-   * Starts a scan of the latest messages in the given topic ranges.
-   * @param sought describes the wanted messages, so that ranges without any can be skipped. Pass
-   *   undefined if nearly all messages are wanted.
+   * Starts a scan that reads the latest message of each topic in `ranges`.
+   * @param sought the search criteria, such as a topic filter. The scan uses them to skip topics
+   *   that cannot match. Pass undefined if nearly all messages are wanted.
    */
   constructor(
     private readonly reads: ReadPool,

@@ -254,9 +254,10 @@ function isSegmented({ kind, channel }: ChannelState): boolean {
 }
 
 /**
- * Reads a channel's messages from the end of the index segment `segment` up to the offset `end`,
- * and adds their topics to the segment.
- * @return the newest timestamp among those messages
+ * Adds a channel's newer messages to one segment of the topic index. The segment already covers the
+ * offsets below `segment.end`. This function reads the following messages, up to the offset `end`,
+ * and adds their topics.
+ * @return the newest timestamp among the messages that were read
  */
 async function fill(
   runner: Runner,

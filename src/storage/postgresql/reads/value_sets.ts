@@ -22,9 +22,12 @@ const RANGES = `${unnest(3, ["text", "text", "int", "text", "bigint", "int"])}
   AS given (start, past, filter, pattern, lowest, shortest)`;
 
 /**
- * SQL that reads the latest message of each topic in a list of topic ranges, in list order. Each
- * result row ends with two extra columns. `filter` is the index of the range's topic filter. `fits`
- * is true if the row is within the read's limits on bytes and on rows.
+ * SQL that reads the latest messages for several topic filters. Each filter is given as ranges of
+ * topic names, and the ranges are read in the given order.
+ *
+ * Each result row is one topic's message, followed by two extra columns:
+ * - `filter`: the index of the topic filter that the row was read for.
+ * - `fits`: true if the row is within the read's limits on bytes and on rows.
  */
 const VALUE_SETS = `SELECT "offset", ${PAGE_VALUE}, filter, fits FROM (
     SELECT *, sum(size) OVER so_far - size AS earlier,

@@ -47,10 +47,14 @@ const HUGE_NUMBER = "-?[0-9.]+[eE][+-]?[0-9]{4,}|-?[0-9.]{255}[0-9.eE+-]*";
  * SQL that turns very large numbers in the JSON payload (`doc`) into strings, because PostgreSQL
  * may reject them as numbers.
  *
- * A regular expression matches each such number and each JSON string, so that digits inside strings
- * are skipped. It puts a pair of markers around each number, and an empty pair after each string.
- * The empty pairs are removed, and the other markers become quotes. The markers are control
- * characters, which valid JSON never contains.
+ * Digits inside a string must not change, so one regular expression matches both whole strings and
+ * large numbers. The steps below show two marker characters as `<` and `>`:
+ *
+ * 1. Every match gets both markers: `1e9999` becomes `<1e9999>`, and `"abc"` becomes `"abc"<>`.
+ * 2. Each `<>` is removed, which restores the strings.
+ * 3. The remaining markers become quotes: `"1e9999"`.
+ *
+ * The real markers are control characters, which valid JSON never contains.
  */
 const WITHOUT_HUGE_NUMBERS = String.raw`CASE WHEN doc::text ~ '[0-9][eE][+-]?[0-9]{4}|[0-9.]{255}'
   THEN translate(replace(regexp_replace(doc::text, '("(?:[^"\\]|\\.)*")|(${HUGE_NUMBER})',
@@ -60,9 +64,11 @@ const WITHOUT_HUGE_NUMBERS = String.raw`CASE WHEN doc::text ~ '[0-9][eE][+-]?[0-
 /**
  * SQL that converts the stored JSON payload (`doc`) to `jsonb` for a view.
  *
- * `jsonb` rejects huge numbers, NUL characters and unpaired surrogates, so one bad row would fail
- * every query. The SQL replaces those characters. It first rewrites escaped backslashes, so that
- * they are not mistaken for the start of an escape.
+ * `jsonb` rejects some valid JSON, and one such row would fail every query. So huge numbers become
+ * strings, and NUL characters and unpaired surrogates become U+FFFD.
+ *
+ * The text `\\u0000` is an escaped backslash followed by `u0000`, but it could be mistaken for a
+ * NUL. To prevent that, each `\\` is first rewritten as the equivalent `\u005c`.
  */
 const AS_JSONB = String.raw`regexp_replace(replace(${WITHOUT_HUGE_NUMBERS}, '\\', '\u005c'),
   '\\u0000|\\ud[89ab]..(?!\\ud[c-f])|(?<!\\ud[89ab]..)\\ud[c-f]..', '\\ufffd', 'gi')::jsonb`;
@@ -323,10 +329,11 @@ function wasReleased(definition: string, column: Column): boolean {
 }
 
 /**
- * Returns a column's definition as JSON text, for storing in the database. If the column's value
- * comes from the payload, the JSON includes the version of the rules that convert the value.
- * @param upgraded true if the column still has values converted by older rules. Queries may read
- *   them until they are recomputed.
+ * Returns a column's definition as JSON text, for storing in the database. A new broker release can
+ * change how payload values are converted for a column. So for a column that is filled from the
+ * payload, the JSON includes a version number of the conversion.
+ * @param upgraded true if the column's stored values were computed by an earlier release. Queries
+ *   may use these old values until they are recomputed.
  */
 function storedForm(column: Column, upgraded?: true): string {
   return JSON.stringify("level" in column.source ? column : { ...column, rules: 2, upgraded });

@@ -23,7 +23,8 @@ export function isWide({ values, by }: Rollup): boolean {
 
 /**
  * Returns the name of the PostgreSQL table that stores a rollup (aggregates per time interval).
- * This is the rollup's own name, unless the rollup has too many columns for a normal table.
+ * Normally the table has the rollup's own name. If the rollup has too many columns for a normal
+ * table, the name is `saguin_<start of the rollup's name>_<hash>`.
  */
 export function tableOfRollup(rollup: Rollup): string {
   if (!isWide(rollup)) return rollup.name;

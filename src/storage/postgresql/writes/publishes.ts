@@ -62,8 +62,11 @@ const VALUES =
  * - `$1`: the channel's name.
  * - `$2`: all payloads, joined into one value.
  * - `$3` to `$14`: the arrays of message columns.
- * - `$15`: the array for the column `number`. For a topic's latest value, it holds the relative
- *   offset. For a QoS 2 publish that awaits PUBREL, it holds the time at which the wait began.
+ * - `$15`: one extra number for each message, which becomes the column `number`.
+ *
+ * When latest values are stored, `number` is the message's position in the batch, from which its
+ * offset is computed. When QoS 2 publishes are stored to await PUBREL, `number` is the time at
+ * which the wait began.
  */
 const GIVEN = `${
   unnest(3, [
@@ -234,8 +237,10 @@ export async function planPublishes(
 /**
  * Builds the SQL that stores the latest message of each topic in `rows`, and adds it to
  * `statements`. An empty payload deletes the topic's stored message.
- * @return the rows that need a new offset. A row needs no offset if it clears a retained message,
- *   or if it deletes a topic that has no stored message.
+ *
+ * Returns the rows that need a new offset. These are all of `rows`, with two exceptions:
+ * - a row that clears a retained message
+ * - a row that deletes a topic which has no stored message
  */
 async function planValues(
   channel: string,

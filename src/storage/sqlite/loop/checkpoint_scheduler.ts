@@ -25,9 +25,10 @@ const HOLD_AFTER_BYTES = 48 * MIB;
  */
 const RETRY_AFTER_BYTES = 16 * MIB;
 /**
- * The most bytes that the writer thread should have to checkpoint itself before it restarts the
- * write-ahead log. The limit exists because such a checkpoint blocks all writes. If more bytes
- * remain, another background checkpoint runs first, up to `MOST_PASSES` in total.
+ * A limit on the final checkpoint before the write-ahead log is restarted. Background checkpoints
+ * copy most of the log. The writer thread copies the rest, and all writes wait meanwhile. If the
+ * rest is larger than this many bytes, another background checkpoint runs first, up to
+ * `MOST_PASSES` in total.
  */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;

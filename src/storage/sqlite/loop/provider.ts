@@ -30,8 +30,10 @@ import { SqliteIngest } from "./ingest_store.ts";
 
 /**
  * The maximum number of publishes per transaction when messages are stored in indexed SQL tables.
- * Large transactions are cheaper for such tables, because all messages from one device usually
- * change the same index page.
+ *
+ * An index usually keeps the new entries of one device together on one page. A transaction writes
+ * that page only once, however many messages the device has sent. Large transactions therefore
+ * write fewer pages per message.
  */
 const ENTRIES_WITH_INDEXES = 2048;
 

@@ -12,8 +12,12 @@ import { Fifo } from "../../../platform/fifo.ts";
 const AWAITED_A_TURN = 8;
 
 /**
- * The load is light if two batches of publishes are at least this far apart. The main thread then
- * sleeps during a commit, which costs much less processor time than a reply by `postMessage`.
+ * The load counts as light if a batch of publishes comes at least this long after the previous
+ * batch.
+ *
+ * Under light load, the main thread sleeps briefly while the writer thread commits the batch, and
+ * reads the result from shared memory. This uses much less processor time than receiving the result
+ * through `postMessage`.
  */
 const LIGHT_LOAD_GAP_MS = 4;
 

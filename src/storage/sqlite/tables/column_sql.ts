@@ -20,16 +20,17 @@ import { numberAsTime, whenTextIsTime } from "./time_sql.ts";
 const LEVELS = `json_extract('['||replace(json_quote(_topic),'/','","')||']',`;
 
 /**
- * Matches the start of every expression that the broker writes for a column, or that an earlier
- * release wrote. A column whose expression begins differently was added by a user.
+ * Recognizes the generated columns that the broker created, in this or an earlier release. It
+ * matches the start of the SQL expression in `GENERATED ALWAYS AS (...)`. A column that does not
+ * match was added by a user.
  */
 const OWN_EXPRESSION =
   /^(CASE WHEN (CAST|upper)\(|nullif\(nullif\(CASE (typeof|WHEN length)\()?(substr\()?(coalesce\()?((CASE json_type|(nullif\()?json_extract)\(doc,'\$\.|json_extract\('\['\|\|replace\(json_quote\(_topic\))/;
 
 /**
- * The length of the JSON text `[<number>,null]` when the number has 19 digits. The SQL extracts
- * each number in this form. It compares the length to find numbers that may have more than 19
- * digits.
+ * The length of the text `[<number>,null]` for a number with 19 digits. `json_extract` returns a
+ * number's original digits only inside such an array (see `inArray`). If the text is longer than
+ * this, the number may have more than 19 digits and needs a closer check.
  */
 const SHORT_ARRAY = "[,null]".length + 19;
 
@@ -39,9 +40,9 @@ export function storedType(type: ColumnType): string {
 
 /**
  * Returns the SQL definition of a generated column.
- * @param indexed true if the column is indexed. It then gets a longer expression that gives the
- *   same value in older SQLite versions, even for unusual input. That expression needs three times
- *   the memory in each connection.
+ * @param indexed true if the column is indexed. An indexed column must have the same value in old
+ *   and new SQLite versions, even for unusual input. So it gets a longer expression, which needs
+ *   three times the memory in each connection.
  */
 export function definitionOf(column: Column, indexed = false): string {
   return generated(column, expressionOf(column, indexed));
@@ -135,8 +136,11 @@ function digitsOf(listed: string): string {
 
 /**
  * Returns SQL that is true if a number has too many digits for a 64-bit integer. The SQL casts the
- * digits, and relies on SQLite returning the largest integer on overflow.
- * @param listed SQL for the number's original JSON text inside an array (see `inArray`)
+ * digits to INTEGER. If they overflow, SQLite returns the largest integer, so the SQL tests for
+ * that result.
+ * @param listed SQL for the number as the publisher wrote it, in the form `[<number>,null]`.
+ *   `json_extract` keeps the original digits only in this form (see `inArray`).
+ * @param number SQL for the same number as a plain value
  */
 function isLongNumber(listed: string, number: string): string {
   return `CAST(${digitsOf(listed)} AS INTEGER)=${2n ** 63n - 1n} AND ` +
@@ -157,9 +161,11 @@ function shortened(listed: string, number: string): string {
 }
 
 /**
- * Returns SQL that extracts a JSON value with its original text unchanged, inside an array such as
- * `[2024.10,null]`. `json_extract` keeps the text only if it gets two paths, so a second path that
- * never matches is added.
+ * Returns SQL that extracts a JSON value exactly as it was written.
+ *
+ * With one path, `json_extract` converts the value, so `2024.10` becomes `2024.1`. With two paths,
+ * it returns a JSON array of both values and keeps their text. The SQL therefore adds a second path
+ * that never matches, and the result looks like `[2024.10,null]`.
  */
 function inArray(path: string): string {
   return `json_extract(doc,${path},'$[0]')`;

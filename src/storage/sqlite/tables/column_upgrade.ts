@@ -1,7 +1,9 @@
 /**
- * Replaces the expressions of existing columns without dropping the columns. A column keeps its
- * position, and the views and triggers of users keep working. A virtual column takes no space in a
- * row, so only the stored CREATE statement and the indexes change.
+ * Changes the SQL expressions of generated columns in place, without dropping the columns. Each
+ * column keeps its position, and the views and triggers of users keep working.
+ *
+ * No rows have to be rewritten, because these columns are virtual: SQLite computes their values on
+ * each read. Only the stored CREATE statement and the indexes change.
  */
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";

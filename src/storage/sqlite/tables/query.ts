@@ -93,10 +93,10 @@ function within({ topic, from, to, before }: IngestRead): Where {
 }
 
 /**
- * Reads the rows that match `where`, newest first, up to the query's row and size limits. The
- * result includes the position at which the query continues.
- * @param end the position to return if all matching rows fit within the limits. Pass undefined if
- *   the query has nothing more to read after these rows.
+ * Runs one step of a query. It reads the rows that match `where`, newest first, up to the query's
+ * row and size limits. The result includes the position at which the next step begins.
+ * @param end the position at which this step's part of the table ends, or undefined if this is the
+ *   last part. The next step begins at `end`, unless a limit stops this step earlier.
  */
 function take(
   database: DatabaseSync,

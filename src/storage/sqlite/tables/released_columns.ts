@@ -14,9 +14,11 @@ import { generated, pathText, whenNumber, withEscapes } from "./column_sql.ts";
 const EPOCH_UNITS = [[1e11, 1000, 1], [1e14, 1, 1], [1e17, 1, 1e3], [9e18, 1, 1e6]] as const;
 
 /**
- * Returns the SQL definition that an earlier release of the broker wrote for a column. Returns
- * undefined if the column's value comes from a topic level, because that definition never changed.
- * @param checked false for the oldest definition, which did not check the type of a value
+ * Returns the SQL definition that earlier releases of the broker wrote for a column. Returns
+ * undefined for a column that holds a part of the topic name, because the definition of such
+ * columns never changed.
+ * @param checked selects one of two old definitions. True selects the newer one, which checks the
+ *   type of a value. False selects the older one, which does not.
  */
 export function releasedDefinition(column: Column, checked = true): string | undefined {
   const { type, source } = column;

@@ -65,8 +65,9 @@ export class IngestRows {
     private readonly database: DatabaseSync,
     private readonly tables: readonly IngestTable[],
     /**
-     * The previous instance, if this one replaces it because tables were added. Its data for
-     * correcting timestamps after a clock jump is copied.
+     * The `IngestRows` object that this one replaces when tables are added. The old object knows
+     * which rows were written before each jump of the system clock. The new object copies this
+     * knowledge, so that it can correct the timestamps of those rows.
      */
     earlier?: IngestRows,
   ) {
@@ -194,10 +195,12 @@ export class IngestRows {
 
   /**
    * Deletes one batch of expired rows from a table, and returns the number deleted.
+   *
+   * A wrong clock in an earlier run may have dated rows in the future, so that they would not
+   * expire on time. Once no expired rows remain, this method deletes those rows too. Rows written
+   * since startup never count as wrongly dated.
    * @param before rows received before this time are expired
-   * @param after rows with a later timestamp were dated in the future by a wrong clock, and would
-   *   not expire on time. They are deleted once no expired rows remain. Rows written since startup
-   *   are kept.
+   * @param after rows with a timestamp after this time count as wrongly dated
    */
   trim(table: number, before: number, after?: number): number {
     const old = Number(this.#trims[table].run(before).changes);

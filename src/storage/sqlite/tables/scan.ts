@@ -26,9 +26,9 @@ export interface ScanCursor {
   /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
   /**
-   * The values of the index's leading columns at the scan's position. For an index on (site,
-   * device, time), the list holds the current site and device. The list is shorter while the scan
-   * looks for the next site or device.
+   * Identifies the group of index entries that the scan is reading. For an index on (site, device,
+   * time), this is `[site, device]`. It is `[site]` while the scan looks for the next device, and
+   * `[]` while it looks for the next site.
    */
   strand: SqlValue[];
   /**
@@ -51,9 +51,13 @@ interface ScanPosition {
    */
   at: SqlValue;
   /**
-   * The scan's position among index entries that have the same sort value, usually the same time.
-   * The position is the last entry read, given as the values of its other index columns. It is
-   * empty before the first of these entries, and undefined after the last.
+   * Lets the scan resume among index entries that have the same sort value, such as rows with the
+   * same time. The remaining index columns tell these entries apart.
+   *
+   * - An empty list: none of these entries has been read yet.
+   * - A list of values: the remaining index columns of the last entry read. If the list has only
+   *   the first few columns, all entries with those values have been read.
+   * - Undefined: all of these entries have been read.
    */
   equals: SqlValue[] | undefined;
   stride: number;

@@ -187,9 +187,11 @@ class TableMaker {
   }
 
   /**
-   * Keeps a numeric column of the oldest format unchanged if a user's view or index depends on it.
-   * The upgrade would drop the column and recreate it with a type check, but SQLite cannot drop a
-   * column that is in use.
+   * Excludes a numeric column from the upgrade if a user's view or index depends on the column.
+   *
+   * Early releases of the broker created numeric columns without a type check. The upgrade adds the
+   * check by dropping the column and creating it again. But SQLite cannot drop a column that is in
+   * use, so such a column keeps its old definition.
    */
   #keepWhatOthersUse(): void {
     const sql = this.#tableSql();

@@ -21,8 +21,9 @@ export class IngestStamps {
     private readonly database: DatabaseSync,
     private readonly tables: readonly IngestTable[],
     /**
-     * The previous instance, if this one replaces it because tables were added. The row ids that it
-     * has recorded are copied.
+     * The `IngestStamps` object that this one replaces when tables are added. The old object
+     * recorded each table's highest row id at startup and at each jump of the system clock. The new
+     * object copies those ids.
      */
     earlier?: IngestStamps,
   ) {

@@ -8,8 +8,9 @@ import { ISO_FORMAT, MONTHS, numberRanges } from "../../tables/times.ts";
 import { FIRST_YEAR, LAST_YEAR, type ZoneYear, zoneYears } from "../../tables/zone_table.ts";
 
 /**
- * Added to each UTC offset (in seconds) before it is embedded in SQL. Every offset then has six
- * digits and no sign, so SQL can look it up by position in a string.
+ * Added to each UTC offset (in seconds), so that every offset is a positive number of six digits. A
+ * time zone's offsets for all years are joined into one SQL string. Because all offsets have the
+ * same width, `substr` can pick out the offset for a given year.
  */
 const OFFSET_BIAS = 200_000;
 const NEVER = 9_999_999_999;
@@ -76,8 +77,11 @@ function offsetOf(zone: string): string {
 }
 
 /**
- * Returns SQL that computes the UTC offset of `zone` at a local time, in seconds. The offsets are
- * embedded in the SQL as strings, with one fixed-width number for each year.
+ * Returns SQL that computes the UTC offset of `zone` at a local time, in seconds.
+ *
+ * The SQL uses string literals as lookup tables. For example, one string holds six digits for the
+ * first year's offset, then six digits for the second year's, and so on. `substr` picks out the
+ * digits for the wanted year.
  */
 function offsetIn(zone: string, clock: string, local: string): string {
   const years = zoneYears(zone);

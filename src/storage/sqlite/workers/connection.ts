@@ -86,11 +86,13 @@ export function openForReading(filePath: string, files?: readonly OpenedFile[]):
 }
 
 /**
- * Opens a database to read it without changing it, even if another process is using it.
+ * Opens a database for reading, even if another process is using it. The connection leaves the
+ * database unchanged, and its mode depends on SQLite's `-wal` file:
  *
- * Normally the connection is opened in read-write mode, because only then does SQLite remove its
- * temporary `-wal` and `-shm` files at close. If a `-wal` file already exists, read-only mode is
- * used, so that closing does not checkpoint that file into the database.
+ * - If a `-wal` file with data exists, the mode is read-only. A read-write connection would
+ *   checkpoint that file into the database when it closes.
+ * - Otherwise the mode is read-write, with `query_only` set to forbid writes. A read-only
+ *   connection would leave its temporary `-wal` and `-shm` files behind.
  */
 export function openToInspect(path: string): DatabaseSync {
   const filePath = behindLinks(path);
@@ -205,9 +207,13 @@ export function prepareAll<Texts extends Readonly<Record<string, string>>>(
 }
 
 /**
- * Opens a further connection to the database that the writer thread has open as `files`. If another
- * file has replaced the database, SQLite would copy the write-ahead log into that file at the close.
- * The files are therefore checked before the first read, which is when SQLite opens the log.
+ * Opens another connection to the database that the writer thread already has open.
+ *
+ * Someone may have put a different file at the database's path in the meantime. Closing the new
+ * connection would then copy our write-ahead log into that wrong file. So this function throws if a
+ * file was replaced. It checks before the first read, because SQLite opens the log only at that
+ * read.
+ * @param files the path and inode of each file that the writer thread has open
  */
 function openAgain(filePath: string, files: readonly OpenedFile[] = []): DatabaseSync {
   demandSameFiles(files);

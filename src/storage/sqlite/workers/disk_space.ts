@@ -83,16 +83,21 @@ export function withRoomToOpen<T>(filePath: string, open: () => T): T {
 /**
  * Keeps a database writable on a nearly full disk. Runs on the writer thread, between transactions.
  *
- * The danger is a checkpoint that has no disk space to grow the database file. SQLite then cannot
- * reuse the write-ahead log, and every write fails, even a deletion. These rules prevent that:
+ * A checkpoint copies the write-ahead log into the database file, and may need disk space to grow
+ * that file. Without the space, SQLite cannot reuse the log, and every write fails, even a
+ * deletion. The class prevents this in three ways.
  *
- * - The log is checkpointed when it reaches one eighth of the available space.
- * - A placeholder file, the reserve, sets disk space aside. A checkpoint runs as soon as it would
- *   need more than half of the reserve.
- * - Publishes may use half of the free space outside the reserve. Each new page is written twice:
- *   to the log, and then to the database file.
- * - Writes that help to empty the database may use the whole reserve. Writes that create sessions
- *   may use half of it.
+ * First, it sets disk space aside in a placeholder file, called the reserve.
+ *
+ * Second, it runs a checkpoint early, as soon as one of these is true:
+ * - The log has reached one eighth of the available disk space.
+ * - The checkpoint would need more than half of the reserve.
+ *
+ * Third, it limits the space that each kind of write may use:
+ * - Publishes may not use the reserve. They get half of the other free space, because each new page
+ *   is written twice: to the log, and then to the database file.
+ * - Writes that create sessions may use half of the reserve.
+ * - Writes that help to empty the database may use the whole reserve.
  */
 export class DiskSpace {
   readonly #reserve: ReserveFile;

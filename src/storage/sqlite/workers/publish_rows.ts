@@ -128,9 +128,10 @@ export class PublishRows {
    * Stores a message as the latest value of its topic. Returns the message's offset, or 0 if no row
    * was stored.
    *
-   * An empty payload deletes the topic's value, if there is one. If `retained` is true (an MQTT
-   * retained message), the row is removed. Otherwise the empty message is stored in place of the
-   * value, as a record of the deletion.
+   * A message with an empty payload deletes the topic's value:
+   * - If `retained` is true (an MQTT retained message), the topic's row is removed.
+   * - If `retained` is false, the empty message replaces the value and stays as a deletion marker.
+   *   If the topic has no value, nothing is stored.
    */
   set(channel: StoredChannel, row: Unpacker, retained: boolean): number {
     const empty = row.payload.byteLength === 0;

@@ -23,8 +23,8 @@ const ROWS_AT_ONCE = 32;
  */
 export class RecordInserts {
   /**
-   * A cache of prepared multi-row INSERT statements, indexed as `[shared columns][rows]`. A shared
-   * column has the same value in all rows, so its value is bound only once.
+   * A cache of prepared multi-row INSERT statements. `#statements[c][r]` inserts `r` rows whose
+   * first `c` columns have the same values in every row. Those `c` values are bound only once.
    */
   readonly #statements = COLUMNS.map((): StatementSync[] => []);
   #values: SQLInputValue[] = [];
@@ -61,8 +61,9 @@ export class RecordInserts {
  * Returns how many leading columns have the same value in all rows of a multi-row INSERT. Those
  * values are bound only once.
  *
- * For an INSERT with fewer than `ROWS_AT_ONCE` rows, the result is rounded down to 0 or
- * `USUALLY_COMMON`. This keeps the number of different prepared statements small.
+ * Each different result needs its own prepared statement. To keep the statements few, only a full
+ * batch (`ROWS_AT_ONCE` rows) gets the exact count. For a smaller batch, the result is
+ * `USUALLY_COMMON` if at least that many columns qualify, and 0 if not.
  */
 function commonColumns(values: readonly SQLInputValue[], rows: number): number {
   let common = rows === ROWS_AT_ONCE ? AT_MOST_COMMON : USUALLY_COMMON;

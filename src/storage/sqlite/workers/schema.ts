@@ -164,10 +164,11 @@ export function upgradeSchema(
 }
 
 /**
- * Prevents a schema upgrade from delivering old messages to shared subscriptions again. It stores
- * the current end of each `append` channel as the earliest start for new shared subscriptions.
+ * Records the current end of each `append` channel, so that new shared subscriptions never start
+ * before that point. Call this only when upgrading from the oldest schema version.
  *
- * Call this only when upgrading from the oldest schema version.
+ * That version did not store how far the shared subscriptions of clean sessions had read. After the
+ * upgrade, they would look like new subscriptions and could get old messages again.
  */
 function markGroupStarts(database: DatabaseSync): void {
   const channels = database.prepare("SELECT name, kind, next, floor FROM channels")

@@ -6,8 +6,8 @@ import type { TimeAnswer } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 
 /**
- * The size limit of each connection's cache of the index that finds stored messages by topic. This
- * size is enough for about four million messages.
+ * Each connection caches the topic index, which finds stored messages by topic. This is the size
+ * limit of one cache. It is enough for about four million messages.
  */
 const CACHED_BYTES = 16 * 1024 * 1024;
 

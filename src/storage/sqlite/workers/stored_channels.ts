@@ -163,8 +163,10 @@ export class StoredChannels {
   }
 
   /**
-   * Records each changed channel's offsets, size and message count as committed, and adds the
-   * channel to `touched`. Call this after a commit.
+   * Call this after a commit. For each changed channel, it saves the current offsets, size and
+   * message count as the values to restore after a later rollback.
+   * @param touched the changed channels are added to this set, so that the caller can report their
+   *   new values to the main thread
    */
   keep(touched: Set<StoredChannel>): void {
     for (const channel of this.#changed) {

@@ -18,9 +18,9 @@ export interface Ceiling {
 const NO_CEILING: Ceiling = { publish: MOST_PAGES, total: MOST_PAGES };
 
 /**
- * The maximum size of the database on a nearly full disk, in pages. Some disk space is reserved for
- * emergencies, and a write may use none, half or all of it. Each of these three cases has its own
- * maximum.
+ * Three size limits for the database on a nearly full disk, in pages. The broker reserves some disk
+ * space for emergencies. The limit `none` is for writes that may not use this reserve, `half` for
+ * writes that may use half of it, and `all` for writes that may use the whole reserve.
  */
 type DiskLimits = Readonly<Record<ReserveShare, number>>;
 
@@ -28,10 +28,13 @@ const NO_DISK_LIMITS: DiskLimits = { none: MOST_PAGES, half: MOST_PAGES, all: MO
 
 /**
  * Runs the transactions of the write connection, and limits the database's size with the pragma
- * `max_page_count`. The limit is the configured `max_bytes`, or less if the disk is nearly full.
+ * `max_page_count`. The database may grow to the configured `max_bytes`, or less if the disk is
+ * nearly full.
  *
- * Publishes get a lower limit, so that other writes still succeed in a full database. A transaction
- * can raise the limit for such a write. Every commit and rollback lowers it again.
+ * The last part of this space is a reserve that publishes may not use. So when publishes have
+ * filled the database, other writes, such as deletions, still succeed. `max_page_count` normally
+ * excludes the reserve. A transaction can raise it to include the reserve, until the next commit or
+ * rollback.
  */
 export class SqliteTransactions {
   readonly #begin: StatementSync;
@@ -117,10 +120,13 @@ export class SqliteTransactions {
   }
 
   /**
-   * Sets how much reserved space the next write may use, by changing `max_page_count`. Space is
-   * reserved so that other writes still succeed when publishes have filled the database.
-   * @param ofBound true if the write may use the reserved part of the size limit `max_bytes`
-   * @param ofDisk how much the write may use of the space that is reserved on a nearly full disk
+   * Sets how much reserved space the next write may use, by changing `max_page_count`.
+   *
+   * Reserved space lets writes such as deletions succeed after publishes have filled the database.
+   * There are two reserves. The first is the last part of the size limit `max_bytes`. The second is
+   * disk space, which the broker sets aside when the disk is nearly full.
+   * @param ofBound true if the write may use the reserve within `max_bytes`
+   * @param ofDisk how much of the disk reserve the write may use
    */
   useReserve(ofBound: boolean, ofDisk: ReserveShare = ofBound ? "all" : "none"): void {
     const bound = ofBound ? this.#bound.total : this.#bound.publish;

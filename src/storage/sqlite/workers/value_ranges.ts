@@ -81,8 +81,10 @@ export class ValueRanges {
   }
 
   /**
-   * Splits each range of the topic index that has too many topics. Call this between transactions.
-   * @param values the number of topics for which the channel stores a value
+   * Rebalances the topic index, which divides the sorted topics into ranges. A range that has grown
+   * too large is split. Call this between transactions.
+   * @param values the number of topics that have a stored value. If the index has too many ranges
+   *   for this number, it is cleared and later rebuilt.
    */
   settle(values: number): void {
     // Deleted topics leave empty ranges behind, so start over when there are too many ranges.
@@ -95,9 +97,12 @@ export class ValueRanges {
   }
 
   /**
-   * Returns the parts of a topic range that can contain the messages described by `sought`. The
-   * caller need not read the other parts from the database. If one call cannot examine the whole
-   * range, `rest` in the result is the part that remains.
+   * Narrows a search. Takes a range of topic names, and returns the smaller ranges within it that
+   * may hold wanted messages. The caller need not read the other topics from the database.
+   *
+   * One call does a limited amount of work. If it stops early, the result's field `rest` is the
+   * range that it has not examined.
+   * @param sought the search condition: a topic filter with a lowest offset, or age limits
    */
   narrow([start, end]: TopicRange, sought: Sought): RangesAnswer {
     const literals = "filter" in sought ? literalsOf(sought.filter) : [];
@@ -130,9 +135,11 @@ export class ValueRanges {
   }
 
   /**
-   * Reads one range of topics from the database and summarizes it, so that searches can skip the
-   * range. A range with too many topics is split in two, and the result is then true.
+   * Builds the summary of one range of topics from the database. The summary holds the topic
+   * levels, the highest offset and the oldest timestamps, and tells a search whether it can skip
+   * the range. A range with too many topics is split in two.
    * @param at the range's position in the list of ranges
+   * @return true if the range was split
    */
   #summarize(at: number): boolean {
     const range = this.#ranges[at];

@@ -27,8 +27,8 @@ import { arraysOf } from "./connection.ts";
 const LONGEST_PATTERN = 1024;
 
 /**
- * The most stored topics that a topic filter may cover to be read in a batch with other filters. A
- * filter that covers more topics is read separately.
+ * The limit on rows per topic filter when several filters are read in one batch. Each row is one
+ * stored topic. A filter that needs more rows is read separately.
  */
 const ROWS_PER_SET = 64;
 /** The estimated size in bytes of a stored value without its payload. */

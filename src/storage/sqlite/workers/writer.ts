@@ -44,9 +44,9 @@ import { countersOf, type StoredChannel, StoredChannels } from "./stored_channel
 const LONGEST_SESSION_TURN_MS = 5;
 
 /**
- * The minimum time that a transaction of session updates runs before it commits early for a waiting
- * publish. Without this minimum, steady publishing would force one commit per session update, which
- * would delay publishes even more.
+ * A transaction of session updates commits early when a publish is waiting, but only after it has
+ * run for this long. Without this minimum, steady publishing would force one commit per session
+ * update. All those commits would delay publishes even more.
  */
 const SHORTEST_SESSION_TURN_MS = 1;
 
@@ -73,17 +73,20 @@ const TRANSACTIONS_PER_MEASURE = 16;
 const FREEING_WRITES = new Set(["trimRecords", "removeRecords", "eraseRecords", "trimIngested"]);
 
 /**
- * The size below which a batch of publishes fits in SQLite's page cache. Such a batch is written to
- * disk only at COMMIT, so it cannot fill the disk earlier. This helps to find the cause of SQLite's
- * "full" error.
+ * A batch of publishes below this size fits in SQLite's page cache, so nothing is written to disk
+ * before COMMIT.
+ *
+ * SQLite reports the same "full" error for a full disk and for a database at its size limit. If
+ * such a small batch gets the error before COMMIT, the disk cannot be the cause.
  */
 const CACHED_BYTES = 256 * 1024;
 
 /**
- * A margin for guessing the cause of SQLite's "full" error, which can mean a full disk or a
- * database at its size limit. The size limit counts as a possible cause only if the database is
- * close to it. Close means within this margin plus four times the size of the messages being
- * written.
+ * A margin for guessing why SQLite reported "full". The error can mean a full disk, or a database
+ * at its size limit.
+ *
+ * The size limit is ruled out if the database still has plenty of room: `room > NEAR_BOUND_BYTES +
+ * 4 * size of the messages being written`.
  */
 const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
 
@@ -361,9 +364,9 @@ export class SqliteWriter {
   /**
    * Rolls back a failed transaction and returns the cause of the failure.
    *
-   * SQLite reports a full disk and a database at its size limit with the same error. If it is
-   * unclear which one happened, this method reports a full disk. That is the safe choice, because
-   * at the size limit the broker deletes old messages.
+   * SQLite reports a full disk and a database at its size limit with the same error. If this method
+   * reports the size limit, the broker deletes old messages to make room. A wrong guess would lose
+   * messages needlessly, so in doubt the method reports a full disk.
    * @param bytes the size of the batch of publishes, or Infinity for other writes
    */
   #fail(error: unknown, bytes = Infinity): WriteFault {
