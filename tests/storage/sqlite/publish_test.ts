@@ -287,3 +287,15 @@ Deno.test("05 9 what a bound or SQLite turned away is no stored entry, and a fai
       assert.equal(provider.statistics().errors, errors + 1);
     })
   ));
+
+Deno.test("D18.9 a database with max_bytes reports its size after each large publish", () =>
+  inTempDir((file) =>
+    withProvider(file, [{ channel: "log", kind: "append" }], async ({ provider }) => {
+      const store = provider.append("log");
+      for (let stored = 1; stored <= 20; stored++) {
+        await publish(provider, appendRow(store, message("t", new Uint8Array(100_000))));
+        const { bytes } = provider.statistics();
+        assert.ok(bytes > stored * 100_000, `${bytes} bytes after ${stored} publishes`);
+      }
+    }, { maxBytes: 8 * 1024 * 1024 })
+  ));

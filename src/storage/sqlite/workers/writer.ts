@@ -69,6 +69,12 @@ const RESET_TIMEOUT_MS = 50;
  */
 const TRANSACTIONS_PER_MEASURE = 16;
 
+/**
+ * A database with `max_bytes` is also measured after this many published bytes. The broker uses the
+ * size to decide whether a bridge may buffer more messages, so the size must be recent.
+ */
+const BYTES_PER_MEASURE = 32 * 1024;
+
 /** The writes that can delete many records at once. */
 const FREEING_WRITES = new Set(["trimRecords", "removeRecords", "eraseRecords", "trimIngested"]);
 
@@ -139,6 +145,7 @@ export class SqliteWriter {
    */
   #evicted: number[] = [];
   #untilMeasure = 0;
+  #unmeasuredBytes = 0;
   /** True if the database has a configured size limit (`max_bytes`). */
   #bounded = false;
 
@@ -262,7 +269,7 @@ export class SqliteWriter {
         }
         this.#rows.flush();
         this.#commit(touched, bytes);
-        return { offsets, counters: countersOf(touched), sizes: this.#sizesIfDue() };
+        return { offsets, counters: countersOf(touched), sizes: this.#sizesIfDue(bytes) };
       } catch (error) {
         const fault = this.#fail(error, bytes);
         const { failure } = fault;
@@ -487,8 +494,10 @@ export class SqliteWriter {
 
   // ------------------------------------------------------------------------------- file and log
 
-  #sizesIfDue(): Sizes | undefined {
-    if (--this.#untilMeasure > 0) return undefined;
+  #sizesIfDue(publishedBytes = 0): Sizes | undefined {
+    if (this.#bounded) this.#unmeasuredBytes += publishedBytes;
+    if (--this.#untilMeasure > 0 && this.#unmeasuredBytes < BYTES_PER_MEASURE) return undefined;
+    this.#unmeasuredBytes = 0;
     this.#untilMeasure = TRANSACTIONS_PER_MEASURE;
     return this.#sizes();
   }
