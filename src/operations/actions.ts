@@ -3,7 +3,7 @@
  */
 import { type RequestHead, single } from "../listeners/request_head.ts";
 import type { Log } from "../platform/log.ts";
-import { type HttpRequest, type HttpResponse, jsonResponse } from "./http/message.ts";
+import { type HttpRequest, type HttpResponse, jsonResponse } from "../listeners/http/message.ts";
 import { scopesReach } from "../auth/scopes.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Caller } from "./access.ts";

@@ -10,7 +10,7 @@ import {
   jsonResponse,
   objectIn,
   textResponse,
-} from "./http/message.ts";
+} from "../listeners/http/message.ts";
 import { Pace } from "../platform/pace.ts";
 import type { HttpRoute } from "./router.ts";
 

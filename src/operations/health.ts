@@ -1,6 +1,6 @@
 import type { Clock } from "../platform/clock.ts";
 import type { Timers } from "../platform/timers.ts";
-import { type HttpResponse, jsonResponse } from "./http/message.ts";
+import { type HttpResponse, jsonResponse } from "../listeners/http/message.ts";
 
 /**
  * The time limit of the `/health` check. The check waits for the broker to process the publishes

@@ -6,8 +6,8 @@ import type { Clock } from "../platform/clock.ts";
 import type { Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import type { HttpPeer } from "./access.ts";
-import { HttpConnection } from "./http/connection.ts";
-import { type HttpRequest, type HttpResponse, textResponse } from "./http/message.ts";
+import { HttpConnection } from "../listeners/http/connection.ts";
+import { type HttpRequest, type HttpResponse, textResponse } from "../listeners/http/message.ts";
 
 /**
  * The maximum number of HTTP connections to one listener. A browser opens six, and Prometheus opens

@@ -4,7 +4,7 @@
  */
 import { memory, MEMORY_STATES } from "../platform/memory/account.ts";
 import type { Holdings } from "../platform/memory/holders.ts";
-import { type HttpResponse, jsonResponse } from "./http/message.ts";
+import { type HttpResponse, jsonResponse } from "../listeners/http/message.ts";
 import type { Family } from "./metrics/exposition.ts";
 import { type Scrape, single } from "./metrics/family.ts";
 

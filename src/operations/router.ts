@@ -7,7 +7,7 @@ import {
   type HttpRequest,
   type HttpResponse,
   textResponse,
-} from "./http/message.ts";
+} from "../listeners/http/message.ts";
 
 /** The handler of one path, and the methods that it accepts. */
 export interface HttpRoute {

@@ -6,7 +6,7 @@ import type { Ingest } from "../ingest/ingest.ts";
 import { Actions } from "./actions.ts";
 import { type ApiRoute, apiRoute } from "./api.ts";
 import { health } from "./health.ts";
-import { type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
+import { type HttpResponse, jsonResponse, textResponse } from "../listeners/http/message.ts";
 import type { Family } from "./metrics/exposition.ts";
 import type { Scrape } from "./metrics/family.ts";
 import { Scrapes } from "./metrics/scrape.ts";

@@ -3,7 +3,7 @@
  * tell a load balancer not to send clients to this broker.
  */
 import type { Provider } from "../storage/contract.ts";
-import { type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
+import { type HttpResponse, jsonResponse, textResponse } from "../listeners/http/message.ts";
 import type { HttpRoute, HttpRoutes } from "./router.ts";
 
 const methods = ["GET", "HEAD"] as const;

@@ -5,7 +5,7 @@ import * as fc from "fast-check";
 import { decodeBlock, encodeBlock } from "../../src/ingest/block_text.ts";
 import { Aggregates, type Collector, EveryRow, NewestRows } from "../../src/ingest/collectors.ts";
 import { SortedRuns } from "../../src/ingest/sorted_runs.ts";
-import { Spool } from "../../src/operations/http/spool.ts";
+import { Spool } from "../../src/listeners/http/spool.ts";
 import { TemporaryFileFailure } from "../../src/platform/temporary_file.ts";
 import type { Cell, ScannedRow } from "../../src/storage/ingest.ts";
 

@@ -4,7 +4,7 @@ import { loadCredentials } from "../../src/auth/credentials.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
-import type { HttpResponse } from "../../src/operations/http/message.ts";
+import type { HttpResponse } from "../../src/listeners/http/message.ts";
 import { acl } from "../../src/operations/v1/acl.ts";
 import { ConfigRoute } from "../../src/operations/v1/config.ts";
 import { users } from "../../src/operations/v1/users.ts";

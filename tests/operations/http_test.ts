@@ -5,8 +5,8 @@ import {
   HEAD_MS,
   IDLE_MS,
   LONGEST_HEAD_BYTES,
-} from "../../src/operations/http/connection.ts";
-import { textResponse } from "../../src/operations/http/message.ts";
+} from "../../src/listeners/http/connection.ts";
+import { textResponse } from "../../src/listeners/http/message.ts";
 import { ask, RawHttp } from "../support/http.ts";
 import { sleep, until } from "../support/wait.ts";
 import { openListener, ROUTES } from "./listener.ts";

@@ -4,7 +4,7 @@ import { type PasswordFile, readPasswordFile } from "../../src/auth/password_fil
 import type { OperationsListenerConfiguration } from "../../src/config/configuration.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { OperationsListener } from "../../src/operations/listener.ts";
-import { textResponse } from "../../src/operations/http/message.ts";
+import { textResponse } from "../../src/listeners/http/message.ts";
 import { type HttpRoute, type HttpRoutes, Router } from "../../src/operations/router.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";

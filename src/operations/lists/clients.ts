@@ -8,7 +8,7 @@ import { adjustForClockStep, toMilliseconds } from "../../platform/clock.ts";
 import { sessionReader } from "../../storage/contract.ts";
 import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
 import { queuedFor } from "../stats.ts";
-import { HttpError } from "../http/message.ts";
+import { HttpError } from "../../listeners/http/message.ts";
 import type { BridgeRow } from "../views.ts";
 import { visitAll } from "./listing.ts";
 import type { Session } from "../../broker/session/session.ts";

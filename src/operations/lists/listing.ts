@@ -4,7 +4,7 @@
  */
 import type { Clock } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
-import { HttpError, type HttpResponse, jsonResponse } from "../http/message.ts";
+import { HttpError, type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 
 const PAGE_ROWS = 100;
 const LARGEST_PAGE = 500;

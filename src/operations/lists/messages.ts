@@ -8,7 +8,7 @@ import { adjustForClockStep, type Clock, toMilliseconds } from "../../platform/c
 import { Pace } from "../../platform/pace.ts";
 import type { Job } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
-import { HttpError, type HttpResponse } from "../http/message.ts";
+import { HttpError, type HttpResponse } from "../../listeners/http/message.ts";
 import type { Messages, Retriable, WaitingMessage } from "../views.ts";
 import { DEEPEST_SORT, Listing, wholeNumber } from "./listing.ts";
 import { payloadFields, PREVIEW_BYTES } from "./payload.ts";

@@ -11,7 +11,7 @@ import type { Caller } from "../access.ts";
 import type { Actions } from "../actions.ts";
 import { problems } from "../attention.ts";
 import type { Dashboard } from "../dashboard.ts";
-import { HttpError, type HttpRequest, jsonResponse } from "../http/message.ts";
+import { HttpError, type HttpRequest, jsonResponse } from "../../listeners/http/message.ts";
 import type { HttpRoute } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "../v1/actions.ts";
 import { groupRows } from "../v1/groups.ts";

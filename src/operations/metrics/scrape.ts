@@ -1,7 +1,7 @@
 import { createGzip } from "node:zlib";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Clock } from "../../platform/clock.ts";
-import type { HttpResponse } from "../http/message.ts";
+import type { HttpResponse } from "../../listeners/http/message.ts";
 import { Pace } from "../../platform/pace.ts";
 import type { StatsCollector } from "../stats.ts";
 import { CATALOGUE } from "./catalogue.ts";

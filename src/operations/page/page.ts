@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
-import type { HttpResponse } from "../http/message.ts";
+import type { HttpResponse } from "../../listeners/http/message.ts";
 import html from "./bundle.html" with { type: "text" };
 
 /**

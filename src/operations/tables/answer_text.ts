@@ -8,8 +8,8 @@ import type { ColumnType } from "../../config/ingest_table.ts";
 import type { QueryResult } from "../../ingest/query.ts";
 import { EARLIEST, LATEST, type Zone } from "../../platform/buckets.ts";
 import type { Cell } from "../../storage/ingest.ts";
-import type { HttpResponse } from "../http/message.ts";
-import type { Spool } from "../http/spool.ts";
+import type { HttpResponse } from "../../listeners/http/message.ts";
+import type { Spool } from "../../listeners/http/spool.ts";
 
 /** The number of characters that are formatted before yielding to the event loop. */
 const CHARACTERS_A_TURN = 64 * 1024;

@@ -21,8 +21,8 @@ import {
   type HttpResponse,
   jsonResponse,
   textResponse,
-} from "../http/message.ts";
-import { Spool } from "../http/spool.ts";
+} from "../../listeners/http/message.ts";
+import { Spool } from "../../listeners/http/spool.ts";
 import type { HttpRoute } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { tableWithKeys } from "./keys.ts";

@@ -12,8 +12,8 @@ import type {
   IngestQuery,
   IngestTable,
 } from "../../storage/ingest.ts";
-import type { HttpResponse } from "../http/message.ts";
-import type { Spool } from "../http/spool.ts";
+import type { HttpResponse } from "../../listeners/http/message.ts";
+import type { Spool } from "../../listeners/http/spool.ts";
 import {
   BadParameter,
   boundOf,

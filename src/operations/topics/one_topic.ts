@@ -6,7 +6,12 @@ import { toMilliseconds } from "../../platform/clock.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import { topicFault } from "../../topics/filter.ts";
-import { HttpError, type HttpRequest, type HttpResponse, jsonResponse } from "../http/message.ts";
+import {
+  HttpError,
+  type HttpRequest,
+  type HttpResponse,
+  jsonResponse,
+} from "../../listeners/http/message.ts";
 import { wholeNumber } from "../lists/listing.ts";
 import { payloadFields, PREVIEW_BYTES } from "../lists/payload.ts";
 import { csvCell } from "../tables/answer_text.ts";

@@ -6,7 +6,7 @@ import { ageOf, toMilliseconds } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import { filterFault, levelEnd, matches } from "../../topics/filter.ts";
-import { HttpError, type HttpRequest, type HttpResponse } from "../http/message.ts";
+import { HttpError, type HttpRequest, type HttpResponse } from "../../listeners/http/message.ts";
 import { Listing, visitAll } from "../lists/listing.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { payloadFields, PREVIEW_BYTES } from "../lists/payload.ts";

@@ -1,6 +1,6 @@
 import type { Acl } from "../../auth/acl/acl.ts";
 import { EVERYTHING_ALLOWED_BODY, explain, explanationBody } from "../../auth/acl/explain.ts";
-import { type HttpResponse, jsonResponse, textResponse } from "../http/message.ts";
+import { type HttpResponse, jsonResponse, textResponse } from "../../listeners/http/message.ts";
 
 /**
  * Answers `acl?user=&client_id=&listener=` with a user's permissions, and the line of the ACL file

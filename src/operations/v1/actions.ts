@@ -11,7 +11,7 @@ import {
   type HttpRequest,
   jsonResponse,
   objectIn,
-} from "../http/message.ts";
+} from "../../listeners/http/message.ts";
 import { deadLettersOf, jobsOf } from "../lists/messages.ts";
 import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";

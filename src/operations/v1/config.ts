@@ -6,7 +6,7 @@ import { asJson } from "../../config/kinds.ts";
 import type { Block, Settings } from "../../config/settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "../../config/table/listeners.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../../config/table/schema.ts";
-import { type HttpResponse, jsonResponse, textResponse } from "../http/message.ts";
+import { type HttpResponse, jsonResponse, textResponse } from "../../listeners/http/message.ts";
 
 type Tree = { readonly [key: string]: unknown };
 

@@ -1,6 +1,6 @@
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import { GROUP_START } from "../../storage/readers.ts";
-import { type HttpResponse, jsonResponse } from "../http/message.ts";
+import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 import type { Channel } from "../../broker/channels/channel.ts";
 

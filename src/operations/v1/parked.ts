@@ -3,7 +3,7 @@
  * when the remote broker keeps refusing its next message.
  */
 import type { DashboardDependencies } from "../dashboard.ts";
-import { HttpError, jsonResponse } from "../http/message.ts";
+import { HttpError, jsonResponse } from "../../listeners/http/message.ts";
 import type { ParkedView } from "../views.ts";
 
 /**

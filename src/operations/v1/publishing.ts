@@ -2,7 +2,7 @@
 import type { Broker } from "../../broker/broker.ts";
 import { NO_PROPERTIES, type QoS, utf8Length } from "../../storage/record.ts";
 import { levels, topicFault } from "../../topics/filter.ts";
-import { HttpError } from "../http/message.ts";
+import { HttpError } from "../../listeners/http/message.ts";
 import { currentValue } from "../topics/current_value.ts";
 
 /** The client id under which an operator's message is stored and shown. */

@@ -2,7 +2,7 @@ import type { QueueChannel } from "../../broker/channels/queue.ts";
 import type { LeasedJob } from "../../broker/channels/held_jobs.ts";
 import { type Clock, fromMilliseconds } from "../../platform/clock.ts";
 import type { JobSketch } from "../../storage/contract.ts";
-import { type HttpResponse, jsonResponse } from "../http/message.ts";
+import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
 /**

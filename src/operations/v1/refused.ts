@@ -1,7 +1,7 @@
 import type { Counters } from "../../broker/diagnostics/counters.ts";
 import type { RefusedClient, RefusedClients } from "../../broker/refusals/refused_clients.ts";
 import { FirstFew } from "../../storage/first_few.ts";
-import { type HttpResponse, jsonResponse } from "../http/message.ts";
+import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
 /**

@@ -6,7 +6,7 @@ import { parseSeekTarget, type SeekTarget } from "../../broker/control/seek_targ
 import type { AppendStore } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { DashboardDependencies } from "../dashboard.ts";
-import { HttpError } from "../http/message.ts";
+import { HttpError } from "../../listeners/http/message.ts";
 
 interface BridgeSeek {
   readonly bridge: string;

@@ -1,6 +1,6 @@
 import type { Session } from "../../broker/session/session.ts";
 import { FirstFew } from "../../storage/first_few.ts";
-import { type HttpResponse, jsonResponse } from "../http/message.ts";
+import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { MOST_ROWS } from "./rows.ts";
 
 /**

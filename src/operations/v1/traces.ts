@@ -6,7 +6,7 @@ import {
   type TraceSubject,
 } from "../../broker/diagnostics/trace.ts";
 import { filterFault } from "../../topics/filter.ts";
-import { HttpError } from "../http/message.ts";
+import { HttpError } from "../../listeners/http/message.ts";
 
 const DEFAULT_SECONDS = 300;
 

@@ -1,6 +1,6 @@
 import type { ListenerAccess } from "../../auth/identity.ts";
 import type { Configuration, MqttListenerConfiguration } from "../../config/configuration.ts";
-import { type HttpResponse, jsonResponse } from "../http/message.ts";
+import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 
 /**
  * Answers the HTTP route `users` with the user names that may connect over MQTT, from the password

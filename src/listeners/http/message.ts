@@ -1,4 +1,4 @@
-import type { BadRequest, RequestHead } from "../../listeners/request_head.ts";
+import type { BadRequest, RequestHead } from "../request_head.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 
 /** An HTTP request to the broker's monitoring and administration server. */

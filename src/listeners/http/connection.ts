@@ -1,11 +1,11 @@
-import type { ByteLink } from "../../listeners/byte_link.ts";
+import type { ByteLink } from "../byte_link.ts";
 import {
   type BadRequest,
   headEnd,
   parseRequestHead,
   type RequestHead,
   single,
-} from "../../listeners/request_head.ts";
+} from "../request_head.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";

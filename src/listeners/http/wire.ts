@@ -3,7 +3,7 @@
  * monitoring server needs are implemented.
  */
 import { Buffer } from "node:buffer";
-import { type BadRequest, listed, type RequestHead, single } from "../../listeners/request_head.ts";
+import { type BadRequest, listed, type RequestHead, single } from "../request_head.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
 
 const BYTES_A_WRITE = 128 * 1024;
