@@ -773,6 +773,12 @@ export interface Provider {
    */
   readonly hurry?: () => void;
   /**
+   * Resolves once every completed write is on the disk, whatever `acknowledge` says. Only SQLite has
+   * this method. PostgreSQL flushes at each commit, unless `acknowledge` is `committed`.
+   * @throws StorageFailure
+   */
+  flush?(): Promise<void>;
+  /**
    * True if this storage can take more publishes, and false while too many wait to be written.
    * While it is false, the broker stops reading from the connections that publish to this storage
    * (backpressure).

@@ -12,6 +12,9 @@ import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts
  */
 export const OPERATIONS_NOTES = "$saguin/operations";
 
+/** The name of the internal store for the users who are managed at run time. */
+export const USER_NOTES = "$saguin/users";
+
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
 /** Builds a retained message that originates in the broker and has `text` as its payload. */

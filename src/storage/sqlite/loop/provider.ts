@@ -195,6 +195,12 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     }
   }
 
+  flush(): Promise<void> {
+    return new Promise((resolve, reject) =>
+      this.opened().flusher.whenFlushed((failure) => failure ? reject(failure) : resolve())
+    );
+  }
+
   protected async loadStores(stores: readonly StoreSpec[]): Promise<AddedStores> {
     const added = await this.#threads.ask(this.opened().writer, { ask: "addStores", stores });
     const names = stores.map(({ channel }) => channel);

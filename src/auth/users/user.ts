@@ -1,0 +1,56 @@
+/** The record of a user who is managed at run time, and the limits on its fields. */
+import { Buffer } from "node:buffer";
+import { readHash } from "../hash.ts";
+import { hasControlCharacter } from "../password_lines.ts";
+
+export interface UserRecord {
+  readonly name: string;
+  /**
+   * The password hash as a password file holds it: `$6$salt$digest` or `$7$iterations$salt$digest`.
+   * A user without one cannot log in with any password.
+   */
+  readonly hash?: string | undefined;
+  readonly disabled: boolean;
+  /** Names of roles in the ACL file. */
+  readonly roles: readonly string[];
+  /** The only MQTT client id with which the user may connect. Undefined allows every id. */
+  readonly clientId?: string | undefined;
+}
+
+export interface StoredUser extends UserRecord {
+  /**
+   * A random text that is drawn when the user is added. Sessions remember it, so that a user who is
+   * removed and added again is a different user, even with the same password hash.
+   */
+  readonly id: string;
+}
+
+/** The longest user name, client id, role name and password, in UTF-8 bytes. */
+export const LONGEST_NAME_BYTES = 1_024;
+export const LONGEST_PASSWORD_BYTES = 4_096;
+export const MOST_ROLES = 256;
+
+export function withNewId(user: UserRecord): StoredUser {
+  const id = Buffer.from(crypto.getRandomValues(new Uint8Array(9))).toString("base64url");
+  return { ...user, id };
+}
+
+/** Returns why a record cannot be stored, as a sentence that shows no part of the hash. */
+export function userFault({ name, hash, roles, clientId }: UserRecord): string | undefined {
+  if (roles.length > MOST_ROLES) return `a user can have at most ${MOST_ROLES} roles`;
+  const read = hash === undefined ? undefined : readHash(hash);
+  if (read !== undefined && "fault" in read) return `the user ${read.fault.split(";")[0]}`;
+  return nameFault("the user name", name) ??
+    (clientId === undefined ? undefined : nameFault("the client id", clientId)) ??
+    roles.map((role) => nameFault("a role name", role)).find((fault) => fault !== undefined);
+}
+
+function nameFault(what: string, text: string): string | undefined {
+  if (text === "") return `${what} is empty`;
+  if (hasControlCharacter(text)) return `${what} holds a control character`;
+  if (!text.isWellFormed()) return `${what} is not valid Unicode`;
+  if (Buffer.byteLength(text) > LONGEST_NAME_BYTES) {
+    return `${what} is longer than ${LONGEST_NAME_BYTES} bytes`;
+  }
+  return undefined;
+}
