@@ -175,6 +175,17 @@ Deno.test("D18.8 under MQTT 5 a skipped record starts its topic again, one recor
   assert.equal((await site.bridge(hasTenWaiting)).in_flight, 1);
 });
 
+Deno.test("D18.8 a written inflight_per_topic does not slow down topics without keep", async () => {
+  using peer = new ScriptedPeer();
+  peer.onPublish = () => undefined;
+  await using site = await Site.start({
+    bridges: { up: to(peer, [rule("out", "plain/#")], { inflight_per_topic: 1 }) },
+  });
+  await site.bridge(({ state }) => state === "connected");
+  await publish(site, ...numbered(10, (n) => `plain/a=${n}`));
+  assert.equal((await site.bridge(({ in_flight }) => in_flight === 10)).in_flight, 10);
+});
+
 Deno.test("D18.8 the log and the page name the line that speeds up a slow backlog", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { properties: { receiveMaximum: 20 } };

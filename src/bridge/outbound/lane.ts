@@ -110,8 +110,7 @@ export class BridgeLane implements HoldOwner {
   /**
    * True if one topic of this queue may fill the bridge's whole in-flight window, even if the
    * remote broker is not saguin. This is faster, but later messages can overtake one that the
-   * remote broker refuses. The operator can turn this off for all queues of the bridge with
-   * `whole_window: false`.
+   * remote broker refuses.
    */
   wholeWindow = false;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
@@ -356,12 +355,12 @@ export class BridgeLane implements HoldOwner {
   }
 
   get #mostPerTopic(): number {
-    const { chained, perTopic, skipping, settings } = this.deps;
+    const { chained, perTopic, skipping } = this.deps;
     // Messages that are never retried cannot get out of order, so they need not wait for an
     // acknowledgement.
     if (!this.stored || chained) return Infinity;
     if (skipping) return 1;
-    return this.wholeWindow && settings.wholeWindow ? Infinity : perTopic;
+    return this.wholeWindow ? Infinity : perTopic;
   }
 
   #letOut(line: TopicWindow, parcel: Parcel): void {

@@ -202,8 +202,8 @@ export const BRIDGE_KEYS = [
       "messages: if the remote broker refuses a message, later messages can arrive before " +
       "the bridge resends it. The value 1 does not slow down a bridge to another saguin " +
       "broker. saguin keeps each topic in order itself, so the bridge sends it up to " +
-      "`receive_maximum` messages of one topic at once. For other remote brokers, " +
-      "`whole_window` can also allow `receive_maximum` messages of one topic in flight.",
+      "`receive_maximum` messages of one topic at once. The limit does not apply to an " +
+      "outgoing topic that has neither a channel nor a buffer size in `keep`.",
   },
   {
     path: "bridges.*.whole_window",
@@ -212,10 +212,8 @@ export const BRIDGE_KEYS = [
       says: "true, or false if inflight_per_topic is written",
       of: (_near, _root, _name, _written, writtenNear) => `${!writtenNear("inflight_per_topic")}`,
     },
-    doc: "Whether one topic may have up to `receive_maximum` outgoing messages in flight, " +
-      "instead of `inflight_per_topic`. If the bridge uses MQTT 3.1.1, `whole_window` " +
-      "affects every topic. Over MQTT 5, `whole_window` affects a topic only if no channel " +
-      "stores the topic and you have not set a buffer size in `keep`.",
+    doc: "Whether a bridge that uses MQTT 3.1.1 may have up to `receive_maximum` outgoing " +
+      "messages of one topic in flight, instead of `inflight_per_topic`.",
   },
   {
     path: "bridges.*.max_publish_rate",
