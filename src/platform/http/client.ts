@@ -1,0 +1,140 @@
+/**
+ * An HTTP/1.1 client for one server, used by webhooks, login back ends and key sets.
+ *
+ * It sends nothing to an HTTPS server before `connectTls` has verified it. It follows no redirect,
+ * reads no proxy variable and decompresses nothing. Only the constructor names the host, so no
+ * request can lead elsewhere.
+ */
+import type { Socket } from "node:net";
+import type { Log } from "../log.ts";
+import { connectTcp, connectTls } from "../tls/client.ts";
+import type { ClientTls } from "../tls/client_files.ts";
+import { ConnectionPool } from "./connection_pool.ts";
+import { ClosedBeforeAnswer, exchange, type HttpAnswer } from "./exchange.ts";
+import { headerFault } from "./headers.ts";
+
+export type { HttpAnswer };
+
+const DEFAULT_ANSWER_BYTES = 64 * 1024;
+
+export interface HttpClientOptions {
+  /** The server. Its path and query are the default of a request. Its login is not used. */
+  readonly url: URL;
+  /** Further requests wait for a connection, in order, until their deadline. */
+  readonly maxConnections: number;
+  /** Called for each new HTTPS connection, so that it can return renewed files. */
+  readonly tls?: () => ClientTls;
+  /** Opens the TCP connection, for example through a proxy. By default it is a direct connection. */
+  readonly connect?: (signal: AbortSignal) => Promise<Socket>;
+  readonly log?: Log;
+}
+
+export interface OutgoingRequest {
+  readonly method: "GET" | "POST" | "PUT";
+  /** The path and query, percent-encoded and beginning with `/`. */
+  readonly path?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array | string;
+  /** The deadline for everything: the wait for a connection, connecting, sending and the answer. */
+  readonly timeoutMs: number;
+  /** The largest body of an answer. The default is 64 KiB. */
+  readonly maxAnswerBytes?: number;
+  /** Returns the beginning of a longer body. By default such an answer is an error. */
+  readonly truncateAnswer?: boolean;
+  readonly signal?: AbortSignal;
+}
+
+/** Thrown when a request has not been answered in full by its deadline. */
+export class HttpTimeout extends Error {
+  constructor(timeoutMs: number) {
+    super(`the server did not answer within ${timeoutMs} ms`);
+  }
+}
+
+export class HttpClient {
+  readonly #pool: ConnectionPool;
+  readonly #running = new Set<AbortController>();
+  #isClosed = false;
+
+  constructor(private readonly options: HttpClientOptions) {
+    this.#pool = new ConnectionPool(options.maxConnections);
+  }
+
+  /**
+   * Sends a request and returns the answer, whatever its status.
+   *
+   * If a kept connection turns out to be closed, the request is sent once more on a new one. A
+   * server can therefore see a request twice.
+   *
+   * @throws HttpTimeout, UntrustedCertificate, the reason of `signal`, or the connection's error.
+   *   No message contains the path, a header's value or a body.
+   */
+  async request(request: OutgoingRequest): Promise<HttpAnswer> {
+    const { url } = this.options;
+    const { method, path = url.pathname + url.search, headers = {}, timeoutMs, signal } = request;
+    if (!/^\/[!-~]*$/.test(path)) throw new TypeError("the path is not percent-encoded");
+    for (const [name, value] of Object.entries(headers)) {
+      const fault = headerFault(name, value);
+      if (fault !== undefined) throw new TypeError(`a header ${fault}`);
+    }
+    if (this.#isClosed) throw new Error("the HTTP client is closed");
+    signal?.throwIfAborted();
+    const message = {
+      method,
+      path,
+      headers: { host: url.host, "user-agent": "saguin", ...lowerCased(headers) },
+      body: request.body,
+      maxAnswerBytes: request.maxAnswerBytes ?? DEFAULT_ANSWER_BYTES,
+      truncateAnswer: request.truncateAnswer ?? false,
+    };
+    const end = new AbortController();
+    const abort = () => end.abort(signal!.reason);
+    const timer = setTimeout(() => end.abort(new HttpTimeout(timeoutMs)), timeoutMs);
+    signal?.addEventListener("abort", abort);
+    this.#running.add(end);
+    try {
+      return await this.#pool.use(end.signal, async (kept) => {
+        if (kept !== undefined) {
+          try {
+            return await exchange(kept, message, end.signal);
+          } catch (error) {
+            if (!(error instanceof ClosedBeforeAnswer)) throw error;
+          }
+        }
+        return await exchange(await this.#connect(end.signal), message, end.signal);
+      });
+    } catch (error) {
+      end.signal.throwIfAborted();
+      throw error;
+    } finally {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", abort);
+      this.#running.delete(end);
+    }
+  }
+
+  /** Closes all connections. Requests that are under way fail, and so do later ones. */
+  close(): void {
+    this.#isClosed = true;
+    for (const end of this.#running) end.abort(new Error("the HTTP client is closed"));
+    this.#pool.close();
+  }
+
+  /** The signal belongs to one request, and is never aborted once that request has ended. */
+  #connect(signal: AbortSignal): Promise<Socket> {
+    const { url, tls, log } = this.options;
+    const encrypted = url.protocol === "https:";
+    const host = url.hostname.replace(/^\[|\]$/g, "");
+    const port = Number(url.port || (encrypted ? 443 : 80));
+    const connect = () => this.options.connect?.(signal) ?? connectTcp(host, port, signal);
+    if (!encrypted) return connect();
+    const { ca, cert, key } = tls?.() ?? {};
+    return connectTls({ host, port, verify: "host", ca, cert, key, connect, signal, log });
+  }
+}
+
+function lowerCased(headers: Readonly<Record<string, string>>): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]),
+  );
+}

@@ -1,0 +1,90 @@
+/** Sends one request on an open connection and reads the answer, with the parser of `node:http`. */
+import { Buffer } from "node:buffer";
+import { type Agent, type ClientRequest, type IncomingMessage, request } from "node:http";
+import type { Socket } from "node:net";
+import type { UsedConnection } from "./connection_pool.ts";
+
+const LONGEST_HEAD_BYTES = 32 * 1024;
+
+export interface HttpAnswer {
+  readonly status: number;
+  /** The names are in lower case. */
+  readonly headers: ReadonlyMap<string, string>;
+  readonly body: Uint8Array;
+}
+
+interface CheckedRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array | string | undefined;
+  readonly maxAnswerBytes: number;
+  readonly truncateAnswer: boolean;
+}
+
+/** Thrown when the connection ends before the head of an answer has arrived. */
+export class ClosedBeforeAnswer extends Error {
+  constructor(cause: Error) {
+    super(`the server closed the connection without an answer: ${cause.message}`);
+  }
+}
+
+/** Closes the connection unless it is returned as reusable. */
+export function exchange(
+  socket: Socket,
+  { method, path, headers, body, maxAnswerBytes, truncateAnswer }: CheckedRequest,
+  signal: AbortSignal,
+): Promise<UsedConnection<HttpAnswer>> {
+  return new Promise((resolve, reject) => {
+    let answer: IncomingMessage | undefined;
+    let isSettled = false;
+    const chunks: Uint8Array[] = [];
+    let length = 0;
+    const settle = (error: unknown, reusable?: Socket) => {
+      if (isSettled) return;
+      isSettled = true;
+      signal.removeEventListener("abort", abort);
+      socket.off("free", free);
+      if (reusable === undefined) socket.destroy();
+      if (error !== undefined) return reject(error);
+      const named = Object.entries(answer!.headers).map(([name, it]) => [name, `${it}`] as const);
+      const body = Buffer.concat(chunks, Math.min(length, maxAnswerBytes));
+      resolve({ result: { status: answer!.statusCode!, headers: new Map(named), body }, reusable });
+    };
+    const abort = () => settle(signal.reason);
+    // The runtime emits `free` when both messages are complete and the server keeps the connection.
+    const free = () => settle(undefined, socket);
+    if (signal.aborted) return abort();
+    signal.addEventListener("abort", abort);
+    socket.on("free", free);
+
+    // The runtime's own agent would open connections, and it would not verify them as we do.
+    const agent = { keepAlive: true, addRequest: (it: ClientRequest) => it.onSocket(socket) };
+    const sent = request({
+      agent: agent as unknown as Agent,
+      method,
+      path,
+      headers,
+      maxHeaderSize: LONGEST_HEAD_BYTES,
+    });
+    sent.on("error", (error: Error & { code?: string }) => {
+      if (error.code?.startsWith("HPE_")) {
+        settle(new Error(`the server's answer is not valid HTTP: ${error.message}`));
+      } else settle(answer === undefined ? new ClosedBeforeAnswer(error) : error);
+    });
+    sent.on("upgrade", () => settle(new Error("the server switched to another protocol")));
+    sent.on("response", (response) => {
+      answer = response;
+      response.on("error", () => settle(new Error("the server's answer breaks off")));
+      response.on("data", (chunk: Uint8Array) => {
+        chunks.push(chunk);
+        if ((length += chunk.length) <= maxAnswerBytes) return;
+        const fault = `the server's answer is longer than ${maxAnswerBytes} bytes`;
+        settle(truncateAnswer ? undefined : new Error(fault));
+      });
+      // `free` follows in this turn or never: a server may answer without reading the whole request.
+      response.on("end", () => setImmediate(() => settle(undefined)));
+    });
+    sent.end(body);
+  });
+}
