@@ -1,23 +1,22 @@
-import type { ByteLink } from "../byte_link.ts";
-import {
-  type BadRequest,
-  headEnd,
-  parseRequestHead,
-  type RequestHead,
-  single,
-} from "../request_head.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
+import type { ByteLink } from "../byte_link.ts";
+import type { RequestHead } from "../request_head.ts";
+import { type BodyConnection, RequestBody } from "./body.ts";
+import { HttpInput } from "./input.ts";
 import { type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
-import { encodeResponse, endsByClosing, hasBody, readRequest, staysOpen } from "./wire.ts";
+import {
+  checkHeaders,
+  encodeResponse,
+  endsByClosing,
+  hasBody,
+  isEndless,
+  readRequest,
+  staysOpen,
+} from "./wire.ts";
 
-/**
- * The maximum size of the request line and headers. Scrapers send a few hundred bytes, and browsers
- * a few thousand.
- */
-export const LONGEST_HEAD_BYTES = 16 * 1024;
-const FIRST_HEAD_BYTES = 1_024;
+export { LONGEST_HEAD_BYTES } from "./input.ts";
 
 /** How long a connection may stay open without a request. */
 export const IDLE_MS = 75_000;
@@ -29,18 +28,23 @@ export const HEAD_MS = 10_000;
  */
 export const ANSWER_MS = 30_000;
 
+/** The maximum size of a request body, unless the route names another. */
 const LONGEST_BODY_BYTES = 4 * 1024 * 1024;
 
 /**
  * The maximum number of bytes of an unused request body that are read and discarded before the
  * socket is closed. Closing with unread input sends a TCP reset, which can destroy the response.
  */
-const UNREAD_BODY_BYTES = 64 * 1024;
-const UNREAD_BODY_MS = 1_000;
+const UNREAD_BODY_BYTES = 64 * 1024 * 1024;
+const UNREAD_BODY_MS = 2_000;
 
 export interface HttpOptions {
   readonly clock: Clock;
   readonly timers: Timers;
+  /** The client's address, as the log shows it. */
+  readonly address: string;
+  /** If true, another request may follow one whose body was read to its end. */
+  readonly staysOpenAfterBody: boolean;
   readonly answer: (request: HttpRequest) => Promise<HttpResponse>;
   /**
    * Called with the error when the request handler throws. The client gets a 500 response without
@@ -51,15 +55,19 @@ export interface HttpOptions {
 
 /**
  * Serves the requests of one HTTP/1.1 connection, one at a time. Every size and every wait has a
- * limit. The connection closes after a request that has a body.
+ * limit, except the wait for the next piece of an endless response.
  */
 export class HttpConnection {
-  #buffer = new Uint8Array(FIRST_HEAD_BYTES);
-  #have = 0;
+  readonly #input: HttpInput;
   #deadline: Timer | undefined;
   #idle = true;
+  #endless = false;
+  #last = false;
+  #closed = false;
 
-  constructor(private readonly link: ByteLink, private readonly on: HttpOptions) {}
+  constructor(private readonly link: ByteLink, private readonly on: HttpOptions) {
+    this.#input = new HttpInput(link);
+  }
 
   /** True while no request is being read or answered. */
   get idle(): boolean {
@@ -68,7 +76,14 @@ export class HttpConnection {
 
   /** Closes the connection at once, even in the middle of a request. */
   cut(): void {
+    this.#closed = true;
     this.link.close();
+  }
+
+  /** Closes the connection as soon as no request waits for the end of its response. */
+  finish(): void {
+    this.#last = true;
+    if (this.#idle || this.#endless) this.cut();
   }
 
   /** Serves the connection until it ends. Never rejects. */
@@ -79,15 +94,18 @@ export class HttpConnection {
       // The client disconnected while the response was being written.
     } finally {
       this.#deadline?.cancel();
-      this.link.close();
+      this.cut();
     }
   }
 
   /** Serves one request. Returns false if the connection must close. */
   async #serveOne(): Promise<boolean> {
-    this.#idle = this.#have === 0;
+    this.#idle = this.#input.empty;
     this.#within(this.#idle ? IDLE_MS : HEAD_MS);
-    const head = await this.#readHead();
+    const head = await this.#input.head(() => {
+      if (this.#idle) this.#within(HEAD_MS);
+      this.#idle = false;
+    });
     if (head === undefined) return false;
     this.#idle = false;
     this.#within(ANSWER_MS);
@@ -97,86 +115,54 @@ export class HttpConnection {
       await this.#passOver();
       return false;
     }
-    let unread = hasBody(request.head);
-    const body = async () => {
-      const read = await this.#readBody(request.head);
-      unread = "status" in read;
-      return read;
-    };
     const progress = () => this.#within(ANSWER_MS);
-    const response = await this.#answer({ ...request, body, progress });
-    const open = staysOpen(request.head) && !endsByClosing(response, request.head);
-    await this.#write(response, request.head, open);
-    if (unread) await this.#passOver();
-    return open;
+    const body = hasBody(request.head)
+      ? new RequestBody(request.head, this.#forBody(progress))
+      : undefined;
+    const response = await this.#answer({
+      ...request,
+      body: (most = LONGEST_BODY_BYTES) => body?.read(most) ?? Promise.resolve(new Uint8Array()),
+      progress,
+      gone: () => this.#closed,
+    });
+    body?.release();
+    if (isEndless(response, request.head)) {
+      await this.#writeEndless(response, request.head);
+      return false;
+    }
+    const open = !this.#last && staysOpen(request.head) &&
+      (body === undefined || body.complete && this.on.staysOpenAfterBody) &&
+      !endsByClosing(response, request.head);
+    try {
+      await this.#write(response, request.head, open);
+    } finally {
+      if (!(response.body instanceof Uint8Array)) response.body.close();
+    }
+    if (body?.complete === false) await this.#passOver();
+    return open && !this.#last;
+  }
+
+  #forBody(progress: () => void): BodyConnection {
+    return {
+      input: this.#input,
+      host: this.on.address.replace(/:\d+$/, ""),
+      write: (bytes) => this.link.write(bytes),
+      progress,
+      cut: () => this.cut(),
+    };
   }
 
   async #answer(request: HttpRequest): Promise<HttpResponse> {
+    let response: HttpResponse | undefined;
     try {
-      return await this.on.answer(request);
+      response = await this.on.answer(request);
+      checkHeaders(response);
+      return response;
     } catch (error) {
+      if (response !== undefined && !(response.body instanceof Uint8Array)) response.body.close();
       this.on.failed(error);
       return textResponse(500, "internal error; the log says more\n");
     }
-  }
-
-  /**
-   * Reads and parses the request line and headers. Returns undefined if the connection closes
-   * first.
-   */
-  async #readHead(): Promise<RequestHead | BadRequest | undefined> {
-    for (let looked = 0;;) {
-      const end = headEnd(this.#buffer.subarray(0, this.#have), looked);
-      if (end >= 0) return this.#takeHead(end);
-      looked = this.#have;
-      if (this.#have === this.#buffer.length && !this.#grow()) {
-        return { status: 431, reason: `a head may have ${LONGEST_HEAD_BYTES} bytes` };
-      }
-      const count = await this.link.read(this.#buffer.subarray(this.#have));
-      if (count === null) return undefined;
-      if (this.#idle) {
-        this.#idle = false;
-        this.#within(HEAD_MS);
-      }
-      this.#have += count;
-    }
-  }
-
-  async #readBody(head: RequestHead): Promise<Uint8Array | BadRequest> {
-    if (!hasBody(head)) return new Uint8Array();
-    const length = single(head, "content-length") ?? "";
-    if (head.fields.has("transfer-encoding") || !/^\d+$/.test(length)) {
-      return { status: 411, reason: "a body needs a Content-Length" };
-    }
-    if (+length > LONGEST_BODY_BYTES) {
-      return { status: 413, reason: `a body may have ${LONGEST_BODY_BYTES} bytes` };
-    }
-    const body = new Uint8Array(+length);
-    body.set(this.#buffer.subarray(0, Math.min(this.#have, body.length)));
-    for (let at = this.#have; at < body.length;) {
-      const count = await this.link.read(body.subarray(at));
-      if (count === null) return { status: 400, reason: "the body ended early" };
-      at += count;
-    }
-    return body;
-  }
-
-  #takeHead(end: number): RequestHead | BadRequest {
-    const head = parseRequestHead(this.#buffer.subarray(0, end));
-    this.#buffer.copyWithin(0, end, this.#have);
-    this.#have -= end;
-    if (this.#have === 0 && this.#buffer.length > FIRST_HEAD_BYTES) {
-      this.#buffer = new Uint8Array(FIRST_HEAD_BYTES);
-    }
-    return head;
-  }
-
-  #grow(): boolean {
-    if (this.#buffer.length >= LONGEST_HEAD_BYTES) return false;
-    const grown = new Uint8Array(Math.min(this.#buffer.length * 4, LONGEST_HEAD_BYTES));
-    grown.set(this.#buffer);
-    this.#buffer = grown;
-    return true;
   }
 
   async #write(
@@ -188,16 +174,34 @@ export class HttpConnection {
     let writing = false;
     try {
       for await (const piece of encodeResponse(response, request, open, now)) {
+        if (this.#closed) return;
         this.#within(ANSWER_MS);
         writing = true;
         await this.link.write(piece);
         writing = false;
+        if (this.#endless) this.#deadline?.cancel();
       }
     } catch (error) {
       // A failed write only means that the client has left. Any other error comes from the body.
       if (!writing) this.on.failed(error);
       throw error;
+    }
+  }
+
+  /**
+   * Writes a response until its body ends or the client leaves. The socket is read meanwhile,
+   * because only a read shows that a client has left while nothing is sent.
+   */
+  async #writeEndless(response: HttpResponse, request: RequestHead): Promise<void> {
+    this.#endless = true;
+    try {
+      if (this.#last) return;
+      await Promise.race([
+        this.#write(response, request, false),
+        this.#input.discard(UNREAD_BODY_BYTES),
+      ]);
     } finally {
+      this.cut();
       if (!(response.body instanceof Uint8Array)) response.body.close();
     }
   }
@@ -208,16 +212,12 @@ export class HttpConnection {
    */
   async #passOver(): Promise<void> {
     this.#within(UNREAD_BODY_MS);
-    for (let left = UNREAD_BODY_BYTES; left > 0;) {
-      const count = await this.link.read(this.#buffer);
-      if (count === null) return;
-      left -= count;
-    }
+    await this.#input.discard(UNREAD_BODY_BYTES);
   }
 
   /** Replaces the current timeout with one that closes the connection after `ms`. */
   #within(ms: number): void {
     this.#deadline?.cancel();
-    this.#deadline = this.on.timers.after(ms, () => this.link.close());
+    if (!this.#closed) this.#deadline = this.on.timers.after(ms, () => this.cut());
   }
 }

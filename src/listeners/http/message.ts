@@ -1,7 +1,7 @@
 import type { BadRequest, RequestHead } from "../request_head.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 
-/** An HTTP request to the broker's monitoring and administration server. */
+/** An HTTP request to one of the broker's listeners. */
 export interface HttpRequest {
   readonly method: string;
   /** The path as the client sent it, still percent-encoded and without the query string. */
@@ -11,10 +11,13 @@ export interface HttpRequest {
   /**
    * Reads the request body. Call it at most once. The body is not buffered until a route calls
    * this.
+   * @param most the maximum size in bytes; 4 MiB by default
    */
-  body(): Promise<Uint8Array | BadRequest>;
+  body(most?: number): Promise<Uint8Array | BadRequest>;
   /** Restarts the timeout for producing the response. A route calls this while long work goes on. */
   progress(): void;
+  /** Returns true once the broker has closed the connection, so that no response can arrive. */
+  gone(): boolean;
 }
 
 /**
@@ -35,6 +38,12 @@ export interface BodyStream {
   /** The size of the body in bytes, or undefined if the size is not known in advance. */
   readonly length: number | undefined;
   readonly pieces: AsyncIterable<Uint8Array>;
+  /**
+   * True if the next piece may take any time, as in a stream of events. The headers are then sent
+   * at once, and the connection closes with the body. If the client leaves, `close` is called
+   * even while `pieces` waits.
+   */
+  readonly endless?: true;
   /** Frees the body. The connection calls this once, whether or not the body was sent. */
   close(): void;
 }

@@ -1,6 +1,6 @@
 /**
  * Validates HTTP/1.1 requests and encodes responses (RFC 9112). Only the features that the broker's
- * monitoring server needs are implemented.
+ * listeners need are implemented.
  */
 import { Buffer } from "node:buffer";
 import { type BadRequest, listed, type RequestHead, single } from "../request_head.ts";
@@ -18,14 +18,19 @@ const REASONS: ReadonlyMap<number, string> = new Map([
   [403, "Forbidden"],
   [404, "Not Found"],
   [405, "Method Not Allowed"],
+  [406, "Not Acceptable"],
   [409, "Conflict"],
+  [410, "Gone"],
   [411, "Length Required"],
   [413, "Content Too Large"],
   [415, "Unsupported Media Type"],
+  [429, "Too Many Requests"],
   [431, "Request Header Fields Too Large"],
   [500, "Internal Server Error"],
+  [501, "Not Implemented"],
   [503, "Service Unavailable"],
   [505, "HTTP Version Not Supported"],
+  [507, "Insufficient Storage"],
 ]);
 
 /**
@@ -34,7 +39,7 @@ const REASONS: ReadonlyMap<number, string> = new Map([
  */
 export function readRequest(
   head: RequestHead,
-): Omit<HttpRequest, "body" | "progress"> | BadRequest {
+): Omit<HttpRequest, "body" | "progress" | "gone"> | BadRequest {
   if (head.version !== "1.1" && head.version !== "1.0") {
     return { status: 505, reason: "this listener speaks HTTP/1.1" };
   }
@@ -71,10 +76,10 @@ export function hasBody(head: RequestHead): boolean {
   return head.fields.has("content-length") && single(head, "content-length") !== "0";
 }
 
-/** Returns true if the connection may be kept alive for another request. */
+/** Returns true if the client wants the connection kept alive for another request. */
 export function staysOpen(head: RequestHead): boolean {
   const options = listed(head, "connection");
-  if (hasBody(head) || options.includes("close")) return false;
+  if (options.includes("close")) return false;
   return head.version === "1.1" || options.includes("keep-alive");
 }
 
@@ -99,6 +104,21 @@ export function acceptsGzip(head: RequestHead): boolean {
  */
 export function endsByClosing({ body }: HttpResponse, request: RequestHead): boolean {
   return body.length === undefined && request.version === "1.0";
+}
+
+/** Returns true if the response goes on for as long as the client stays. */
+export function isEndless({ body }: HttpResponse, request: RequestHead | undefined): boolean {
+  return !(body instanceof Uint8Array) && body.endless === true && request?.method !== "HEAD";
+}
+
+/**
+ * Makes sure that no value in a response's headers can end its line and begin another header.
+ * @throws TypeError if a value has a control character
+ */
+export function checkHeaders({ contentType, headers = [] }: HttpResponse): void {
+  for (const [name, value] of [["Content-Type", contentType], ...headers]) {
+    if (/\p{Cc}/u.test(value)) throw new TypeError(`the header ${name} has a control character`);
+  }
 }
 
 /**
@@ -131,6 +151,7 @@ export async function* encodeResponse(
   if (request?.method === "HEAD") return yield Buffer.from(head);
   // The head is written together with the first piece, so that a small response is one packet.
   let before: Uint8Array[] = [Buffer.from(head)];
+  if (isEndless(response, request)) yield before.pop()!;
   for await (const whole of body instanceof Uint8Array ? [body] : body.pieces) {
     for (let at = 0; at < whole.length; at += BYTES_A_WRITE) {
       const piece = whole.subarray(at, at + BYTES_A_WRITE);

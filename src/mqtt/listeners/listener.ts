@@ -9,7 +9,7 @@ import type { ConnectRules } from "../connect.ts";
 import type { MqttConnection } from "../connection.ts";
 import type { Identify } from "../handshake.ts";
 import { OpeningConnection, type OpeningContext } from "./opening.ts";
-import type { OriginRules } from "./origin.ts";
+import type { OriginRules } from "../../listeners/origin.ts";
 import { webSocketLayer } from "./web_socket_layer.ts";
 import type { ClientTrust } from "../../listeners/client_trust.ts";
 

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { ByteLink } from "../../listeners/byte_link.ts";
-import { originAllowed, type OriginRules } from "./origin.ts";
+import { originAllowed, type OriginRules } from "../../listeners/origin.ts";
 import {
   type BadRequest,
   headEnd,

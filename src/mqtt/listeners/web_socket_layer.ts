@@ -1,6 +1,6 @@
 import { Reason, type ReasonCode } from "../../broker/refusals/reason.ts";
 import type { Layer } from "../../listeners/layers.ts";
-import type { OriginRules } from "./origin.ts";
+import type { OriginRules } from "../../listeners/origin.ts";
 import { readUpgrade } from "./upgrade.ts";
 import { WebSocketLink } from "./web_socket_link.ts";
 

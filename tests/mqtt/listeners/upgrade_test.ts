@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { OriginRules } from "../../../src/mqtt/listeners/origin.ts";
+import type { OriginRules } from "../../../src/listeners/origin.ts";
 import { LONGEST_HEAD_BYTES, readUpgrade } from "../../../src/mqtt/listeners/upgrade.ts";
 import { join } from "../../support/mqtt_bytes.ts";
 import { seeded } from "../../support/random.ts";

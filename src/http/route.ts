@@ -1,0 +1,57 @@
+/** What a route of the HTTP listener for applications is given, and what it may rely on. */
+import type { ClientRules } from "../auth/acl/client_rules.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { HttpRequest, HttpResponse } from "../listeners/http/message.ts";
+
+/** The logged-in user of one request. */
+export interface HttpCaller {
+  /** The user name, or the empty string for an anonymous caller. */
+  readonly user: string;
+  /** The client id that the request names, or the empty string. */
+  readonly clientId: string;
+  /** The name under which logs, stored messages and the list of refused clients show the caller. */
+  readonly name: string;
+  readonly address: string;
+  /** The caller's rights at this moment. Read the property again for each check. */
+  readonly rules: ClientRules;
+  /** Returns why the login is no longer valid, or undefined while it is. */
+  lapse(): string | undefined;
+  /**
+   * Calls `ended` once if the login ends, for example by a new password or the expiry of its token.
+   * Returns a function that stops watching.
+   */
+  watch(ended: (why: string) => void): () => void;
+}
+
+/** One request whose origin and login have been accepted. */
+export interface HttpCall {
+  readonly broker: Broker;
+  readonly request: HttpRequest;
+  readonly caller: HttpCaller;
+  /** The percent-decoded text that stands in the place of the path's `{parameter}`. */
+  readonly parameter: string;
+  /**
+   * Logs the same user in with a client id that the request's body names.
+   * @throws HttpError if the login is refused
+   */
+  as(clientId: string): Promise<HttpCaller>;
+}
+
+export interface ApplicationRoute {
+  /** A `GET` route also answers `HEAD`. */
+  readonly method: "GET" | "POST";
+  /**
+   * The path as the OpenAPI file writes it, with at most one `{parameter}`. A parameter at the end
+   * of the path may contain slashes.
+   */
+  readonly path: string;
+  /** The names of the query parameters, besides `client_id`. Any other name is refused. */
+  readonly query: readonly string[];
+  /**
+   * True if the body can name client ids. The route must then get each caller from `HttpCall.as`,
+   * because the id of `HttpCall.caller` has not been checked.
+   */
+  readonly namesClientIds?: true;
+  /** @throws HttpError or StorageFailure, which become a JSON response with a `reason` */
+  answer(call: HttpCall): HttpResponse | Promise<HttpResponse>;
+}

@@ -1,0 +1,151 @@
+import type { Clock } from "../../platform/clock.ts";
+import type { Log } from "../../platform/log.ts";
+import type { Timers } from "../../platform/timers.ts";
+import type { ConnectRate } from "../admission.ts";
+import { Handshakes } from "../handshakes.ts";
+import type { AcceptedSocket, LayerContext, LayeredConnection } from "../layers.ts";
+import { Listener, type ListenerConfiguration, type Renewal } from "../listener.ts";
+import { HttpConnection } from "./connection.ts";
+import type { HttpRequest, HttpResponse } from "./message.ts";
+
+/** How long a TLS handshake may take, unless the listener's rules say otherwise. */
+const HANDSHAKE_MS = 10_000;
+
+/** What an HTTP listener does with its connections. */
+export interface HttpServing {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+  /** If true, another request may follow one that had a body. */
+  readonly staysOpenAfterBody: boolean;
+  readonly handshakeMs?: number;
+  readonly rate?: ConnectRate;
+  /** Called when a TLS or PROXY handshake refuses a connection. */
+  readonly onRefused?: LayerContext["onRefused"];
+  /** Decides about a new socket. Returns undefined to close it at once. */
+  admit(accepted: AcceptedSocket): AdmittedHttpSocket | undefined;
+  /** Called with the stack of an error that a route has thrown. */
+  failed(error: string): void;
+}
+
+/** The handler of one socket's requests. */
+export interface AdmittedHttpSocket {
+  answer(request: HttpRequest, peer: LayeredConnection): Promise<HttpResponse>;
+  /** Called when the socket has closed. It may be called more than once. */
+  closed?(): void;
+}
+
+/** One HTTP listener with its open connections. It knows no route and no user. */
+export class HttpListener<Configured extends ListenerConfiguration = ListenerConfiguration> {
+  /** The listening socket and its TLS files. */
+  readonly socket: Listener;
+  #handshakes: Handshakes | undefined;
+  /** The open connections, oldest first. */
+  readonly #connections = new Map<HttpConnection, AdmittedHttpSocket>();
+  #allClosed: (() => void) | undefined;
+
+  /**
+   * Creates the listener and reads its TLS certificate files.
+   * @throws Error if a file cannot be used. The message names the listener, the configuration key
+   *   and the file.
+   */
+  constructor(readonly configuration: Configured) {
+    this.socket = new Listener(configuration);
+  }
+
+  /**
+   * Binds the listener's socket to its address.
+   * @throws Error if that fails. The message names the listener and the address.
+   */
+  bind(): void {
+    this.socket.bind();
+  }
+
+  /** The address that the listener is bound to. */
+  get address(): string {
+    return this.socket.address;
+  }
+
+  /** The number of open connections, including those in their handshake. */
+  get open(): number {
+    return this.#connections.size + (this.#handshakes?.size ?? 0);
+  }
+
+  /** Starts accepting connections. */
+  accept(serving: HttpServing): void {
+    const { log, timers, onRefused, handshakeMs = HANDSHAKE_MS } = serving;
+    const context = { log, timers, onRefused, listener: this.configuration.name };
+    this.#handshakes = new Handshakes(this.socket.layers, context, handshakeMs);
+    const take = (accepted: AcceptedSocket) => {
+      const admitted = serving.admit(accepted);
+      if (admitted === undefined) accepted.link.close();
+      else void this.#serve(accepted, admitted, serving).finally(() => admitted.closed?.());
+    };
+    this.socket.accept(take, log, serving.rate);
+  }
+
+  /** Closes the oldest connection that has no request. Returns false if there is none. */
+  closeIdle(): boolean {
+    for (const [connection, admitted] of this.#connections) {
+      if (!connection.idle) continue;
+      this.#connections.delete(connection);
+      connection.cut();
+      admitted.closed?.();
+      return true;
+    }
+    return false;
+  }
+
+  async #serve(
+    accepted: AcceptedSocket,
+    admitted: AdmittedHttpSocket,
+    { clock, timers, staysOpenAfterBody, failed }: HttpServing,
+  ): Promise<void> {
+    const carried = await this.#handshakes!.carry(accepted);
+    if (carried === undefined) return;
+    if (this.socket.closed) return carried.link.close();
+    const connection = new HttpConnection(carried.link, {
+      clock,
+      timers,
+      address: carried.address,
+      staysOpenAfterBody,
+      answer: (request) => admitted.answer(request, carried),
+      failed: (error) => failed(error instanceof Error ? error.stack ?? error.message : `${error}`),
+    });
+    this.#connections.set(connection, admitted);
+    await connection.run();
+    this.#connections.delete(connection);
+    if (this.#connections.size === 0) this.#allClosed?.();
+  }
+
+  /**
+   * Reads the listener's TLS files again for a configuration reload, and returns the new settings
+   * without applying them.
+   * @throws Error if the new files cannot be used
+   */
+  renew(): Renewal {
+    return this.socket.renew();
+  }
+
+  /** Stops accepting connections, and gives the requests in progress `ms` to be answered. */
+  async drain(ms: number, timers: Timers): Promise<void> {
+    this.socket.close();
+    for (const connection of this.#connections.keys()) connection.finish();
+    if (this.#connections.size > 0) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      this.#allClosed = resolve;
+      const deadline = timers.after(ms, resolve);
+      await promise;
+      deadline.cancel();
+    }
+    this.stop();
+  }
+
+  /** Stops accepting connections and closes the open ones. It is safe to call more than once. */
+  stop(): void {
+    this.socket.close();
+    this.socket.release();
+    this.#handshakes?.cut();
+    for (const connection of this.#connections.keys()) connection.cut();
+  }
+}
