@@ -5,7 +5,7 @@ import type {
   PublishEntry,
   StorageFailure,
 } from "../../storage/contract.ts";
-import type { Headers, PublishProperties, QoS } from "../../storage/record.ts";
+import type { Headers, Message, Offset, PublishProperties, QoS } from "../../storage/record.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import type { Arrival } from "./relays.ts";
@@ -55,6 +55,12 @@ export interface PublishCallback {
   readonly user?: string;
   /** The network address that is recorded if the publish is refused. */
   readonly address?: string;
+  /**
+   * Called before `answered` for an accepted publish, unless no store, subscriber or other
+   * destination took the message.
+   * @param offset the message's offset in its channel, or 0 if it has none
+   */
+  taken?(message: Message, offset: Offset): void;
   /**
    * Called once for each publish, when it is stored or refused. The call may happen synchronously.
    * @param token the number that the caller passed with the publish to identify it

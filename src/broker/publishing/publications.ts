@@ -123,6 +123,7 @@ export class ChannelPublication implements PublishEntry {
       if (passedOn) passOn(this.channel, row.message);
       return;
     }
+    this.callback.taken?.(row.message, row.offset);
     this.publisher.stored(this.channel, row.message, this.callback, this.token);
     reportRecord(this.channel, row.offset, row.message);
   }
@@ -196,6 +197,8 @@ abstract class LoggedPublication {
    * An estimate of the work of delivering this message. It grows with the number of subscribers.
    */
   protected abstract readonly reach: number;
+  /** True if the topic has no channel, and no subscription matches it. */
+  protected abstract readonly unmatched: boolean;
 
   /** Called when the message has been stored in its channel or as a retained message. */
   protected abstract requiredStored(): void;
@@ -381,8 +384,15 @@ abstract class LoggedPublication {
       return;
     }
     for (const copies of this.copies) copies.accepted();
+    if (this.callback.taken !== undefined) this.#reportTaken();
     publisher.stored(this.destination, this.message, this.callback, this.token);
     this.answered((this.logRow?.offset ?? 0) > 0);
+  }
+
+  #reportTaken(): void {
+    const { required, destination } = this;
+    if (this.unmatched && required === undefined && this.copies.length === 0) return;
+    this.callback.taken!(this.message, destination === undefined ? 0 : required!.offset);
   }
 }
 
@@ -396,10 +406,10 @@ export class BroadcastPublication extends LoggedPublication {
   protected readonly required: ChannelRow | undefined;
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
+  protected readonly unmatched: boolean;
   readonly #audience: Audience;
   readonly #recipients: readonly Recipient[];
   readonly #liveGroups: readonly ShareGroup[];
-  readonly #unmatched: boolean;
   /**
    * This message's place in the delivery order. It keeps the message from overtaking an earlier
    * publish. Undefined if the message does not have to wait.
@@ -421,7 +431,7 @@ export class BroadcastPublication extends LoggedPublication {
     super(publisher, message, callback, token);
     const { broadcast, broadcastLog, retained } = publisher.destinations;
     this.#audience = broadcast.audience(message, subscribers);
-    this.#unmatched = subscribers.length === 0 && groups.length === 0;
+    this.unmatched = subscribers.length === 0 && groups.length === 0;
     const { recipients, live } = this.#audience;
     this.reach = recipients.length + SENT_AT_ONCE * live.length;
     const keeping = groups.filter((group) => group.keeps(message));
@@ -449,7 +459,7 @@ export class BroadcastPublication extends LoggedPublication {
     if (this.message.retain) this.#valueWritten = order.writing();
     const owned = ownedMessage(this.message);
     order.handOver(submit);
-    let waits = !this.#unmatched;
+    let waits = !this.unmatched;
     place(() => {
       waits = false;
       this.#deliver(owned, false);
@@ -464,7 +474,7 @@ export class BroadcastPublication extends LoggedPublication {
   }
 
   protected answered(logged: boolean): void {
-    if (this.#unmatched) this.publisher.countUnmatched();
+    if (this.unmatched) this.publisher.countUnmatched();
     if (this.#ahead) return this.#valueWritten?.(this.required!.offset);
     if (this.#place === undefined) return this.#deliver(this.message, logged);
     // Copy the payload, because the read buffer may be reused while this waits for an earlier
@@ -512,6 +522,7 @@ export class GroupedPublication extends LoggedPublication {
   protected readonly required: ChannelRow;
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
+  protected readonly unmatched = false;
   readonly #keeping: readonly ShareGroup[];
   #recorded = false;
 
