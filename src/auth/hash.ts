@@ -4,10 +4,12 @@
  * - `$6$<salt>$<digest>` uses one round of SHA-512 on the password followed by the salt.
  * - `$7$<iterations>$<salt>$<digest>` uses PBKDF2 with HMAC-SHA-512.
  *
- * The salt and the digest are in base64. No error message in this file contains any part of a hash.
+ * The salt and the digest are in base64. `plugin_hashes.ts` has the formats of mosquitto's plugins.
+ * No error message in this file contains any part of a hash.
  */
 import { Buffer } from "node:buffer";
 import { createHash, pbkdf2, pbkdf2Sync, timingSafeEqual } from "node:crypto";
+import { pluginDigest, type PluginHash, readPluginHash } from "./plugin_hashes.ts";
 
 export interface PasswordHash {
   readonly form: "sha512" | "pbkdf2";
@@ -16,6 +18,9 @@ export interface PasswordHash {
   readonly salt: Uint8Array<ArrayBuffer>;
   readonly digest: Uint8Array<ArrayBuffer>;
 }
+
+/** A hash against which a password can be checked. */
+export type ReadableHash = PasswordHash | PluginHash;
 
 const DIGEST_BYTES = 64;
 
@@ -46,7 +51,12 @@ const SET_AGAIN = "set the password again with saguin --passwd add";
  * Parses the hash field of a line in a password file. If the hash is invalid, it returns `fault`, a
  * text for the error message that states the problem and the fix.
  */
-export function readHash(text: string): PasswordHash | { readonly fault: string } {
+export function readHash(text: string): ReadableHash | { readonly fault: string } {
+  const ofPlugin = readPluginHash(text, MOST_ITERATIONS);
+  if (ofPlugin !== undefined) return ofPlugin;
+  if (text.startsWith("PBKDF2$")) {
+    return { fault: `has a PBKDF2 hash that is damaged or has too many iterations; ${SET_AGAIN}` };
+  }
   if (text.startsWith("$argon2")) {
     return { fault: `has an argon2id hash, which is not read here; ${SET_AGAIN}` };
   }
@@ -131,8 +141,10 @@ export function hashPasswordRepeatably(password: Uint8Array, user: string): Pass
 /**
  * Whether `password` matches `hash`. It hashes off the event loop and compares in constant time.
  */
-export async function isPassword(hash: PasswordHash, password: Uint8Array): Promise<boolean> {
-  const digest = hash.form === "sha512"
+export async function isPassword(hash: ReadableHash, password: Uint8Array): Promise<boolean> {
+  const digest = "algorithm" in hash
+    ? await pluginDigest(hash, password)
+    : hash.form === "sha512"
     ? await once(password, hash.salt)
     : await stretch(password, hash.salt, hash.iterations);
   return timingSafeEqual(digest, hash.digest);

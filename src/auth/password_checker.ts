@@ -2,7 +2,7 @@
  * Checks passwords off the event loop, a few at a time and in arrival order. Hashing a burst of
  * logins all at once would stall the loop and delay publishers.
  */
-import { isPassword, NEW_ITERATIONS, type PasswordHash, readHash } from "./hash.ts";
+import { isPassword, NEW_ITERATIONS, type ReadableHash, readHash } from "./hash.ts";
 import type { PasswordFile } from "./password_file.ts";
 
 /** The maximum number of hashes that are computed at the same time. */
@@ -39,7 +39,7 @@ interface Check {
    * The user's password hash. For an unknown user name it is a dummy hash, so that the check takes
    * as long as for a known name.
    */
-  readonly hash: PasswordHash;
+  readonly hash: ReadableHash;
   readonly known: boolean;
   /** A copy of the password, because the packet's buffer is reused before the check runs. */
   readonly password: Uint8Array;
@@ -133,20 +133,20 @@ export class PasswordChecker {
  * Returns a dummy hash to check for unknown users, so that timing does not reveal which users
  * exist. It matches no password, and takes as long to check as the first hash in the file.
  */
-function decoy(file: PasswordFile): PasswordHash {
+function decoy(file: PasswordFile): ReadableHash {
   const [first] = file.credentials.values();
-  const { form, iterations, salt, digest } = first === undefined ? NO_HASH : decoded(first.hash);
-  return { form, iterations, salt, digest: new Uint8Array(digest.length) };
+  const hash = first === undefined ? NO_HASH : decoded(first.hash);
+  return { ...hash, digest: new Uint8Array(hash.digest.length) };
 }
 
-const NO_HASH: PasswordHash = {
+const NO_HASH: ReadableHash = {
   form: "pbkdf2",
   iterations: NEW_ITERATIONS,
   salt: new Uint8Array(12),
   digest: new Uint8Array(64),
 };
 
-function decoded(text: string): PasswordHash {
+function decoded(text: string): ReadableHash {
   const hash = readHash(text);
   if ("fault" in hash) throw new Error("a password file holds a hash that was not checked");
   return hash;

@@ -30,6 +30,7 @@ const FROM_MOSQUITTO = [
 function good(text: string): PasswordHash {
   const hash = readHash(text);
   if ("fault" in hash) assert.fail(hash.fault);
+  assert.ok("form" in hash);
   return hash;
 }
 
