@@ -17,6 +17,8 @@ export interface Credentials {
   readonly listeners: ReadonlyMap<string, ListenerAccess>;
   /** The login settings of each AMQP listener, by listener name. */
   readonly amqpListeners: ReadonlyMap<string, ListenerAccess>;
+  /** The login settings of each HTTP listener for applications, by listener name. */
+  readonly httpListeners?: ReadonlyMap<string, ListenerAccess>;
   readonly acl: Acl | undefined;
   readonly operators: Operators;
 }
@@ -51,10 +53,16 @@ export function* loadingCredentials(
     users.set(passwordFile, yield* readUsers(passwordFile, of, files, readFile, findings));
   }
   const access = (
-    { name, passwordFile, allowAnonymous, ignoresProvedName }: MqttListenerConfiguration,
+    { name, passwordFile, loginSources, allowAnonymous, ignoresProvedName }:
+      MqttListenerConfiguration,
   ): [string, ListenerAccess] => {
     const passwords = passwordFile === undefined ? undefined : users.get(passwordFile);
-    return [name, { passwords, allowAnonymous, ...ignoresProvedName && { ignoresProvedName } }];
+    return [name, {
+      passwords,
+      allowAnonymous,
+      ...loginSources && { loginSources },
+      ...ignoresProvedName && { ignoresProvedName },
+    }];
   };
   return {
     listeners: new Map(mqtt.listeners.map(access)),
@@ -79,7 +87,7 @@ function* readUsers(
   if (bytes === undefined) return undefined;
   const own = yield* readingPasswordFile(bytes, path, "clients", findings);
   const closed = listeners.filter((listener) =>
-    !listener.allowAnonymous && !provesOtherwise(listener)
+    !listener.allowAnonymous && !provesOtherwise(listener) && listener.loginSources === undefined
   );
   if (own.credentials.size === 0 && !own.faulty && closed.length > 0) {
     const says = `names no user, and nobody else is admitted at ` +
@@ -130,12 +138,13 @@ function* readPermissions(
  * listeners at startup and in `--check-config`.
  */
 export function listenersWithoutIdentity(
-  { mqtt }: Configuration,
+  { mqtt, auth }: Configuration,
   acl?: Acl,
 ): readonly MqttListenerConfiguration[] {
   if (mqtt.aclFile === undefined) return [];
   return mqtt.listeners.filter((listener) =>
     listener.passwordFile === undefined &&
+    (auth === undefined || listener.allowAnonymous) &&
     acl?.at(listener.name).document.anonymous === undefined &&
     !(listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
       !listener.ignoresProvedName)

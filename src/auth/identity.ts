@@ -2,12 +2,15 @@
 import type { PasswordChecker } from "./password_checker.ts";
 import type { PasswordFile } from "./password_file.ts";
 import { hasControlCharacter } from "./password_lines.ts";
+import type { Identity, LoginSourceName } from "./source.ts";
 
 /** The login settings of one listener. */
 export interface ListenerAccess {
   /** The listener's password file, or undefined if it has none. */
   readonly passwords: PasswordFile | undefined;
   readonly allowAnonymous: boolean;
+  /** The sources that are asked about a name that the password file does not have, in order. */
+  readonly loginSources?: readonly LoginSourceName[];
   /**
    * If true, the name in a client certificate is not used as the user name. The client must log in
    * as if it had no certificate.
@@ -26,6 +29,10 @@ export interface Claimed {
   readonly user: string | undefined;
   /** The CONNECT's Password. It may be a view into a read buffer. */
   readonly password: Uint8Array | undefined;
+  /** The MQTT client id that was sent. */
+  readonly clientId?: string;
+  /** The peer's address, as the log shows it. */
+  readonly address?: string;
 }
 
 /**
@@ -36,25 +43,38 @@ export interface Claimed {
  *
  * - `bad credentials`: an MQTT client gets reason code `0x86`
  * - `server busy`: an MQTT client gets reason code `0x89`
+ * - `unavailable`: a login source cannot decide now; an MQTT client gets reason code `0x88`
  * - `gone`: the client has disconnected and gets no reply
  *
  * `cause` gives details for the log. It must never be sent to the client.
  */
 export type Identification =
-  | { readonly user: string; readonly passwordMark?: string }
-  | { readonly refused: "bad credentials" | "server busy" | "gone"; readonly cause: string };
+  | Identity
+  | {
+    readonly refused: "bad credentials" | "server busy" | "unavailable" | "gone";
+    readonly cause: string;
+  };
+
+/** Asks a listener's login sources. Returns undefined if none of them knows the name. */
+export type AskSources = (
+  user: string,
+  password: Uint8Array,
+) => Promise<Identification | undefined>;
 
 /**
  * Authenticates a client. If a client certificate or a trusted proxy supplies the user name, the
  * password file is not consulted.
+ * @param ask asks the listener's login sources, if it has any
  */
 export async function identify(
   claimed: Claimed,
   listener: ListenerAccess,
   checker: PasswordChecker,
   gone?: () => boolean,
+  ask?: AskSources,
 ): Promise<Identification> {
-  const { user, password } = claimed;
+  const { user } = claimed;
+  let { password } = claimed;
   const proved = provedName(claimed, listener);
   const name = proved ?? user;
   if (name !== undefined && hasControlCharacter(name)) {
@@ -62,6 +82,14 @@ export async function identify(
   }
   if (proved !== undefined) return { user: proved };
   const { passwords, allowAnonymous } = listener;
+  if (ask !== undefined && (user === undefined || !passwords?.credentials.has(user))) {
+    // The read buffer is reused while the sources work.
+    password = password && new Uint8Array(password);
+    const answer = await ask(user ?? "", password ?? new Uint8Array());
+    if (answer !== undefined) return answer;
+    // With a password file, the check below makes an unknown name take as long as a known one.
+    if (user !== undefined && passwords === undefined) return badCredentials("no such user");
+  }
   if (user === undefined) {
     return allowAnonymous ? ANONYMOUS : badCredentials("no user name was offered");
   }
@@ -95,6 +123,6 @@ export function provedName({ proved }: Claimed, listener: ListenerAccess): strin
 
 const ANONYMOUS: Identification = { user: "" };
 
-function badCredentials(cause: string): Identification {
+export function badCredentials(cause: string): Identification {
   return { refused: "bad credentials", cause };
 }

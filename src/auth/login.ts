@@ -29,6 +29,9 @@ export const LOGIN_REQUIRED: Lapse = {
 
 export const USER_REMOVED: Lapse = { why: "the user was removed", userRemains: false };
 
+/** The session is kept, so that the client can resume it with a fresh token. */
+export const LOGIN_EXPIRED: Lapse = { why: "the login has expired", userRemains: true };
+
 /**
  * Returns a fingerprint of the user's password hash. It is stored with MQTT sessions to detect
  * later that the password was changed. The fingerprint does not reveal the salt, so it does not
@@ -44,7 +47,10 @@ export function passwordMark({ passwords }: ListenerAccess, user: string): strin
  * the login would be refused now, or undefined if it is still valid.
  */
 export function lapseOf(
-  { user, passwordMark: mark, certificate }: Pick<Login, "user" | "passwordMark" | "certificate">,
+  { user, passwordMark: mark, certificate, source }: Pick<
+    Login,
+    "user" | "passwordMark" | "certificate" | "source"
+  >,
   listener: ListenerAccess,
   trust: CertificateTrust | undefined,
 ): Lapse | undefined {
@@ -52,7 +58,8 @@ export function lapseOf(
     const why = trust === undefined ? "the listener has no TLS" : trust.withdrawn(certificate);
     if (why !== undefined) return { why, userRemains: false };
   }
-  if (mark === undefined) return undefined;
+  // The mark of a login source is checked by that source.
+  if (mark === undefined || source !== undefined) return undefined;
   const now = passwordMark(listener, user);
   if (now === undefined) return USER_REMOVED;
   return now === mark ? undefined : { why: "the password was changed", userRemains: true };

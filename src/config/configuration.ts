@@ -8,6 +8,8 @@
 import type { PostgresqlUrl } from "./postgresql_url.ts";
 import type { IngestTable } from "./ingest_table.ts";
 import type { Address } from "./address.ts";
+import type { AuthConfiguration } from "./auth.ts";
+import type { LoginSourceName } from "./table/auth.ts";
 import type { Fields } from "./fields.ts";
 import type { Place } from "./finding.ts";
 import type { BridgeConfiguration } from "./bridges.ts";
@@ -24,6 +26,8 @@ export interface Configuration extends Fields<"broker"> {
    */
   readonly files: NamedFiles;
   readonly mqtt: MqttConfiguration;
+  /** The login sources beside password files. It is absent if there is none. */
+  readonly auth?: AuthConfiguration;
   /**
    * The settings and listeners of the operations HTTP API (metrics and administration), or
    * undefined if it is disabled.
@@ -87,9 +91,11 @@ interface ListenerBase {
   readonly path: string;
   /** The listener's own password file, or else `broker.mqtt.password_file`. */
   readonly passwordFile: string | undefined;
+  /** The login sources that the listener asks, in order. It is absent if there is none. */
+  readonly loginSources?: readonly LoginSourceName[];
   /**
    * Whether clients without a user name may connect. If `allow_anonymous` is not configured, they
-   * may connect only when there is no password file.
+   * may connect only when there is neither a password file nor a login source.
    */
   readonly allowAnonymous: boolean;
   /**

@@ -2,6 +2,7 @@
  * Loads a configuration file, and returns either the configuration or a report of all its errors.
  */
 import { checkAmqp } from "./checks/amqp.ts";
+import { checkAuth } from "./checks/auth.ts";
 import { checkBridges } from "./checks/bridges.ts";
 import { checkChannels } from "./checks/channels.ts";
 import { anonymousBeyondLoopback, checkListeners } from "./checks/listeners.ts";
@@ -78,6 +79,7 @@ export function loadConfiguration(
   checkChannels(settings, findings);
   checkListeners(settings, findings);
   checkAmqp(settings, findings);
+  checkAuth(settings, findings);
   checkBridges(settings, findings);
   checkIngest(settings, findings);
   if (findings.stopsAStart) {

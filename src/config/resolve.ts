@@ -4,6 +4,7 @@ import { expandBraces } from "../topics/braces.ts";
 import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../topics/dead_letter.ts";
 import { isFault } from "../topics/filter.ts";
 import { type Address, parseAddress } from "./address.ts";
+import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
 import { resolveBridge } from "./bridges.ts";
 import { type ListenerBlock, listenersOf } from "./checks/listeners.ts";
 import { resolveTable } from "./resolve_table.ts";
@@ -37,11 +38,13 @@ import { DEFAULT_MQTT_ADDRESS } from "./table/listeners.ts";
 export function resolve(settings: Settings, file: string): Configuration {
   const broker = settings.block("broker");
   const storage = broker.block("storage");
+  const auth = resolveAuth(broker);
   return {
     file,
     files: new NamedFiles(settings),
     ...fieldsOf(broker, "broker"),
-    mqtt: resolveMqtt(broker.block("mqtt")),
+    mqtt: resolveMqtt(broker),
+    ...auth && { auth },
     operations: resolveOperations(broker.blocks.get("operations")),
     storage: {
       ...fieldsOf(storage, "broker.storage"),
@@ -61,9 +64,10 @@ export function resolve(settings: Settings, file: string): Configuration {
   };
 }
 
-function resolveMqtt(mqtt: Block): MqttConfiguration {
+function resolveMqtt(broker: Block): MqttConfiguration {
+  const mqtt = broker.block("mqtt");
   const listeners = listenersOf(mqtt.blocks.get("listen")).map((listener) =>
-    resolveListener(listener, mqtt)
+    resolveListener(listener, broker)
   );
   return {
     ...fieldsOf(mqtt, "broker.mqtt"),
@@ -73,7 +77,7 @@ function resolveMqtt(mqtt: Block): MqttConfiguration {
       path: "broker.mqtt.listen.tcp",
       address: parseAddress(DEFAULT_MQTT_ADDRESS),
       tls: undefined,
-      ...credentials(undefined, mqtt),
+      ...credentials(undefined, broker),
     }],
     minProtocolVersion: protocolLevel(mqtt.text("min_protocol_version")),
   };
@@ -81,12 +85,12 @@ function resolveMqtt(mqtt: Block): MqttConfiguration {
 
 function resolveListener(
   { kind, name, block }: ListenerBlock,
-  mqtt: Block,
+  broker: Block,
 ): MqttListenerConfiguration {
   const base = {
     name,
     path: block.path,
-    ...credentials(block, mqtt),
+    ...credentials(block, broker),
     ...block.flag("user_from_certificate") === false && { ignoresProvedName: true },
     ...connectRulesOf(block),
   };
@@ -130,9 +134,8 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
   const provider = broker.block("storage").list("providers").find(({ name }) =>
     name === amqp.text("storage")
   );
-  const mqtt = broker.block("mqtt");
   const listeners = listenersOf(amqp.blocks.get("listen")).map((listener) =>
-    resolveListener(listener, mqtt)
+    resolveListener(listener, broker)
   );
   const fields = fieldsOf(amqp, "broker.amqp");
   return {
@@ -173,25 +176,33 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
 }
 
 /**
- * Returns an MQTT listener's password file, and whether the listener allows anonymous clients.
+ * Returns a listener's password file and login sources, and whether it allows anonymous clients.
  *
- * A listener without its own password file takes the defaults for both from `broker.mqtt`. If
- * `allow_anonymous` is not set, anonymous clients are allowed only when there is no password file.
+ * A listener without its own password file takes the defaults from `broker.mqtt`. If
+ * `allow_anonymous` is not set, anonymous clients are allowed only when there is neither a password
+ * file nor a login source.
  */
 function credentials(
   listener: Block | undefined,
-  mqtt: Block,
-): Pick<MqttListenerConfiguration, "passwordFile" | "allowAnonymous" | "anonymousKey"> {
+  broker: Block,
+): Pick<
+  MqttListenerConfiguration,
+  "passwordFile" | "loginSources" | "allowAnonymous" | "anonymousKey"
+> {
+  const mqtt = broker.block("mqtt");
+  const loginSources = sourcesAt(listener, broker);
+  const sources = loginSources.length > 0 && { loginSources };
   const own = listener?.text("password_file");
   const passwordFile = own ?? mqtt.text("password_file");
   const written = listener?.flag("allow_anonymous") ??
     (own === undefined ? mqtt.flag("allow_anonymous") : undefined);
   if (written !== true) {
-    return { passwordFile, allowAnonymous: written ?? passwordFile === undefined };
+    const open = passwordFile === undefined && configuredSources(broker).length === 0;
+    return { passwordFile, ...sources, allowAnonymous: written ?? open };
   }
   const anonymousKey = listener?.settings.get("allow_anonymous") ??
     mqtt.settings.get("allow_anonymous");
-  return { passwordFile, allowAnonymous: true, anonymousKey };
+  return { passwordFile, ...sources, allowAnonymous: true, anonymousKey };
 }
 
 function resolveOperations(operations: Block | undefined): OperationsConfiguration | undefined {

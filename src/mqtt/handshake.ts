@@ -98,8 +98,9 @@ async function logIn(
   arrival: NewConnection,
   gone: () => boolean,
 ): Promise<Login | Refusal> {
-  const { userName, password } = packet;
-  const claimed = { proved: arrival.proved, user: userName, password };
+  const { userName, password, clientId } = packet;
+  const { proved, address } = arrival;
+  const claimed = { proved, user: userName, password, clientId, address };
   const identity = await context.identify(claimed, gone);
   if ("user" in identity) {
     return {
@@ -112,5 +113,8 @@ async function logIn(
   }
   const { refused, cause } = identity;
   if (refused === "bad credentials") return { ...BAD_CREDENTIALS, cause };
+  if (refused === "unavailable") {
+    return { code: Reason.ServerUnavailable, reason: "the login cannot be checked now", cause };
+  }
   return { code: Reason.ServerBusy, reason: "the server is busy", cause };
 }

@@ -7,14 +7,9 @@ import { ListenerLogins } from "../amqp/connection/access.ts";
 import { type DefinitionsFile, parseDefinitions } from "../amqp/definitions/document.ts";
 import { importDefinitions } from "../amqp/definitions/import.ts";
 import { AmqpListener } from "../amqp/listener.ts";
-import type { ListenerAccess } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Context } from "../broker/context.ts";
-import type {
-  AmqpConfiguration,
-  Configuration,
-  TcpListenerConfiguration,
-} from "../config/configuration.ts";
+import type { AmqpConfiguration, Configuration } from "../config/configuration.ts";
 import type { Admission } from "../listeners/admission.ts";
 import type { Listener } from "../listeners/listener.ts";
 import { errorText } from "../platform/log.ts";
@@ -50,12 +45,8 @@ export class AmqpService {
     private readonly configuration: AmqpConfiguration,
     private readonly identities: Identities,
   ) {
-    const { access, checker } = identities;
     const { listeners } = configuration;
-    const mayConnect = (user: string) => access.rules(user, undefined).mayConnectAmqp;
-    this.#logins = listeners.map((listener) =>
-      new ListenerLogins(this.#accessAt(listener), checker, mayConnect)
-    );
+    this.#logins = listeners.map((listener) => new ListenerLogins(identities, listener.name));
     this.#listeners = listeners.map((listener, i) => new AmqpListener(listener, this.#logins[i]));
     const { definitionsFile: file } = configuration;
     const definitions = file === undefined ? undefined : parseDefinitions(Deno.readFileSync(file));
@@ -66,11 +57,11 @@ export class AmqpService {
   }
 
   /**
-   * True if an ACL file is configured, or if any AMQP listener has a password file or refuses
+   * True if an ACL file or a login source is configured, or if any AMQP listener has a password file or refuses
    * anonymous clients.
    */
   get #loginsByFile(): boolean {
-    return this.identities.access.acl !== undefined ||
+    return this.identities.access.acl !== undefined || this.all.auth !== undefined ||
       this.#logins.some(({ listener }) =>
         listener.passwords !== undefined || !listener.allowAnonymous
       );
@@ -83,28 +74,14 @@ export class AmqpService {
 
   /**
    * Prepares a configuration reload of the AMQP listeners by reading their TLS certificates again.
-   *
-   * Applying the result also gives the listeners the broker's current passwords. So apply the
-   * reload of the password files first.
    * @throws Error that names the listener and the file
    */
   reread(): PreparedReload {
     const renewals = this.#listeners.map((listener) => listener.renew());
     return {
       apply: () => {
-        this.#logins.forEach((login, i) => {
-          login.listener = this.#accessAt(this.configuration.listeners[i]);
-        });
         for (const renewal of renewals) renewal.apply();
         this.#amqp!.offerQueueChannels();
-      },
-      enforce: (log) => {
-        const connections = this.#listeners.reduce(
-          (sum, listener) => sum + listener.endLapsed(),
-          0,
-        );
-        if (connections === 0) return;
-        log.warn("ended AMQP connections whose rights were taken away", { connections });
       },
       report: (log) => {
         for (const [i, { expires }] of renewals.entries()) {
@@ -171,6 +148,11 @@ export class AmqpService {
   }
 
   serve(context: Context, admission: Admission): void {
+    this.identities.onReview(() => {
+      const connections = this.#listeners.reduce((sum, listener) => sum + listener.endLapsed(), 0);
+      if (connections === 0) return;
+      context.log.warn("ended AMQP connections whose rights were taken away", { connections });
+    });
     for (const listener of this.#listeners) {
       listener.serve(this.#amqp!, context, admission);
       const { name } = listener.configuration;
@@ -211,9 +193,5 @@ export class AmqpService {
         },
       );
     }
-  }
-
-  #accessAt({ name }: TcpListenerConfiguration): ListenerAccess {
-    return this.identities.credentials.amqpListeners.get(name)!;
   }
 }

@@ -117,9 +117,10 @@ function recovered(broker: Broker): string {
  * Returns startup hints on how to let other machines connect. There are none unless all MQTT
  * listeners accept only local connections.
  */
-function advice({ mqtt, file }: Configuration): string[] {
+function advice({ mqtt, file, auth }: Configuration): string[] {
   if (!mqtt.listeners.every(isLocal)) return [];
-  const hasLogin = mqtt.listeners.every((listener) => listener.passwordFile !== undefined);
+  const hasLogin = auth !== undefined ||
+    mqtt.listeners.every((listener) => listener.passwordFile !== undefined);
   if (file !== NO_FILE) {
     return [
       `To let other machines in, set ${hasLogin ? "" : "broker.mqtt.password_file and "}` +

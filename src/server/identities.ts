@@ -5,7 +5,17 @@ import {
   loadingCredentials,
   provesOtherwise,
 } from "../auth/credentials.ts";
-import { identify, provedName } from "../auth/identity.ts";
+import {
+  type Claimed,
+  type Identification,
+  identify,
+  type ListenerAccess,
+  provedName,
+} from "../auth/identity.ts";
+import type { Identity, LoginProtocol } from "../auth/source.ts";
+import { LoginSources } from "../auth/sources.ts";
+import type { Broker } from "../broker/broker.ts";
+import { openLoginSource } from "./login_sources.ts";
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { anonymousBeyondLoopback } from "../config/checks/listeners.ts";
@@ -21,8 +31,8 @@ import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 
 /**
- * Holds the current users and permissions, from the password and ACL files as last loaded. The
- * process has one instance.
+ * Holds the current users and permissions, from the password and ACL files as last loaded and from
+ * the login sources. Every client of MQTT, AMQP and HTTP logs in here. The process has one instance.
  */
 export class Identities {
   /**
@@ -31,6 +41,8 @@ export class Identities {
    */
   readonly checker = new PasswordChecker();
   readonly access: AccessControl;
+  readonly sources = new LoginSources((user) => this.#inPasswordFile(user));
+  readonly #reviews: (() => void | Promise<void>)[] = [];
   #credentials: Credentials;
   /**
    * The credentials that were loaded at startup. The broker compares them with the current
@@ -48,9 +60,110 @@ export class Identities {
     private readonly listeners: readonly MqttListener[] = [],
   ) {
     this.#credentials = this.#started = credentials;
-    this.access = new AccessControl(configuration, credentials.acl, (login) => this.#lapse(login));
+    this.access = new AccessControl(
+      configuration,
+      credentials.acl,
+      (login) => this.#lapse(login) ?? this.sources.lapse(login),
+      (user, login) => this.sources.rightsOf(user, login),
+    );
   }
 
+  /**
+   * Opens the configured login sources. Call it after storage is open, and before AMQP's state and
+   * the sessions are restored, because their rights can depend on a source.
+   */
+  async join(broker: Broker): Promise<void> {
+    const { configuration, checker } = this;
+    this.onReview(() => broker.withdrawals.review());
+    for (const name of configuration.auth?.sources ?? []) {
+      const source = await openLoginSource(name, {
+        broker,
+        configuration,
+        checker,
+        inPasswordFile: (user) => this.#inPasswordFile(user),
+        changed: () => {
+          this.access.refresh();
+          return this.#review();
+        },
+      });
+      this.sources.add(name, source);
+    }
+  }
+
+  /**
+   * Registers a function that ends the connections whose logins have lapsed. It runs after a reload,
+   * and whenever a login source reports a change.
+   */
+  onReview(review: () => void | Promise<void>): void {
+    this.#reviews.push(review);
+  }
+
+  async #review(): Promise<void> {
+    await Promise.all(this.#reviews.map((review) => review()));
+  }
+
+  #inPasswordFile(user: string): boolean {
+    const { listeners, amqpListeners, httpListeners } = this.#credentials;
+    return [listeners, amqpListeners, httpListeners].some((named) =>
+      named?.values().some(({ passwords }) => passwords?.credentials.has(user))
+    );
+  }
+
+  /** Returns the current login settings of a listener. */
+  accessAt(protocol: LoginProtocol, listener: string): ListenerAccess {
+    const { listeners, amqpListeners, httpListeners } = this.#credentials;
+    const named = protocol === "mqtt"
+      ? listeners
+      : protocol === "amqp"
+      ? amqpListeners
+      : httpListeners!;
+    return named.get(listener)!;
+  }
+
+  /** Authenticates a client: by its certificate, the listener's password file, or a login source. */
+  async logIn(
+    protocol: LoginProtocol,
+    listener: string,
+    claimed: Claimed,
+    gone: () => boolean,
+  ): Promise<Identification> {
+    const access = this.accessAt(protocol, listener);
+    const { loginSources } = access;
+    const { clientId, address = "" } = claimed;
+    const who = await identify(
+      claimed,
+      access,
+      this.checker,
+      gone,
+      loginSources &&
+        ((user, password) =>
+          this.sources.ask(loginSources, {
+            user,
+            password,
+            clientId,
+            address,
+            listener,
+            protocol,
+            gone,
+          })),
+    );
+    if ("refused" in who || who.source !== undefined || provedName(claimed, access) !== undefined) {
+      return who;
+    }
+    return { ...who, passwordMark: passwordMark(access, who.user) };
+  }
+
+  /**
+   * Returns why the login of an open AMQP or HTTP connection is no longer valid, or undefined if it
+   * still is. The listener checks client certificates itself.
+   */
+  lapse(protocol: LoginProtocol, listener: string, who: Identity): Lapse | undefined {
+    const access = this.accessAt(protocol, listener);
+    if (who.user === "" && !access.allowAnonymous) return LOGIN_REQUIRED;
+    return lapseOf(who, access, undefined) ?? this.sources.lapse(who);
+  }
+
+  /** Checks the login of an MQTT session against the password files and certificates. */
   #lapse(login: Login): Lapse | undefined {
     const { listeners } = this.#credentials;
     const listener = this.listeners.find(({ configuration }) =>
@@ -65,19 +178,15 @@ export class Identities {
     }
     // A stored session may name a listener that no longer exists. Its user stays valid as long as
     // another listener could authenticate that user.
-    const known = login.user === "" || this.configuration.mqtt.listeners.some(provesOtherwise) ||
+    const known = login.user === "" || login.source !== undefined ||
+      this.configuration.mqtt.listeners.some(provesOtherwise) ||
       listeners.values().some(({ passwords }) => passwords?.credentials.has(login.user));
     return known ? undefined : USER_REMOVED;
   }
 
   /** Returns the function that authenticates clients of the named MQTT listener. */
   at(listener: string): Identify {
-    return async (claimed, gone) => {
-      const access = this.#credentials.listeners.get(listener)!;
-      const who = await identify(claimed, access, this.checker, gone);
-      if ("refused" in who || provedName(claimed, access) !== undefined) return who;
-      return { ...who, passwordMark: passwordMark(access, who.user) };
-    };
+    return (claimed, gone) => this.logIn("mqtt", listener, claimed, gone);
   }
 
   /** The credentials that were loaded last, at start or by a reload. */
@@ -144,10 +253,7 @@ export class Identities {
    * @param next the configuration that is in force after the reload
    * @throws Error with one sentence for each problem
    */
-  async reread(
-    next: Configuration,
-    enforce: PreparedReload["enforce"],
-  ): Promise<PreparedReload> {
+  async reread(next: Configuration): Promise<PreparedReload> {
     const findings = new Findings();
     const fresh = await inSlices(
       loadingCredentials(
@@ -157,15 +263,24 @@ export class Identities {
       ),
     );
     if (!findings.empty) throw new Error(inOneLine(findings.report(this.configuration.file)));
+    const sources = await this.sources.reread(next);
     return {
+      open: async () => {
+        for (const source of sources) await source.open?.();
+      },
       apply: () => {
+        for (const source of sources) source.apply();
         this.#credentials = fresh;
         this.configuration = next;
         this.access.setChannels(next);
         if (fresh.acl !== undefined) this.access.replace(fresh.acl);
+        else if (next.auth !== undefined) this.access.refresh();
       },
-      enforce,
+      enforce: async (log) => {
+        await Promise.all([this.#review(), ...sources.map((source) => source.enforce?.(log))]);
+      },
       report: (log) => {
+        for (const source of sources) source.report(log);
         const listeners = [...fresh.listeners.values(), ...fresh.amqpListeners.values()];
         for (const passwords of new Set(listeners.map((listener) => listener.passwords))) {
           if (passwords === undefined) continue;

@@ -124,7 +124,7 @@ export async function startBroker(
     reloadChannels(() => broker),
     reloadIngest(() => broker, () => ingest, (service) => ingest = service),
     reloadBridges(() => broker, () => bridges, (service) => bridges = service),
-    (_now, next) => identities.reread(next, () => broker.withdrawals.review()),
+    (_now, next) => identities.reread(next),
     ...amqp === undefined ? [] : [() => amqp.reread()],
     () => ({ apply() {}, report: () => certificates.warn() }),
     reloadLogLevel(lines, configuration),
@@ -174,6 +174,7 @@ export async function startBroker(
       providers,
       identities.access,
       async (made) => {
+        await identities.join(made);
         await bridges?.join(made);
         await ingest?.join(made, providers);
         await amqp?.join(made, providers);
@@ -200,10 +201,14 @@ export async function startBroker(
       startedAt,
       timers,
       extensions: () =>
-        [amqp, ingest, bridges, backups, certificates].flatMap((service) =>
+        [identities.sources, amqp, ingest, bridges, backups, certificates].flatMap((service) =>
           service?.families ?? []
         ),
-      problems: () => [...certificates.problems(), ...backups?.problems() ?? []],
+      problems: () => [
+        ...certificates.problems(),
+        ...identities.sources.problems(),
+        ...backups?.problems() ?? [],
+      ],
       parked: (name: string) => bridges?.parked(name),
       seekable: (name: string) => bridges?.seekable(name),
       bridges: () => bridges?.reports(),
@@ -247,6 +252,7 @@ export async function startBroker(
     await operations?.keepHistory();
     ingest?.stop();
     await bridges?.stop();
+    await identities.sources.close();
     const whole = await shutDown(broker, listeners, amqp, log);
     if (configuration.pidFile !== undefined) removePidFile(configuration.pidFile);
     log.flush();

@@ -15,5 +15,14 @@ export function parseLogin(text: string): Login | undefined {
   const whole = typeof user === "string" && typeof listener === "string" &&
     typeof keepAlive === "number" && (certificate === undefined ||
       (Array.isArray(certificate?.authorities) && Array.isArray(certificate.serials)));
-  return whole ? login! : undefined;
+  return whole && areRights(login!.rights) ? login! : undefined;
+}
+
+/** Returns true if a stored value is absent, or has the form of a login's rights. */
+export function areRights(rights: Login["rights"]): boolean {
+  if (rights === undefined) return true;
+  if (typeof rights !== "object" || rights === null) return false;
+  const { roles = [], topics = [] } = rights;
+  return Array.isArray(roles) && Array.isArray(topics) &&
+    topics.every((rule) => typeof rule?.filter === "string");
 }

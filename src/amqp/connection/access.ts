@@ -1,23 +1,17 @@
-import { identify, type ListenerAccess, provedName } from "../../auth/identity.ts";
-import type { PasswordChecker } from "../../auth/password_checker.ts";
+import type { ListenerAccess } from "../../auth/identity.ts";
+import type { Identities } from "../../server/identities.ts";
 import type { Access, LoginOutcome, SaslCredentials } from "./login.ts";
-import { lapseOf, LOGIN_REQUIRED, passwordMark } from "../../auth/login.ts";
 
 /**
- * Authenticates the clients of one AMQP listener against its password file, and checks that the ACL
- * lets the user connect by AMQP.
+ * Logs in the clients of one AMQP listener, and checks that their rights let them connect by AMQP.
  */
 export class ListenerLogins implements Access {
-  /**
-   * @param listener the listener's authentication settings, which are replaced when the broker
-   *   reloads its password files
-   * @param mayConnect returns whether the ACL file allows the user to connect by AMQP
-   */
-  constructor(
-    public listener: ListenerAccess,
-    private readonly checker: PasswordChecker,
-    private readonly mayConnect: (user: string) => boolean,
-  ) {}
+  constructor(private readonly identities: Identities, private readonly name: string) {}
+
+  /** The listener's current login settings. */
+  get listener(): ListenerAccess {
+    return this.identities.accessAt("amqp", this.name);
+  }
 
   get ignoresProvedName(): boolean {
     return this.listener.ignoresProvedName === true;
@@ -27,21 +21,19 @@ export class ListenerLogins implements Access {
     { user, password, proved }: SaslCredentials,
     gone: () => boolean,
   ): Promise<LoginOutcome> {
+    const { identities, name } = this;
     // With SASL PLAIN, an empty user name is the only way to send none.
     const claimed = { proved, user: user === "" ? undefined : user, password };
-    const { listener } = this;
-    const who = await identify(claimed, listener, this.checker, gone);
+    const who = await identities.logIn("amqp", name, claimed, gone);
     if ("refused" in who) {
-      return { admitted: false, why: who.refused === "server busy" ? "busy" : "wrong" };
+      return { admitted: false, why: who.refused === "bad credentials" ? "wrong" : "busy" };
     }
-    if (!this.mayConnect(who.user)) return { admitted: false, why: "denied" };
-    const mark = provedName(claimed, listener) === undefined
-      ? passwordMark(listener, who.user)
-      : undefined;
+    const mayConnect = () =>
+      identities.access.rules(who.user, undefined, undefined, who).mayConnectAmqp;
+    if (!mayConnect()) return { admitted: false, why: "denied" };
     const lapsed = () =>
-      (who.user === "" && !this.listener.allowAnonymous ? LOGIN_REQUIRED.why : undefined) ??
-        lapseOf({ user: who.user, passwordMark: mark }, this.listener, undefined)?.why ??
-        (this.mayConnect(who.user) ? undefined : "the user may no longer connect to AMQP");
+      identities.lapse("amqp", name, who)?.why ??
+        (mayConnect() ? undefined : "the user may no longer connect to AMQP");
     // The configuration may have been reloaded while the password was checked.
     if (lapsed() !== undefined) return { admitted: false, why: "wrong" };
     return { admitted: true, user: who.user, lapsed };

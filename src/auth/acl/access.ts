@@ -4,11 +4,20 @@
  */
 import type { PublishRates } from "../publish_rates.ts";
 import { type Acl, broadRates, channelsByName } from "./acl.ts";
-import { type ClientRules, EverythingAllowed } from "./client_rules.ts";
+import { TopicHolders } from "../../topics/holder.ts";
+import type { Carried } from "../rights.ts";
+import { Grants } from "./grants.ts";
+import { LoginRules } from "./login_rules.ts";
+import {
+  type ChannelsByName,
+  type ClientRules,
+  EverythingAllowed,
+  GrantedRules,
+} from "./client_rules.ts";
 import { ImplicitLimits } from "./implicit_rights.ts";
 import type { AclContext } from "./read.ts";
 import type { Lapse } from "../login.ts";
-import type { Login } from "../../storage/contract.ts";
+import type { Login, LoginRights } from "../../storage/contract.ts";
 
 /** The broker's current permissions. There is one instance for the whole broker. */
 export class AccessControl {
@@ -16,6 +25,9 @@ export class AccessControl {
   #acl: Acl | undefined;
   #version = 0;
   #open: ClientRules;
+  #channels: ChannelsByName;
+  /** True if a login source is configured, so that logins can carry rights without an ACL file. */
+  readonly hasSources: boolean;
   readonly #onReplaced: (() => void)[] = [];
 
   /**
@@ -23,14 +35,19 @@ export class AccessControl {
    *   every client that has logged in may do everything.
    */
   constructor(
-    aclContext: AclContext,
+    aclContext: AclContext & { readonly auth?: unknown },
     acl: Acl | undefined,
     /**
      * Checks an earlier MQTT login against the current passwords and certificates. Returns why the
      * login is no longer valid, or undefined if it still is.
      */
     readonly lapse: (login: Login) => Lapse | undefined = () => undefined,
+    /** Returns the rights that a login has at this moment, if the ACL file alone does not decide. */
+    readonly rightsOf: (user: string, login: Carried) => LoginRights | undefined = (_user, login) =>
+      login.rights,
   ) {
+    this.hasSources = aclContext.auth !== undefined;
+    this.#channels = channelsByName(aclContext.channels);
     this.#acl = acl;
     this.#open = everythingAllowed(aclContext);
   }
@@ -41,6 +58,7 @@ export class AccessControl {
    */
   setChannels(aclContext: AclContext): void {
     this.#open = everythingAllowed(aclContext);
+    this.#channels = channelsByName(aclContext.channels);
     this.#version++;
   }
 
@@ -71,6 +89,11 @@ export class AccessControl {
   replace(acl: Acl): void {
     if (this.#acl !== undefined) this.implicitLimits.record(this.#acl);
     this.#acl = acl;
+    this.refresh();
+  }
+
+  /** Makes every client's permissions follow a change, such as new roles of a run-time user. */
+  refresh(): void {
     this.#version++;
     for (const heard of this.#onReplaced) heard();
   }
@@ -95,12 +118,40 @@ export class AccessControl {
    * Builds a client's permissions from the current ACL. The result is not cached, so avoid calling
    * this for every message.
    */
-  rules(user: string, clientId: string | undefined, listener?: string): ClientRules {
-    return this.#acl?.at(listener).rules(user, clientId) ?? this.#open;
+  rules(
+    user: string,
+    clientId: string | undefined,
+    listener?: string,
+    login?: Carried,
+  ): ClientRules {
+    const acl = this.#acl?.at(listener);
+    const rights = login?.source && this.rightsOf(user, login);
+    if (rights === undefined) return acl?.rules(user, clientId) ?? this.#open;
+    if (rights.superuser) {
+      return new EverythingAllowed(this.#channels, acl?.rates(acl.entry(user)) ?? this.broadRates);
+    }
+    const subject = { user, clientId };
+    // Without an ACL file every role is unknown, and an unknown role grants nothing.
+    const byRoles = acl?.rules(user, clientId, rights.roles) ??
+      (rights.roles === undefined ? this.#open : new GrantedRules(
+        this.#channels,
+        new TopicHolders([]),
+        new Grants([], subject),
+        this.broadRates,
+        false,
+      ));
+    return rights.topics === undefined
+      ? byRoles
+      : new LoginRules(rights, subject, byRoles, this.#channels, acl !== undefined);
   }
 
-  client(user: string, clientId: string, listener?: string): ClientAccess {
-    return new ClientAccess(this, user, clientId, listener);
+  /** Returns false if the login may do everything, and no later change can alter that. */
+  limits(login: Carried | undefined): boolean {
+    return this.#acl !== undefined || login?.source !== undefined;
+  }
+
+  client(user: string, clientId: string, listener?: string, login?: Carried): ClientAccess {
+    return new ClientAccess(this, user, clientId, listener, login);
   }
 }
 
@@ -119,14 +170,15 @@ export class ClientAccess {
     readonly clientId: string,
     /** The name of the MQTT listener that the client connected to. */
     private readonly listener?: string,
+    private readonly login?: Carried,
   ) {
-    this.#rules = control.rules(user, clientId, listener);
+    this.#rules = control.rules(user, clientId, listener, login);
     this.#version = control.version;
   }
 
   get rules(): ClientRules {
     if (this.#version !== this.control.version) {
-      this.#rules = this.control.rules(this.user, this.clientId, this.listener);
+      this.#rules = this.control.rules(this.user, this.clientId, this.listener, this.login);
       this.#version = this.control.version;
     }
     return this.#rules;

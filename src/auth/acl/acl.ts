@@ -107,12 +107,19 @@ export class Acl {
     return this.#exact.get(user) ?? this.matching(user)[0];
   }
 
+  /** Returns the roles with these names. A name that the file does not have gives nothing. */
+  rolesNamed(names: readonly string[]): Role[] {
+    return [...new Set(names)].flatMap((name) => this.document.roles.get(name) ?? []);
+  }
+
   /**
    * Builds a client's rules, at its CONNECT and after a reload. `clientId` is undefined for AMQP.
+   * @param named the names of the roles that the login carries, if it carries any
    */
-  rules(user: string, clientId: string | undefined): ClientRules {
+  rules(user: string, clientId: string | undefined, named?: readonly string[]): ClientRules {
     const entry = this.entry(user);
-    const roles = entry?.roles.map((role) => atOnce(this.#grantsOf(role)));
+    const roles = (named ? this.rolesNamed(named) : entry?.roles)
+      ?.map((role) => atOnce(this.#grantsOf(role)));
     const grants = roles && new Grants(roles, { user, clientId });
     return new GrantedRules(
       this.#channels,

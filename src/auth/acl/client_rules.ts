@@ -41,6 +41,10 @@ export interface ClientRules {
    */
   deniesKey(topic: string): boolean;
   deniesReading(topic: string): boolean;
+  /** Whether a deny rule of the ACL file forbids reading any topic that `filter` matches. */
+  deniesPartOf?(filter: string): boolean;
+  /** Whether a deny rule of the ACL file forbids publishing to `topic`. */
+  deniesWriting?(topic: string): boolean;
   /**
    * Whether an ACL deny rule forbids reading `topic` when it is converted to an AMQP routing key.
    * For example, a rule that denies `a/b` also denies `a.b`, because both have the key `a.b`.
@@ -206,6 +210,14 @@ export class GrantedRules implements ClientRules {
 
   deniesReading(topic: string): boolean {
     return this.grants?.deniesReading(topic) ?? false;
+  }
+
+  deniesPartOf(filter: string): boolean {
+    return this.grants?.deniesPartOf(filter) ?? false;
+  }
+
+  deniesWriting(topic: string): boolean {
+    return this.grants?.deniesWriting(topic) ?? false;
   }
 
   deniesReadingKey(topic: string): boolean {

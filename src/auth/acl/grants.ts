@@ -155,6 +155,10 @@ export class Grants {
     return false;
   }
 
+  deniesWriting(topic: string): boolean {
+    return this.#denied.some((denied) => denied.get("write")?.includes(topic));
+  }
+
   deniesReading(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("read")?.includes(topic));
   }

@@ -31,12 +31,12 @@ export function permit(
   // checked.
   const lapse = request.login && control.lapse(request.login);
   if (lapse !== undefined) return { ...BAD_CREDENTIALS, cause: lapse.why };
-  if (control.acl === undefined) return request;
+  if (!control.limits(request.login)) return request;
   const { user, clientId, sentClientId, login } = request;
   if (!control.admits(user, sentClientId, login?.listener)) {
     return { ...BAD_CREDENTIALS, cause: "the user may not have this client id" };
   }
-  const access = new SessionAccess(control, routes, user, clientId, login?.listener);
+  const access = new SessionAccess(control, routes, user, clientId, login);
   logWithheld(access.rules, request, log);
   if (!access.rules.denies("persistent")) return { ...request, access };
   const cleanStart = request.cleanStart || request.level === 4;

@@ -125,9 +125,9 @@ export class Restoration {
       user,
       // The rules depend on the listener. If no listener was stored, the next CONNECT sets the
       // permissions.
-      listener === ""
+      listener === "" || !access.limits(login)
         ? undefined
-        : access.acl && new SessionAccess(access, routes, user, record.clientId, listener),
+        : new SessionAccess(access, routes, user, record.clientId, login),
     );
   }
 

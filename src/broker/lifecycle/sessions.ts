@@ -1,3 +1,4 @@
+import { giveSameRules } from "../../auth/rights.ts";
 import {
   DiskFull,
   sessionReader,
@@ -165,7 +166,7 @@ export class Sessions {
       clientId,
       will,
       sessionPresent ? "immediate" : "session_ended",
-      login?.listener,
+      login,
     );
   }
 
@@ -289,9 +290,10 @@ export class Sessions {
         session.lifetime.awaySince = 0n;
         this.deps.wills.arm(session, request.will);
         session.outbox.window.receiveMaximum = request.receiveMaximum;
-        const { user, listener } = session.lifetime.login ?? {};
-        const sameRules = user === request.user && listener === request.login?.listener;
-        if (!sameRules && request.access?.rules.narrows) this.deps.broadcast.forget();
+        const narrows = request.access?.rules.narrows || session.access?.rules.narrows;
+        if (narrows && !giveSameRules(session.lifetime.login, request.login)) {
+          this.deps.broadcast.forget();
+        }
         logIn(session, request);
         noteConnection(session, request, link);
         openLiveQueue(session, this.context);

@@ -1,7 +1,7 @@
 import type { AccessControl } from "../../auth/acl/access.ts";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
-import type { StoredWill } from "../../storage/contract.ts";
+import type { Login, StoredWill } from "../../storage/contract.ts";
 import { willCharge } from "../../storage/memory/session_charge.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../diagnostics/counters.ts";
@@ -105,7 +105,7 @@ export class Wills {
     const { armed: will } = state;
     this.discard(session);
     if (will === undefined) return state.firing ?? Promise.resolve();
-    const firing = this.fire(clientId, will, cause, session.lifetime.login?.listener).then(() => {
+    const firing = this.fire(clientId, will, cause, session.lifetime.login).then(() => {
       if (state.firing === firing) state.firing = undefined;
       const retried = this.retries.done(clientId);
       if (retried === undefined || session.link !== undefined) return;
@@ -125,12 +125,12 @@ export class Wills {
     clientId: string,
     will: StoredWill,
     cause: WillCause,
-    listener: string | undefined,
+    login: Login | undefined,
   ): Promise<void> {
     // Connected subscribers get a QoS 0 Will even if it cannot be stored, and must not get it twice.
     let passedOn = false;
     const attempt = async () => {
-      const refusal = await this.#attempt(clientId, will, cause, listener, passedOn);
+      const refusal = await this.#attempt(clientId, will, cause, login, passedOn);
       passedOn ||= refusal?.passedOn === true;
       return refusal;
     };
@@ -161,13 +161,13 @@ export class Wills {
     clientId: string,
     will: StoredWill,
     cause: WillCause,
-    listener: string | undefined,
+    login: Login | undefined,
     retrying: boolean,
   ): Promise<Refusal | undefined> {
     const { access } = this;
-    const rules = access.acl === undefined
-      ? undefined
-      : access.rules(will.user, clientId, listener);
+    const rules = access.limits(login)
+      ? access.rules(will.user, clientId, login?.listener, login)
+      : undefined;
     return new Promise((resolve) => {
       const answered = (_token: number, refusal: Refusal | undefined) => {
         if (refusal === undefined) this.context.counters.willsPublished.add(cause);

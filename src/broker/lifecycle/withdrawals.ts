@@ -1,3 +1,4 @@
+import { ExpiryWatch } from "../../auth/expiry.ts";
 import { errorText } from "../../platform/log.ts";
 import { inSlices, type Steps } from "../../platform/steps.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
@@ -24,20 +25,32 @@ class WithdrawalCounts {
  * because every delivery and publish checks them.
  */
 export class Withdrawals {
+  readonly #expiring: ExpiryWatch<Session>;
+
   constructor(
     private readonly context: Context,
     private readonly sessions: Sessions,
     private readonly deps: LifecycleDependencies,
-  ) {}
+  ) {
+    this.#expiring = new ExpiryWatch(
+      context,
+      (session) => session.link && session.lifetime.login?.expiresAt,
+      (expired) => void this.#review(expired),
+    );
+  }
 
   /**
    * Checks every session against the current users and ACL, and revokes what is no longer allowed.
    * It runs at startup and after the users or the ACL are reloaded. Resolves when the resulting
    * storage writes have finished.
    */
-  async review(): Promise<void> {
+  review(): Promise<void> {
+    return this.#review([...this.sessions.values()]);
+  }
+
+  async #review(sessions: readonly Session[]): Promise<void> {
     const ended = new WithdrawalCounts();
-    await inSlices(this.#checkAll(ended));
+    await inSlices(this.#checkAll(sessions, ended));
     await this.#finish(ended);
   }
 
@@ -48,11 +61,12 @@ export class Withdrawals {
   connected(session: Session): void {
     const ended = new WithdrawalCounts();
     this.#check(session, ended);
+    this.#expiring.add(session);
     void this.#finish(ended);
   }
 
-  *#checkAll(ended: WithdrawalCounts): Steps<void> {
-    for (const session of [...this.sessions.values()]) yield this.#check(session, ended);
+  *#checkAll(sessions: readonly Session[], ended: WithdrawalCounts): Steps<void> {
+    for (const session of sessions) yield this.#check(session, ended);
   }
 
   #check(session: Session, { counts, writes }: WithdrawalCounts): void {

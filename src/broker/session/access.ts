@@ -1,11 +1,12 @@
 import type { AccessControl, ClientAccess } from "../../auth/acl/access.ts";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { PublishRates } from "../../auth/publish_rates.ts";
+import type { Login } from "../../storage/contract.ts";
 import type { Routes } from "../routes.ts";
 
 /**
- * The permissions that the ACL file gives one session. Every check uses the rules that are loaded
- * at that moment. Without an ACL file, a session has no such object and nothing is checked.
+ * The permissions that the ACL file and its login give one session. Every check uses the rules that
+ * are loaded at that moment. A session that nothing can limit has no such object.
  */
 export class SessionAccess {
   readonly #client: ClientAccess;
@@ -22,9 +23,9 @@ export class SessionAccess {
     private readonly routes: Routes,
     user: string,
     clientId: string,
-    listener: string | undefined,
+    login: Login | undefined,
   ) {
-    this.#client = control.client(user, clientId, listener);
+    this.#client = control.client(user, clientId, login?.listener, login);
     this.#wasListed = this.rules.listed;
   }
 

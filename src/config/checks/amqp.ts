@@ -1,5 +1,6 @@
 /** Checks the `broker.amqp` block. */
 import { isLoopback, parseAddress } from "../address.ts";
+import { sourcesAt } from "../auth.ts";
 import type { Findings } from "../finding.ts";
 import type { Block, Settings } from "../settings.ts";
 import { listenersOf } from "./listeners.ts";
@@ -10,7 +11,7 @@ export function checkAmqp(settings: Settings, findings: Findings): void {
   if (broker === undefined || amqp === undefined) return;
   const providers = broker.blocks.get("storage")?.list("providers") ?? [];
   checkStorage(amqp, providers, findings);
-  checkAnonymous(amqp, broker.blocks.get("mqtt"), findings);
+  checkAnonymous(amqp, broker, findings);
 }
 
 /**
@@ -31,12 +32,14 @@ function checkStorage(amqp: Block, providers: readonly Block[], findings: Findin
  * must set `allow_anonymous: true` if other machines can reach it. Without a password file,
  * `allow_anonymous: false` is an error too, because no client could connect.
  */
-function checkAnonymous(amqp: Block, mqtt: Block | undefined, findings: Findings): void {
+function checkAnonymous(amqp: Block, broker: Block, findings: Findings): void {
+  const mqtt = broker.blocks.get("mqtt");
   const shared = mqtt?.text("password_file") !== undefined ||
     mqtt?.refused("password_file") === true;
   for (const { block } of listenersOf(amqp.blocks.get("listen"))) {
     const setting = block.settings.get("address");
     if (setting === undefined || block.refused("allow_anonymous")) continue;
+    if (sourcesAt(block, broker).length > 0) continue;
     if (shared || block.text("password_file") !== undefined || block.refused("password_file")) {
       continue;
     }

@@ -3,6 +3,7 @@
  * settings.
  */
 import { clash, isLoopback, parseAddress } from "../address.ts";
+import { configuredSources, sourcesAt } from "../auth.ts";
 import type {
   Configuration,
   TcpListenerConfiguration,
@@ -60,8 +61,8 @@ export function checkListeners(settings: Settings, findings: Findings): void {
   checkSockets(all, findings);
   for (const { block } of all) checkCertificateRule(block, findings);
   if (mqtt !== undefined) {
-    checkAnonymous(mqtt, mqttListeners, findings);
-    checkAccess(mqtt, mqttListeners, findings);
+    checkAnonymous(broker!, mqtt, mqttListeners, findings);
+    if (configuredSources(broker).length === 0) checkAccess(mqtt, mqttListeners, findings);
   }
   if (operations !== undefined) checkOperators(operations, operationsListeners, findings);
 }
@@ -158,7 +159,7 @@ function checkCertificateRule(listener: Block, findings: Findings): void {
  * Returns true if a client can authenticate at this listener without a password, by a certificate
  * or through a proxy.
  */
-function identifies(listener: Block): boolean {
+export function provesName(listener: Block): boolean {
   if (listener.flag("user_from_certificate") === false) return false;
   return listener.flag("proxy_protocol") === true ||
     listener.blocks.get("tls")?.text("client_ca_file") !== undefined;
@@ -169,6 +170,7 @@ function identifies(listener: Block): boolean {
  * no client could connect.
  */
 function checkAnonymous(
+  broker: Block,
   mqtt: Block,
   listeners: readonly ListenerBlock[],
   findings: Findings,
@@ -181,7 +183,7 @@ function checkAnonymous(
   for (const { block } of listeners) {
     const own = block.settings.get("allow_anonymous");
     const known = block.text("password_file") !== undefined || block.refused("password_file") ||
-      shared || identifies(block) || block.refused("tls");
+      shared || provesName(block) || sourcesAt(block, broker).length > 0 || block.refused("tls");
     if (known) continue;
     if (own?.value === false) findings.add(own.place, own.path, says, own.text);
     else if (own === undefined && broad?.value === false && !reported) {
@@ -189,6 +191,7 @@ function checkAnonymous(
       findings.add(broad.place, broad.path, says, broad.text);
     }
   }
+  if (configuredSources(broker).length > 0) return;
   if (listeners.length === 0 && !shared && broad?.value === false) {
     findings.add(broad.place, broad.path, says, broad.text);
   }

@@ -2,6 +2,7 @@
  * The configuration keys of the MQTT listeners, and of the listeners of the operations HTTP API.
  */
 import { networkFault } from "../networks.ts";
+import { loginSourcesKey } from "./auth.ts";
 import type { Key } from "./key.ts";
 import {
   address,
@@ -176,6 +177,7 @@ function mqttKeys(listener: string): readonly Key[] {
       listener,
       "The listener's own password file, used instead of `broker.mqtt.password_file`.",
     ),
+    loginSourcesKey(listener),
     {
       path: `${listener}.user_from_certificate`,
       kind: flag,

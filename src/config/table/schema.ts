@@ -2,6 +2,7 @@
  * Joins the definitions of all configuration keys into one schema. The manual and `--check-config
  * --output` show the keys in this order.
  */
+import { AUTH_KEYS } from "./auth.ts";
 import { BRIDGE_KEYS } from "./bridges.ts";
 import { CHANNEL_KEYS } from "./channels.ts";
 import { LISTENER_KEYS } from "./listeners.ts";
@@ -14,6 +15,7 @@ import { STORAGE_KEYS } from "./storage.ts";
 const ROWS = [
   ...PROCESS_KEYS,
   ...LISTENER_KEYS,
+  ...AUTH_KEYS,
   ...STORAGE_KEYS,
   ...LIMIT_KEYS,
   ...CHANNEL_KEYS,

@@ -43,6 +43,28 @@ export interface StoredWill {
   readonly user: string;
 }
 
+/** One topic rule that a login carries. */
+export interface LoginTopicRule {
+  readonly action: "read" | "write" | "all";
+  /** A topic filter. It may hold `${username}` and `${clientid}`. */
+  readonly filter: string;
+  readonly deny?: true;
+  /** True if the filter is compared as text, without wildcards or placeholders. */
+  readonly literal?: true;
+}
+
+/** The rights that a login source gave one login. Other logins of the same name do not have them. */
+export interface LoginRights {
+  /** Roles of the ACL file. They replace the roles that the file gives the user name. */
+  readonly roles?: readonly string[];
+  /** True if the login may do everything. */
+  readonly superuser?: true;
+  /** Rules that are asked before the roles. The first that matches decides. */
+  readonly topics?: readonly LoginTopicRule[];
+  /** True if a topic that none of `topics` matches is denied, whatever the roles say. */
+  readonly topicsOnly?: true;
+}
+
 /** Describes the client that last connected to a session, and how it authenticated. */
 export interface Login {
   /** The authenticated user who owns the session, or an empty string for an anonymous client. */
@@ -53,6 +75,11 @@ export interface Login {
   /** True if the CONNECT had no client id and the broker assigned one. */
   readonly assignedId?: boolean;
   readonly passwordMark?: string;
+  /** The login source that admitted the user. It is absent for password files and certificates. */
+  readonly source?: "users" | "jwt" | "http";
+  readonly rights?: LoginRights;
+  /** The time in Unix milliseconds at which the login expires, as its issuer's clock counts. */
+  readonly expiresAt?: number;
   readonly certificate?: {
     readonly authorities: readonly string[];
     readonly serials: readonly string[];

@@ -1,0 +1,50 @@
+/** Notices when logins expire. */
+import { type Clock, toMilliseconds } from "../platform/clock.ts";
+import type { Timer, Timers } from "../platform/timers.ts";
+
+/**
+ * The interval at which expiry times are compared with the system clock. A timer for each login
+ * would be wrong once the clock is set.
+ */
+const LOOK_EVERY_MS = 1_000;
+
+/** Watches connections whose logins expire. It has a timer only while it watches one. */
+export class ExpiryWatch<Connection> {
+  readonly #watched = new Set<Connection>();
+  #timer: Timer | undefined;
+
+  /**
+   * @param expiresAt returns the connection's current expiry in Unix milliseconds. It returns
+   *   undefined if the connection has ended or does not expire, which ends the watch.
+   * @param expired is called with the connections that have expired; they are no longer watched
+   */
+  constructor(
+    private readonly host: { readonly clock: Clock; readonly timers: Timers },
+    private readonly expiresAt: (connection: Connection) => number | undefined,
+    private readonly expired: (connections: readonly Connection[]) => void,
+  ) {}
+
+  add(connection: Connection): void {
+    if (this.expiresAt(connection) === undefined) return;
+    this.#watched.add(connection);
+    this.#arm();
+  }
+
+  #arm(): void {
+    this.#timer ??= this.host.timers.after(LOOK_EVERY_MS, () => this.#look());
+  }
+
+  #look(): void {
+    this.#timer = undefined;
+    const now = toMilliseconds(this.host.clock.wall());
+    const due: Connection[] = [];
+    for (const connection of this.#watched) {
+      const at = this.expiresAt(connection);
+      if (at !== undefined && at > now) continue;
+      this.#watched.delete(connection);
+      if (at !== undefined) due.push(connection);
+    }
+    if (this.#watched.size > 0) this.#arm();
+    if (due.length > 0) this.expired(due);
+  }
+}

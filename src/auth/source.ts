@@ -1,0 +1,97 @@
+/**
+ * The interface of a login source: something other than a password file that knows users. The
+ * sources are asked in the order of `LOGIN_SOURCES`, after the listener's password file.
+ */
+import type { Broker } from "../broker/broker.ts";
+import type { Configuration } from "../config/configuration.ts";
+import type { LoginSourceName } from "../config/table/auth.ts";
+import type { Problem } from "../operations/attention.ts";
+import type { Family } from "../operations/metrics/exposition.ts";
+import type { Scrape } from "../operations/metrics/family.ts";
+import type { PreparedReload } from "../server/reload.ts";
+import type { Login, LoginRights } from "../storage/contract.ts";
+import type { Lapse } from "./login.ts";
+import type { PasswordChecker } from "./password_checker.ts";
+
+export type { LoginRights, LoginSourceName };
+
+export type LoginProtocol = "mqtt" | "amqp" | "http";
+
+/** The result of a successful login, as far as it does not depend on the protocol. */
+export type Identity = Pick<Login, "user" | "passwordMark" | "source" | "rights" | "expiresAt">;
+
+/** One attempt to log in with a password. */
+export interface LoginAttempt {
+  /** The user name that was sent. It is empty only for `jwt`, because a token can name its user. */
+  readonly user: string;
+  /** A copy of the password, which the source may keep. It is empty if the client sent none. */
+  readonly password: Uint8Array;
+  /** The MQTT client id that was sent. It is undefined for AMQP and HTTP. */
+  readonly clientId: string | undefined;
+  /** The peer's address as the log shows it, such as `10.0.0.7:50312`. */
+  readonly address: string;
+  readonly listener: string;
+  readonly protocol: LoginProtocol;
+  /** Returns true once the client has left, so that waiting work can be skipped. */
+  readonly gone: () => boolean;
+}
+
+/** A source's answer. A `cause` goes to the log and never to the client. */
+export type SourceAnswer =
+  | {
+    readonly answer: "admit";
+    /** The user name, if it is not the one that was sent. */
+    readonly user?: string;
+    /** Without rights, the login gets what the ACL file gives its user name. */
+    readonly rights?: LoginRights;
+    /** The time in Unix milliseconds at which the login's connections end. */
+    readonly expiresAt?: number;
+    /** A short text that is no secret. It is stored as the login's `passwordMark`, for `lapse`. */
+    readonly mark?: string;
+  }
+  | { readonly answer: "refuse"; readonly cause: string }
+  /** The source does not know the name, so the next source is asked. */
+  | { readonly answer: "unknown" }
+  /** The source cannot decide now. The client is told to try again, and no other source is asked. */
+  | { readonly answer: "unavailable"; readonly cause: string };
+
+export interface LoginSource {
+  check(attempt: LoginAttempt): Promise<SourceAnswer>;
+  /** Returns true if the name belongs to this source, so that no later source may admit it. */
+  knows?(user: string): boolean;
+  /**
+   * Returns why a login that this source admitted, perhaps before a restart, is no longer valid.
+   * Expiry is checked elsewhere.
+   */
+  lapse?(login: Identity): Lapse | undefined;
+  /**
+   * Returns the user's rights at this moment. If a source has this method, its logins carry no
+   * rights of their own. Return `NO_RIGHTS` for a user who is gone.
+   */
+  rightsOf?(user: string): LoginRights | undefined;
+  /**
+   * Prepares a reload. All logins are reviewed after it is applied.
+   * @param next the configuration that is in force after the reload
+   * @throws Error with one sentence, and then nothing is reloaded
+   */
+  reread?(next: Configuration): PreparedReload | Promise<PreparedReload>;
+  readonly families?: readonly Family<Scrape>[];
+  /** Returns the entries for the page's list of what needs attention. */
+  problems?(): readonly Problem[];
+  /** Stops timers and requests. Storage is still open. */
+  close?(): void | Promise<void>;
+}
+
+/** What a source gets when it is opened. Storage is open, and no session is restored yet. */
+export interface SourceHost {
+  readonly broker: Broker;
+  readonly configuration: Configuration;
+  readonly checker: PasswordChecker;
+  /** Returns true if a password file of any listener has this user. */
+  inPasswordFile(user: string): boolean;
+  /**
+   * Applies changed answers of `lapse` and `rightsOf` to all sessions and to all MQTT, AMQP and HTTP
+   * connections. New rights hold when it returns, and lapsed logins have ended when it resolves.
+   */
+  changed(): Promise<void>;
+}

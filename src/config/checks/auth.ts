@@ -1,0 +1,37 @@
+/** Checks `broker.auth`, and the listeners' choice of login sources. */
+import { configuredSources, sourcesAt } from "../auth.ts";
+import type { Findings } from "../finding.ts";
+import type { Block, Settings } from "../settings.ts";
+import { listenersOf, provesName } from "./listeners.ts";
+
+export function checkAuth(settings: Settings, findings: Findings): void {
+  const broker = settings.blocks.get("broker");
+  if (broker === undefined) return;
+  for (const service of ["mqtt", "amqp", "http"]) {
+    for (const { block } of listenersOf(broker.blocks.get(service)?.blocks.get("listen"))) {
+      checkChoice(block, broker, findings);
+    }
+  }
+}
+
+function checkChoice(listener: Block, broker: Block, findings: Findings): void {
+  const choice = listener.settings.get("login_sources");
+  if (choice === undefined) return;
+  const configured: readonly string[] = configuredSources(broker);
+  const missing = listener.texts("login_sources").filter((name) => !configured.includes(name));
+  for (const name of missing) {
+    const says = `is not configured; write broker.auth.${name}, or remove it from the list`;
+    findings.add(choice.place, choice.path, says, name);
+  }
+  if (missing.length > 0 || configured.length === 0) return;
+  const saysWho = (block: Block | undefined) =>
+    ["password_file", "allow_anonymous"].some((key) =>
+      block?.settings.has(key) || block?.refused(key)
+    );
+  const admits = sourcesAt(listener, broker).length > 0 || provesName(listener) ||
+    saysWho(listener) || saysWho(broker.blocks.get("mqtt"));
+  if (admits) return;
+  const says = "leaves a listener that admits nobody; name a source, or write a password_file " +
+    "or allow_anonymous: true";
+  findings.add(choice.place, choice.path, says);
+}

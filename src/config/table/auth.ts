@@ -1,0 +1,33 @@
+/** The configuration keys of the login sources: the places beside password files that know users. */
+import type { Key } from "./key.ts";
+import { optionalBlock } from "./kinds.ts";
+
+/** The login sources, in the order in which they are asked. Each has a block in `broker.auth`. */
+export const LOGIN_SOURCES = ["users", "jwt", "http"] as const;
+export type LoginSourceName = typeof LOGIN_SOURCES[number];
+
+/** Returns the key with which a listener chooses among the configured login sources. */
+export function loginSourcesKey(listener: string): Key {
+  return {
+    path: `${listener}.login_sources`,
+    kind: {
+      of: "texts",
+      fault: (name) =>
+        LOGIN_SOURCES.some((source) => source === name)
+          ? undefined
+          : "is no login source; write users, jwt or http",
+    },
+    default: { says: "all that broker.auth has" },
+    doc: "The parts of `broker.auth` that this listener asks after its password file: any of " +
+      "`users`, `jwt` and `http`. They are always asked in that order. With `[]`, it asks none.",
+  };
+}
+
+export const AUTH_KEYS = [
+  {
+    path: "broker.auth",
+    kind: optionalBlock,
+    doc: "The sources of logins beside password files. With any of them, `allow_anonymous` " +
+      "defaults to false on every listener.",
+  },
+] as const satisfies readonly Key[];

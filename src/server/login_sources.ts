@@ -1,0 +1,16 @@
+/** Loads the configured login sources. A source that is not configured is never imported. */
+import type { LoginSource, LoginSourceName, SourceHost } from "../auth/source.ts";
+
+type OpenSource = (host: SourceHost) => Promise<LoginSource>;
+
+const OPENERS: { readonly [Name in LoginSourceName]?: OpenSource } = {
+  // The users that operators manage at run time.
+
+  // Tokens.
+
+  // The HTTP back end.
+};
+
+export function openLoginSource(name: LoginSourceName, host: SourceHost): Promise<LoginSource> {
+  return OPENERS[name]!(host);
+}
