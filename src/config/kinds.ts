@@ -6,6 +6,7 @@ import { addressFault } from "./address.ts";
 import type { DocumentNode } from "./document.ts";
 import { itemOf, pairsOf, readColumns, readIndexes, readLevels } from "./ingest_items.ts";
 import { COLUMN_TYPES } from "./ingest_table.ts";
+import { pairsIn, readPairs } from "./pairs.ts";
 import {
   checked,
   list,
@@ -25,7 +26,7 @@ import {
 } from "./reading.ts";
 import type { Setting } from "./settings.ts";
 import type { Key, Kind, KindOf } from "./table/key.ts";
-import { headed, quote, yamlText } from "./yaml_text.ts";
+import { headed, quote, yamlKey, yamlText } from "./yaml_text.ts";
 
 /**
  * The functions that parse, describe and print one kind of configuration value, such as a size or a
@@ -110,6 +111,19 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
     readItems: readTexts,
     yaml: (name, setting) => [`${name}: [${items(setting).map(yamlText).join(", ")}]`],
     json: items,
+  },
+  pairs: {
+    wanted: () => "a mapping of names to texts",
+    takes: () => "mapping of names to strings",
+    readItems: readPairs,
+    yaml(key, setting) {
+      const lines = pairsIn(items(setting)).map(({ name, shown }) =>
+        `${yamlKey(name)}: ${yamlText(shown)}`
+      );
+      return lines.length === 0 ? [`${key}: {}`] : headed(`${key}:`, lines);
+    },
+    json: (setting) =>
+      Object.fromEntries(pairsIn(items(setting)).map(({ name, shown }) => [name, shown])),
   },
   columns: {
     wanted: () => `a mapping of names to ${list(COLUMN_TYPES)}`,

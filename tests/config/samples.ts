@@ -78,6 +78,8 @@ function sample(key: Key): string {
       return '"0600"';
     case "texts":
       return '["https://a.example"]';
+    case "pairs":
+      return '{sample: "***"}';
     case "columns":
       return "{sample: TEXT}";
     case "levels":

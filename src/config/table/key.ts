@@ -77,6 +77,15 @@ export type Kind =
   /** A list of strings. */
   | { readonly of: "texts"; readonly fault?: (text: string) => string | undefined }
   /**
+   * A mapping of names to texts. `fault` returns an error message for an invalid pair, and must not
+   * quote the value. A value is never printed unless `isPublic` returns true for it.
+   */
+  | {
+    readonly of: "pairs";
+    readonly fault?: (name: string, value: string) => string | undefined;
+    readonly isPublic?: (name: string, value: string) => boolean;
+  }
+  /**
    * A configuration value that defines the columns of an SQL table into which MQTT messages are
    * copied.
    */
