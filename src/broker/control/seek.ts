@@ -22,7 +22,7 @@ import {
   reply,
   utf8,
 } from "./request.ts";
-import { parseSeekTarget } from "./seek_target.ts";
+import { parseSeekTarget, type SeekTarget } from "./seek_target.ts";
 import type { GroupReader } from "../channels/group_reader.ts";
 import { soughtGroups } from "./seek_group.ts";
 
@@ -116,7 +116,10 @@ async function move(
   try {
     if (forgets) return await forget(deps, groups, say);
     // If the system clock is being stepped, a duration counts back from the corrected time.
-    const place = await withoutStep(clock, () => resolve(channel.store, payload, clock));
+    const place = await withoutStep(clock, () => {
+      const now = clock.wall();
+      return offsetOfTarget(channel.store, parseSeekTarget(payload, now)!, now, clock);
+    });
     if (typeof place !== "number") return place;
     // Check again after every wait, because another connection may have taken over the client id.
     if (session.link !== link || session.ended) {
@@ -144,13 +147,12 @@ async function move(
  * offset in the channel. A position outside the stored records is refused instead of being
  * adjusted.
  */
-async function resolve(
+export async function offsetOfTarget(
   store: AppendStore,
-  payload: Uint8Array,
+  target: SeekTarget,
+  now: Nanoseconds,
   clock: Clock,
 ): Promise<Offset | SeekRefusal> {
-  const now = clock.wall();
-  const target = parseSeekTarget(payload, now)!;
   switch (target.kind) {
     case "floor":
       return store.floor();

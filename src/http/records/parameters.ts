@@ -1,0 +1,126 @@
+/** Reads the query and the headers of a request for a channel's records. */
+import { parseSeekTarget, type SeekTarget } from "../../broker/control/seek_target.ts";
+import type { Limits } from "../../config/configuration.ts";
+import { listed, type RequestHead } from "../../listeners/request_head.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import { filterFault, levels } from "../../topics/filter.ts";
+import { readCursor, type RecordCursor } from "./cursor.ts";
+import { ReadRefusal } from "./refusals.ts";
+
+export const DEFAULT_PAGE_RECORDS = 1_000;
+export const MOST_PAGE_RECORDS = 10_000;
+/** Each record is compared with every filter, so their number multiplies the work of a read. */
+export const MOST_READ_FILTERS = 100;
+
+const POSITIONS = "an offset, 0 for the oldest record, -1 for the end, a duration such as 12h, " +
+  "or an RFC 3339 time";
+
+export type ReadStart = SeekTarget | { readonly kind: "cursor"; readonly cursor: RecordCursor };
+
+export interface RecordQuery {
+  /** The caller wants server-sent events, and not a page. */
+  readonly follows: boolean;
+  /** It is undefined if the caller wants the whole channel. */
+  readonly filters: readonly string[] | undefined;
+  readonly from: ReadStart | undefined;
+  /** The first position that is not read. */
+  readonly to: SeekTarget | undefined;
+  /** The most records of a page. */
+  readonly limit: number;
+}
+
+/** @throws ReadRefusal */
+export function readRecordQuery(head: RequestHead, limits: Limits, now: Nanoseconds): RecordQuery {
+  const query = queryOf(head.target);
+  const follows = listed(head, "accept").some((type) =>
+    /^text\/event-stream\s*(;|$)/.test(type) && !/;\s*q=0(\.0*)?\s*$/.test(type)
+  );
+  const [from, to, limit] = ["from", "to", "limit"].map((name) => once(query, name));
+  if (follows && limit !== undefined) throw malformed("limit is for pages; end a stream with to");
+  const start = from === undefined ? undefined : startIn(from, now);
+  const end = to === undefined ? undefined : targetIn("to", to, now);
+  if (start !== undefined && end !== undefined && isAfter(start, end)) {
+    throw malformed("from is after to");
+  }
+  return {
+    follows,
+    filters: filtersIn(query, limits),
+    // An EventSource repeats its first address when it reconnects, so the header outranks `from`.
+    from: (follows ? lastEventIn(head) : undefined) ?? start,
+    to: end,
+    limit: limitIn(limit),
+  };
+}
+
+/**
+ * A `+` in a query stands for a space. One that is a whole topic level is taken as the wildcard
+ * instead, because that is what somebody who types `filter=plant/+/power` means.
+ */
+function queryOf(target: string): URLSearchParams {
+  const mark = target.indexOf("?");
+  const text = mark < 0 ? "" : target.slice(mark + 1);
+  try {
+    decodeURIComponent(text);
+  } catch {
+    throw malformed("the query is not percent-encoded UTF-8; write % as %25");
+  }
+  return new URLSearchParams(text.replace(/(?<=[=/])\+(?=$|[&/])/g, "%2B"));
+}
+
+/** Returns the value of a parameter. An empty one counts as absent. */
+function once(query: URLSearchParams, name: string): string | undefined {
+  const values = query.getAll(name);
+  if (values.length > 1) throw malformed(`${name} is given twice`);
+  return values[0] || undefined;
+}
+
+function filtersIn(query: URLSearchParams, { maxTopicLevels }: Limits): string[] | undefined {
+  const filters = [...new Set(query.getAll("filter"))].filter((filter) => filter !== "");
+  if (filters.length > MOST_READ_FILTERS) {
+    throw malformed(`a request may have ${MOST_READ_FILTERS} filters`);
+  }
+  for (const filter of filters) {
+    const fault = levels(filter) > maxTopicLevels
+      ? `it has more levels than limits.max_topic_levels (${maxTopicLevels})`
+      : filterFault(filter);
+    if (fault !== undefined) throw malformed(`filter ${JSON.stringify(filter)}: ${fault}`);
+  }
+  return filters.length === 0 ? undefined : filters;
+}
+
+function startIn(text: string, now: Nanoseconds): ReadStart {
+  const cursor = readCursor(text);
+  return cursor === undefined ? targetIn("from", text, now) : { kind: "cursor", cursor };
+}
+
+function targetIn(name: string, text: string, now: Nanoseconds): SeekTarget {
+  // The plus sign of a time zone arrives as a space unless it was percent-encoded.
+  const written = text.replace(/ (?=\d\d:\d\d$)/, "+");
+  const target = parseSeekTarget(new TextEncoder().encode(written), now);
+  if (target !== undefined) return target;
+  throw malformed(`${name} must be ${name === "from" ? "a cursor, " : ""}${POSITIONS}`);
+}
+
+function isAfter(from: ReadStart, to: SeekTarget): boolean {
+  if (from.kind === "offset" && to.kind === "offset") return from.offset > to.offset;
+  return from.kind === "time" && to.kind === "time" && from.time > to.time;
+}
+
+function lastEventIn(head: RequestHead): ReadStart | undefined {
+  const text = head.fields.get("last-event-id")?.join(",") ?? "";
+  if (text === "") return undefined;
+  if (/^\d+$/.test(text)) return { kind: "offset", offset: Number(text) + 1 };
+  const cursor = readCursor(text);
+  if (cursor !== undefined) return { kind: "cursor", cursor };
+  throw malformed("Last-Event-ID must be the id of an event, or the offset of the last record");
+}
+
+function limitIn(text: string | undefined): number {
+  if (text === undefined) return DEFAULT_PAGE_RECORDS;
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= MOST_PAGE_RECORDS) return Number(text);
+  throw malformed(`limit must be a whole number from 1 to ${MOST_PAGE_RECORDS}`);
+}
+
+function malformed(reason: string): ReadRefusal {
+  return new ReadRefusal("malformed", reason);
+}

@@ -1,0 +1,88 @@
+/** Turns the `from` and `to` of a request into offsets. A position is refused and never adjusted. */
+import type { AppendChannel } from "../../broker/channels/append.ts";
+import { firstSince } from "../../broker/channels/future_records.ts";
+import { offsetOfTarget } from "../../broker/control/seek.ts";
+import type { SeekTarget } from "../../broker/control/seek_target.ts";
+import { type Clock, withoutStep } from "../../platform/clock.ts";
+import { ERASED_TOPIC } from "../../storage/erased.ts";
+import type { Message, Offset } from "../../storage/record.ts";
+import { checksumOfReceived, checksumOfSkipped, isSigned, type RecordCursor } from "./cursor.ts";
+import type { ReadStart } from "./parameters.ts";
+import { badPosition, ReadRefusal } from "./refusals.ts";
+
+/**
+ * Returns the first offset to read.
+ * @param chooses false if the caller may only start at the end, or go on where it has been
+ * @throws ReadRefusal or StorageFailure
+ */
+export async function startOffset(
+  channel: AppendChannel,
+  from: ReadStart,
+  chooses: boolean,
+  clock: Clock,
+): Promise<Offset> {
+  const { store, name } = channel;
+  if (from.kind === "cursor") {
+    const { cursor } = from;
+    const known = await checkCursor(channel, cursor);
+    const offset = cursor.after + 1;
+    if (chooses || known || offset === store.next() || isSigned(name, cursor)) return offset;
+  } else if (chooses || from.kind === "end") {
+    const place = await withoutStep(clock, () => offsetOfTarget(store, from, clock.wall(), clock));
+    if (typeof place === "number") return place;
+    throw badPosition(place.word === "below-floor" ? "below-floor" : "beyond-end", store);
+  }
+  throw new ReadRefusal(
+    "not-allowed",
+    `subscribers of channel ${name} start at its end, and this user may not seek; ` +
+      "start with from=-1",
+  );
+}
+
+/**
+ * Returns true if the cursor's record is still stored, and false if retention or an operator has
+ * deleted it. Nothing can be compared then.
+ * @throws ReadRefusal if reading on from the cursor would leave a gap
+ */
+async function checkCursor(channel: AppendChannel, cursor: RecordCursor): Promise<boolean> {
+  const { store } = channel;
+  if (cursor.after >= store.next()) throw badPosition("beyond-end", store);
+  const message = await messageAt(channel, cursor.after);
+  if (cursor.after + 1 < store.floor()) throw badPosition("below-floor", store);
+  if (message === undefined) return false;
+  const { checksum } = cursor;
+  if (checksum === checksumOfSkipped(message) || checksum === checksumOfReceived(message)) {
+    return true;
+  }
+  throw badPosition("other-log", store);
+}
+
+/** Returns the message at `offset`, or undefined if it has been deleted or erased. */
+export async function messageAt(
+  { store, tail }: AppendChannel,
+  offset: Offset,
+): Promise<Message | undefined> {
+  if (offset < store.floor()) return undefined;
+  const cached = tail.at(offset);
+  if (cached !== undefined) return cached.message;
+  const read = await store.readFrom(offset, 1, 1);
+  const message = read.belowFloor ? undefined : read.records[0]?.message;
+  return message?.topic === ERASED_TOPIC ? undefined : message;
+}
+
+/**
+ * Returns the first offset that is not read. It may lie beyond the end of the channel. The result is
+ * undefined for a time that has not come yet.
+ * @throws StorageFailure
+ */
+export async function endOffset(
+  { store }: AppendChannel,
+  to: SeekTarget,
+  clock: Clock,
+): Promise<Offset | undefined> {
+  if (to.kind === "offset") return to.offset;
+  if (to.kind !== "time") return to.kind === "floor" ? store.floor() : store.next();
+  if (to.time > clock.wall()) return undefined;
+  const { offset, found } = await withoutStep(clock, () => firstSince(store, clock, to.time));
+  return found ? offset : store.next();
+}

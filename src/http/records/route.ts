@@ -1,0 +1,80 @@
+/** `GET /v1/channels/<name>/records`: a range of an `append` channel, as a page or as events. */
+import type { Broker } from "../../broker/broker.ts";
+import type { AppendChannel } from "../../broker/channels/append.ts";
+import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
+import { QUEUE_FORM } from "../../topics/queue_filter.ts";
+import type { ApplicationRoute, HttpCall } from "../route.ts";
+import { errorEvent, eventResponse, RecordEvents } from "./event_stream.ts";
+import { admitReader } from "./open_readers.ts";
+import { pageResponse } from "./page.ts";
+import { readRecordQuery, type ReadStart, type RecordQuery } from "./parameters.ts";
+import { endOffset, startOffset } from "./range.ts";
+import { RecordReader } from "./reader.ts";
+import { ReadRefusal, refusalFor } from "./refusals.ts";
+import { ReadRights } from "./rights.ts";
+
+export const RECORDS_ROUTE: ApplicationRoute = {
+  method: "GET",
+  path: "/v1/channels/{name}/records",
+  query: ["filter", "from", "to", "limit"],
+  async answer(call) {
+    const { limits, clock, log } = call.broker.context;
+    let query: RecordQuery | undefined;
+    try {
+      query = readRecordQuery(call.request.head, limits, clock.wall());
+      return await answerQuery(call, query);
+    } catch (error) {
+      const refusal = refusalFor(error, call.parameter, log);
+      const response = jsonResponse(refusal.status, refusal.body);
+      if (refusal.word !== "unavailable") return response;
+      // An EventSource gives up for good at any status but 200, and this failure will pass.
+      if (query?.follows) return eventResponse(errorEvent(refusal));
+      return { ...response, headers: [["Retry-After", "2"]] };
+    }
+  },
+};
+
+async function answerQuery(call: HttpCall, query: RecordQuery): Promise<HttpResponse> {
+  const { context } = call.broker;
+  const reader = await openReader(call, query);
+  if (!query.follows) return await pageResponse(reader, query.limit, context);
+  // This status tells an EventSource that has read its whole range not to connect again.
+  if (reader.at >= reader.end) return { ...eventResponse(new Uint8Array()), status: 204 };
+  return eventResponse(new RecordEvents(reader, query.to, context));
+}
+
+async function openReader(
+  { broker, caller, parameter }: HttpCall,
+  { follows, filters, from, to }: RecordQuery,
+): Promise<RecordReader> {
+  const { context, routes } = broker;
+  const channel = logNamed(broker, parameter);
+  const rights = new ReadRights(caller, channel, routes);
+  await rights.admit(filters);
+  admitReader(caller.user);
+  // A stream starts where a new subscriber of the channel does.
+  const start: ReadStart = from ??
+    { kind: follows && channel.policy.start === "tail" ? "end" : "floor" };
+  const offset = await startOffset(channel, start, rights.choosesStart, context.clock);
+  const end = to === undefined ? undefined : await endOffset(channel, to, context.clock);
+  const reader = new RecordReader(channel, filters, rights, {
+    offset,
+    cursor: start.kind === "cursor" ? start.cursor : undefined,
+    atFloor: start.kind === "floor",
+  }, context);
+  reader.end = Math.min(end ?? Infinity, follows ? Infinity : channel.store.next());
+  return reader;
+}
+
+function logNamed({ routes }: Broker, name: string): AppendChannel {
+  const channel = routes.channel(name);
+  if (channel === undefined) throw new ReadRefusal("no-channel", `there is no channel ${name}`);
+  if (channel.kind === "append") return channel;
+  const instead = channel.kind === "latest"
+    ? "read a topic's value with GET /v1/topics/<topic>"
+    : `its workers subscribe to ${QUEUE_FORM}${name}, and its dead letters are in ${name}__dlq`;
+  throw new ReadRefusal(
+    "not-a-log",
+    `${name} is a ${channel.kind} channel and keeps no log of records; ${instead}`,
+  );
+}
