@@ -15,6 +15,7 @@ import { JobQueue } from "./queues/job_queue.ts";
 import { recover } from "./recovery.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 import type { Channel } from "../broker/channels/channel.ts";
+import type { Presence } from "../broker/presence/presence.ts";
 import { Refusals } from "./refusals.ts";
 
 /** The parts of the broker core that AMQP uses. */
@@ -23,6 +24,7 @@ export interface BrokerDependencies {
   readonly access: AccessControl;
   readonly budgets: PublishBudgets;
   readonly channels: readonly Channel[];
+  readonly presence?: Presence;
 }
 
 /**
@@ -147,6 +149,7 @@ export class Amqp {
       publishingOf: (host) => this.publishingOf(host),
       access: this.#withImportedUsers(access),
       rates: this.broker,
+      broker: this.broker,
       clock: context.clock,
       listener,
       offer: {

@@ -138,6 +138,11 @@ export class AmqpListener {
     return ended;
   }
 
+  /** The connections that have finished their handshake and are not closing. */
+  get opened(): AmqpConnection[] {
+    return [...this.#connections].filter((each) => each.host.connections.has(each));
+  }
+
   /** Stops accepting connections. Calling it again has no effect. */
   stopAccepting(): void {
     this.socket.close();

@@ -50,6 +50,7 @@ import { SpareRoom } from "./publishing/spare_room.ts";
 import { RecordedDeletions } from "./values/deletions.ts";
 import { TopicValues } from "./values/values.ts";
 import { SystemTopics } from "./broadcast/system_topics.ts";
+import type { Presence } from "./presence/presence.ts";
 import { OPERATIONS_NOTES } from "../storage/notes.ts";
 
 /**
@@ -67,6 +68,8 @@ export class Broker {
   readonly groups: ConsumerGroups;
   readonly budgets: PublishBudgets;
   readonly system: SystemTopics;
+  /** Set while presence is switched on. Connections tell it when they begin and end. */
+  presence: Presence | undefined;
   readonly values: TopicValues;
   /**
    * Tells whether the session storage has room for data that the broker may do without. For

@@ -38,6 +38,8 @@ export interface Configuration extends Fields<"broker"> {
   readonly qos2: ExactlyOnceConfiguration;
   readonly share: ShareConfiguration;
   readonly session: SessionConfiguration;
+  /** Undefined if the configuration has no `presence` block. */
+  readonly presence?: PresenceConfiguration;
   readonly limits: Limits;
   /** The AMQP settings, or undefined if AMQP is disabled. */
   readonly amqp: AmqpConfiguration | undefined;
@@ -296,6 +298,10 @@ export type PublishCommit =
   | { readonly kind: "interval"; readonly intervalMs: number; readonly maxRecords: number };
 
 export type RetainedConfiguration = Fields<"broker.retained">;
+
+export interface PresenceConfiguration extends Fields<"broker.presence"> {
+  readonly node: string;
+}
 export type ExactlyOnceConfiguration = Fields<"broker.qos2">;
 export type ShareConfiguration = Fields<"broker.share">;
 export type SessionConfiguration = Fields<"broker.session">;

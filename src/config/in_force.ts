@@ -63,6 +63,9 @@ export function settingsInForce(
     "default_retention_bytes",
   ]);
   take(broker.block("retained"), written.block("retained"), ["retention_period"]);
+  const presence = written.blocks.get("presence");
+  if (presence !== undefined) broker.blocks.set("presence", presence);
+  else broker.blocks.delete("presence");
   takeFirstPasswordFiles(broker, written);
   takeChannels(next, running.configuration, now, room);
   takeIngest(next, running.configuration, now, room);

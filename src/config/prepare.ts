@@ -70,7 +70,9 @@ export function prepare(
   const before = findings.all.length;
   const root = substitute(file, variables, complete, findings) as MapNode;
   if (findings.all.length > before) return undefined;
+  expandPresence(root);
   applyKeyVariables(root, variables, findings);
+  expandPresence(root);
   fillIngest(root, variables.SAGUIN_INGEST);
   completeStorage(root, overrides);
   if (LOGIN_VARIABLES.some((name) => name in variables)) {
@@ -120,6 +122,15 @@ function inlineIncludes(list: DocumentNode | undefined, readFile: ReadFile, all:
     items[i] = included;
     all.read(path, new TextDecoder().decode(bytes));
   }
+}
+
+/** Turns `presence: true` or `false`, from the file or a variable, into the block that it means. */
+function expandPresence(root: MapNode): void {
+  const written = lookUp(root, "broker", "presence");
+  if (written?.form !== "scalar" || !["true", "false"].includes(written.text)) return;
+  const block: MapNode = { form: "map", place: written.place, entries: [] };
+  put(block, "enabled", written);
+  put(section(root, "broker")!, "presence", block);
 }
 
 /** Fills `ingest.routes` from `SAGUIN_INGEST`, which has the form `filter:table,filter:table`. */

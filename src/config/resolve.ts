@@ -56,12 +56,20 @@ export function resolve(settings: Settings, file: string): Configuration {
     qos2: fieldsOf(broker.block("qos2"), "broker.qos2"),
     share: fieldsOf(broker.block("share"), "broker.share"),
     session: fieldsOf(broker.block("session"), "broker.session"),
+    ...resolvePresence(broker),
     limits: fieldsOf(broker.block("limits"), "broker.limits"),
     amqp: resolveAmqp(broker),
     ingest: resolveIngest(settings.blocks.get("ingest")),
     bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels")),
   };
+}
+
+function resolvePresence(broker: Block): Pick<Configuration, "presence"> {
+  const block = broker.blocks.get("presence");
+  if (block === undefined) return {};
+  const node = block.text("node") ?? text(broker, "id");
+  return { presence: { ...fieldsOf(block, "broker.presence"), node } };
 }
 
 function resolveMqtt(broker: Block): MqttConfiguration {

@@ -84,6 +84,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
   readonly listener: string;
   readonly address: string;
   level: 4 | 5 = 5;
+  protocolVersion: 3 | 4 | 5 = 5;
   bytesReceived = 0;
   #publishes = 0;
   /** The monotonic time at which the connection opened, in whole seconds. */
@@ -248,6 +249,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
   async #connect(packet: ConnectPacket): Promise<void> {
     this.arrival.opened();
     this.level = packet.level === 5 ? 5 : 4;
+    this.protocolVersion = packet.level;
     const { packets } = this.output;
     packets.level = this.level;
     packets.problemInformation = packet.requestProblemInformation !== 0;
@@ -293,6 +295,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
       expiry: claim.expiry,
     });
     claim.complete(this);
+    this.#broker.presence?.mqttConnected(claim.session, this);
     this.#broker.withdrawals.connected(claim.session);
     // Handle no further packet until the state of the replaced session has been deleted.
     if (!await claim.session.lifetime.ready) this.end(NOT_ENDED);
@@ -370,6 +373,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
       expiry: packet.sessionExpiry,
       will: packet.reasonCode !== Reason.Success,
     };
+    this.#broker.presence?.disconnected(this, "normal");
     this.#broker.sessions.disconnects.announced(session, this, this.#disconnectCause);
     await this.pacing.allAnswered();
     if (!this.reading) return;
@@ -381,6 +385,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
     this.arrival.closing();
     const oversize = fault instanceof OversizePacket ? fault : undefined;
     this.#countClose(fault, oversize?.topic);
+    this.#broker.presence?.mqttClosed(this, fault);
     const { log } = this.#broker.context;
     const fields = {
       client: this.#session?.clientId,
@@ -420,6 +425,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
 
   writeFailed(timedOut: boolean): void {
     if (timedOut) {
+      this.#broker.presence?.disconnected(this, "internal_error", "the client stopped reading");
       this.#broker.context.log.warn("disconnected a consumer that stopped reading", {
         client: this.#session?.clientId,
         deadline_ms: this.#broker.context.limits.writeTimeoutMs,
@@ -467,6 +473,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
     this.keepAlive.stop();
     const session = this.#session;
     if (session !== undefined) {
+      this.#broker.presence?.disconnected(this, "tcp_closed");
       try {
         await this.#depart(session);
       } catch (error) {
@@ -566,6 +573,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
   end(closeReason: CloseReason): void {
     if (!this.reading) return;
     this.#countClose(closeReason);
+    this.#broker.presence?.mqttClosed(this, closeReason);
     this.#state = "closing";
     this.arrival.closing();
     this.#broker.context.log.warn("ended a connection", {

@@ -8,6 +8,7 @@ import { type DefinitionsFile, parseDefinitions } from "../amqp/definitions/docu
 import { importDefinitions } from "../amqp/definitions/import.ts";
 import { AmqpListener } from "../amqp/listener.ts";
 import type { Broker } from "../broker/broker.ts";
+import type { ReportedAmqpConnection } from "../broker/presence/connections.ts";
 import type { Context } from "../broker/context.ts";
 import type { AmqpConfiguration, Configuration } from "../config/configuration.ts";
 import type { Admission } from "../listeners/admission.ts";
@@ -119,6 +120,11 @@ export class AmqpService {
     if (this.#definitions === undefined) return;
     await importDefinitions(hosts, this.#definitions, { loginsByFile: this.#loginsByFile });
     this.#definitions = undefined;
+  }
+
+  /** The open connections of all virtual hosts. */
+  get connections(): ReportedAmqpConnection[] {
+    return this.#listeners.flatMap((listener) => listener.opened);
   }
 
   /** Returns true if a client has declared an AMQP queue with this name. */

@@ -30,6 +30,7 @@ import { loadPostgresql, makeProviders, stopProgress } from "./providers.ts";
 import { Bursts } from "../broker/bursts.ts";
 import { reloadChannels, reloadIngest } from "./reload_data.ts";
 import { oneAtATime, type Prepare, reload, reloadListener, reloadLogLevel } from "./reload.ts";
+import { PresenceSwitch } from "./presence_switch.ts";
 import { limitMemory } from "./memory.ts";
 
 /** How long connections have to receive their last packet when the broker stops. */
@@ -112,6 +113,7 @@ export async function startBroker(
   const certificates = new CertificateWatch(sockets, context);
   // A reload runs only after the broker is open, so this is assigned before it is used.
   let broker: Broker;
+  const presence = new PresenceSwitch(() => broker, listeners.map(({ socket }) => socket), amqp);
   const running = { inForce: { settings, configuration } };
   const room = {
     isOpen: (provider: string) => broker.providers.has(provider),
@@ -126,6 +128,7 @@ export async function startBroker(
     reloadBridges(() => broker, () => bridges, (service) => bridges = service),
     (_now, next) => identities.reread(next),
     ...amqp === undefined ? [] : [() => amqp.reread()],
+    presence.reload,
     () => ({ apply() {}, report: () => certificates.warn() }),
     reloadLogLevel(lines, configuration),
   ];
@@ -181,13 +184,12 @@ export async function startBroker(
       },
     );
     ingest?.start();
-    if (configuration.pidFile !== undefined) {
-      try {
-        writePidFile(configuration.pidFile);
-      } catch (error) {
-        await broker.close();
-        throw error;
-      }
+    try {
+      await presence.start(configuration);
+      if (configuration.pidFile !== undefined) writePidFile(configuration.pidFile);
+    } catch (error) {
+      await broker.close();
+      throw error;
     }
     await limitMemory(broker, spawn);
     const admission = new Admission(configuration.limits.maxConnections);
@@ -201,13 +203,13 @@ export async function startBroker(
       startedAt,
       timers,
       extensions: () =>
-        [identities.sources, amqp, ingest, bridges, backups, certificates].flatMap((service) =>
-          service?.families ?? []
-        ),
+        [identities.sources, amqp, ingest, bridges, backups, presence.service, certificates]
+          .flatMap((service) => service?.families ?? []),
       problems: () => [
         ...certificates.problems(),
         ...identities.sources.problems(),
         ...backups?.problems() ?? [],
+        ...presence.service?.problems() ?? [],
       ],
       parked: (name: string) => bridges?.parked(name),
       seekable: (name: string) => bridges?.seekable(name),
@@ -250,6 +252,11 @@ export async function startBroker(
     await backups?.stop();
     operations?.stop();
     await operations?.keepHistory();
+    if (broker.presence !== undefined) {
+      // A client that connected from now on would not be reported.
+      for (const listener of [...listeners, amqp]) listener?.stopAccepting();
+    }
+    await presence.stop();
     ingest?.stop();
     await bridges?.stop();
     await identities.sources.close();

@@ -278,3 +278,13 @@ export function splitShared(filter: string): SharedFilter | FilterFault | undefi
 export function isSystem(topicOrFilter: string): boolean {
   return topicOrFilter === "$SYS" || topicOrFilter.startsWith("$SYS/");
 }
+
+/** The beginning of the topics of presence events, as EMQX has them. */
+export const PRESENCE_EVENTS = "$SYS/brokers/";
+/** The beginning of the topics on which presence retains each client's state. */
+export const PRESENCE_STATES = "$SYS/presence/";
+
+/** Returns true if a topic, or every topic of a filter, is a presence event or state. */
+export function isPresence(topicOrFilter: string): boolean {
+  return topicOrFilter.startsWith(PRESENCE_EVENTS) || topicOrFilter.startsWith(PRESENCE_STATES);
+}

@@ -1,4 +1,5 @@
 import { packetTrace } from "../../broker/diagnostics/trace.ts";
+import type { DisconnectReason } from "../../broker/presence/reports.ts";
 import { traceMethod } from "./tracing.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Timer } from "../../platform/timers.ts";
@@ -40,6 +41,13 @@ import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
  */
 const LARGEST_CONTENTS_AT_ONCE = 2;
 const LEAST_PARTIAL_BYTES = 16 * 1024 * 1024;
+
+/** The reason that presence reports when the broker closes a connection with a reply code. */
+const DISCONNECT_REASONS: Readonly<Record<number, DisconnectReason>> = {
+  [Reply.ConnectionForced]: "kicked",
+  [Reply.AccessRefused]: "not_authorized",
+  [Reply.NotAllowed]: "not_authorized",
+};
 
 /**
  * A basic.publish that arrived while publishing was blocked. It is handled first when reading
@@ -104,6 +112,8 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   #pace: PublishPace | undefined;
   /** True once connection.open-ok has been sent. */
   #opened = false;
+  /** The monotonic time at which connection.open-ok was sent. */
+  openedAt = 0;
   #closed!: () => void;
   /** Resolves when the connection has closed. */
   readonly closed = new Promise<void>((resolve) => this.#closed = resolve);
@@ -333,6 +343,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   #onConnectionMethod(method: Method): void {
     const { method: name } = method;
     if (name === "connection.close") {
+      this.context.broker.presence?.disconnected(this, "normal");
       return this.#isBusy(this.#closing.byClient());
     }
     if (!name.startsWith("connection.")) {
@@ -384,7 +395,9 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.#handshakeTimer?.cancel();
     this.#handshakeTimer = undefined;
     this.#opened = true;
+    this.openedAt = this.context.clock.monotonic();
     this.host.connections.add(this);
+    this.context.broker.presence?.amqpConnected(this);
     this.#pace = new PublishPace(
       this.context.rates,
       this.user,
@@ -401,6 +414,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
         },
         silent: () => {
           this.#log("dropped an AMQP connection that missed its heartbeats", "warn");
+          this.context.broker.presence?.disconnected(this, "keepalive_timeout");
           this.cut();
         },
       });
@@ -412,6 +426,15 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
 
   get name(): string {
     return `${this.address} -> ${this.context.listener}`;
+  }
+
+  get listener(): string {
+    return this.context.listener;
+  }
+
+  /** The `connection_name` among the client's properties, or empty. */
+  get givenName(): string {
+    return this.#handshake.name;
   }
 
   get clientProperties(): FieldTable {
@@ -435,6 +458,8 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   raise(refusal: AmqpRefusal, method: MethodName | undefined): void {
     if (!this.#running) return;
     const text = replyText(refusal);
+    const reason = DISCONNECT_REASONS[refusal.code] ?? "internal_error";
+    this.context.broker.presence?.disconnected(this, reason, text);
     this.host.counters.refused.add(refusal.code);
     // `refusedLogin` has already recorded a refused login, because not every client gets an
     // exception for it.
@@ -488,6 +513,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
 
   /** Releases the connection's channels and unsent deliveries after reading has ended. */
   #finish(): void {
+    this.context.broker.presence?.disconnected(this, "tcp_closed");
     this.#closing.end();
     this.channels.lost();
     this.channels.clear();

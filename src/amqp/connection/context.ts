@@ -1,3 +1,4 @@
+import type { Broker } from "../../broker/broker.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Access } from "./login.ts";
 import type { Publishing } from "../publishing/publishing.ts";
@@ -14,6 +15,7 @@ export interface AmqpConnectionContext {
   publishingOf(host: VirtualHost): Publishing;
   readonly access: Access;
   readonly rates: Rates;
+  readonly broker: Partial<Pick<Broker, "presence">>;
   readonly clock: Clock;
   readonly listener: string;
   readonly offer: TuneOffer;

@@ -9,6 +9,7 @@ import type { Publisher } from "../../broker/publishing/publish.ts";
 import { InOrder } from "../../platform/in_order.ts";
 import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
 import { type Message, NO_HEADERS, utf8Length } from "../../storage/record.ts";
+import { isSystem } from "../../topics/filter.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
 import { deadLettersNeedTopic, route, RouteTrace } from "../exchanges/router.ts";
 import { isServerNamed } from "../permissions.ts";
@@ -114,6 +115,8 @@ export class FromMqtt implements Copying {
     if (origin === "amqp" || this.#topics.bindingCount === 0 && !topic.startsWith("amq/")) {
       return undefined;
     }
+    // Only the broker publishes there, so no publisher has to learn that a message was skipped.
+    if (isSystem(topic)) return undefined;
     const cause = skipCause(topic);
     if (cause !== undefined) return void host.counters.skippedFromMqtt.add(cause);
     const routingKey = keyOf(topic);

@@ -74,7 +74,7 @@ const NOBODY: Assignments = { entries: [], anonymous: undefined };
 /** The parts of the configuration that an ACL file is validated against. */
 export type AclContext =
   & Pick<Configuration, "channels" | "limits" | "mqtt">
-  & Partial<Pick<Configuration, "bridges">>;
+  & Partial<Pick<Configuration, "bridges" | "presence">>;
 
 /**
  * Parses an ACL file. Errors are added to `findings` with line and column. The result holds the
@@ -121,7 +121,8 @@ class AclReader {
     private readonly findings: Findings,
   ) {
     const { bridges = [], channels, limits, mqtt } = aclContext;
-    const systemTopics = mqtt.sysIntervalMs !== undefined || bridges.length > 0;
+    const systemTopics = mqtt.sysIntervalMs !== undefined || bridges.length > 0 ||
+      aclContext.presence !== undefined;
     this.#rules = new RuleReader(
       { channels, maxTopicLevels: limits.maxTopicLevels, systemTopics },
       findings,

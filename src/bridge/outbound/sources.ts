@@ -68,7 +68,7 @@ export async function openSources(
   rule.copying = {
     takes: (topic) => rule.carries(topic),
     copies: (message) =>
-      routes.route(message.topic).kind === "broadcast" && rule.takes(message)
+      routes.holder(message.topic) === undefined && rule.takes(message)
         ? source.copies(message)
         : undefined,
   };

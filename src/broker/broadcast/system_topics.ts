@@ -28,6 +28,8 @@ export interface SystemTopicSources {
  * This class also publishes the states of bridges, even if `sys_interval` is not set.
  */
 export class SystemTopics {
+  /** True if `broker.presence` is written. Its topics are stored, so they are not served here. */
+  hasPresence = false;
   readonly #startedAt: number;
   /** Maps each `$SYS` topic to the value that was last sent to all its subscribers. */
   readonly #lastSent = new Map<string, string>();
@@ -51,7 +53,7 @@ export class SystemTopics {
 
   /** True if the broker publishes any topic under `$SYS`. */
   get exist(): boolean {
-    return this.intervalMs !== undefined || this.#given.size > 0;
+    return this.intervalMs !== undefined || this.#given.size > 0 || this.hasPresence;
   }
 
   /** Sets the value of a `$SYS` topic and sends it to the subscribers. An empty value deletes it. */

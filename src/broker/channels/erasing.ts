@@ -46,7 +46,11 @@ async function eraseRecords({ store, tail }: AppendChannel, filter: string): Pro
   return erased;
 }
 
-async function eraseValues(store: LatestStore, filter: string): Promise<number> {
+/**
+ * Erases the values whose topic matches `filter`, and returns how many there were.
+ * @throws StorageFailure
+ */
+export async function eraseValues(store: LatestStore, filter: string): Promise<number> {
   const scan = store.scan(filter, 0, true);
   for (let erased = 0;; await nextTurn()) {
     const values = await scan.next(RECORDS_A_WRITE);

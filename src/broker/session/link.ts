@@ -44,6 +44,8 @@ export interface CloseReason {
 export interface ClientLink {
   /** The protocol level: 4 is MQTT 3.1.1, and 5 is MQTT 5. */
   readonly level: 4 | 5;
+  /** The level as the CONNECT had it. It is 3 for MQTT 3.1, which is otherwise treated as 4. */
+  readonly protocolVersion?: 3 | 4 | 5;
   /** The name of the listener that accepted the connection, for log lines. */
   readonly listener: string;
   /** The client's network address, for log lines. */

@@ -1,7 +1,14 @@
 import type { Limits } from "../../config/configuration.ts";
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { Headers, QoS } from "../../storage/record.ts";
-import { filterFault, isFault, isSystem, levels, splitShared } from "../../topics/filter.ts";
+import {
+  filterFault,
+  isFault,
+  isPresence,
+  isSystem,
+  levels,
+  splitShared,
+} from "../../topics/filter.ts";
 import { parseDeclaration, type Partitions } from "../../topics/partition.ts";
 import { unreadProperty } from "../session/delivery.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
@@ -45,7 +52,7 @@ export class FilterAdmission {
   constructor(
     private readonly routes: Routes<Channel>,
     private readonly limits: Limits,
-    private readonly systemTopics: { readonly exist: boolean },
+    private readonly systemTopics: { readonly exist: boolean; readonly hasPresence: boolean },
   ) {}
 
   /**
@@ -132,7 +139,8 @@ export class FilterAdmission {
       if (!inside && SEEK_REPLY.test(filter)) return { qos: asked.qos };
       return notAllowed("nothing is delivered under that topic of $saguin/");
     }
-    if (isSystem(filter) && (inside || !this.systemTopics.exist)) {
+    const presence = this.systemTopics.hasPresence && isPresence(filter);
+    if (isSystem(filter) && !presence && (inside || !this.systemTopics.exist)) {
       return notAllowed(this.systemTopics.exist ? "$SYS is not shared" : "there is no $SYS tree");
     }
     const queue = inside ? undefined : this.routes.insideQueue(filter);

@@ -4,6 +4,7 @@ import { errorText } from "../../platform/log.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 import { retainedText, storeRows } from "../../storage/notes.ts";
 import { type Message, NO_PROPERTIES, recordSize } from "../../storage/record.ts";
+import { isSystem } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
 import type { Copies } from "../publishing/copies.ts";
@@ -119,6 +120,8 @@ export class RecordedDeletions {
   copies(published: Message, channel: Destination | undefined): Copies | undefined {
     const { store, room } = this;
     if (!setsValue(channel, published.retain)) return undefined;
+    // The many removed presence states would push the deletions of clients out of the record.
+    if (isSystem(published.topic)) return undefined;
     const headers = published.headers.filter(([name]) => name === RECEIVED_HEADER);
     const message = { ...published, payload: ENTRY, headers, properties: NO_PROPERTIES };
     if (store === undefined) return void this.#keepEarly(message);

@@ -1,6 +1,7 @@
 import { type Message, recordSize } from "../../storage/record.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 import type { Channel } from "../channels/channel.ts";
+import { isPresence } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
 import type { Routes } from "../routes.ts";
 import { isExpired } from "../session/delivery.ts";
@@ -36,6 +37,10 @@ export class TopicValues {
   ) {}
 
   kindOf(topic: string): ValueKind {
+    if (isPresence(topic)) {
+      const kind = this.routes.holder(topic)?.kind;
+      return kind === undefined ? "retained" : kind === "latest" ? kind : "none";
+    }
     const route = this.routes.route(topic);
     if (route.kind === "broadcast") return "retained";
     return route.kind === "channel" && route.channel.kind === "latest" ? "latest" : "none";

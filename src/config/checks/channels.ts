@@ -7,7 +7,7 @@ import {
   hasDeadLetterLevel,
 } from "../../topics/dead_letter.ts";
 import { expandBraces } from "../../topics/braces.ts";
-import { filterFault, isFault, levels } from "../../topics/filter.ts";
+import { filterFault, isFault, isSystem, levels, PRESENCE_EVENTS } from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
@@ -26,6 +26,7 @@ export function checkChannels(settings: Settings, findings: Findings): void {
   const bounds = {
     levels: settings.at("broker.limits.max_topic_levels"),
     length: settings.at("broker.limits.max_topic_length"),
+    presence: settings.blocks.get("broker")?.blocks.has("presence") === true,
   };
   for (const channel of settings.list("channels")) {
     const fault = nameFault(channel.name);
@@ -67,6 +68,8 @@ export function nameFault(name: string): string | undefined {
 interface TopicBounds {
   readonly levels: Setting | undefined;
   readonly length: Setting | undefined;
+  /** True if `broker.presence` is written, so that a channel may take its events. */
+  readonly presence: boolean;
 }
 
 function checkFilter(
@@ -121,7 +124,11 @@ function plainFilterFault(filter: string, bounds: TopicBounds): string | undefin
   if (first === "+" || first === "#") {
     return "begins with a wildcard; write the first level out";
   }
-  if (first.startsWith("$")) {
+  if (filter.startsWith(PRESENCE_EVENTS)) {
+    if (!bounds.presence) return "claims presence events, which are off; write broker.presence";
+  } else if (bounds.presence && isSystem(filter)) {
+    return `claims more of $SYS than the presence events; begin it with ${PRESENCE_EVENTS}`;
+  } else if (first.startsWith("$")) {
     return "begins with $, which no channel can claim; write another level";
   }
   if (hasDeadLetterLevel(filter)) {

@@ -2,7 +2,13 @@
  * Checks the ingest routes, which copy MQTT messages into SQL tables. The routes must agree with
  * each other, and must not use a reserved table name.
  */
-import { filterFault, isSystem } from "../../topics/filter.ts";
+import {
+  filterFault,
+  intersects,
+  isSystem,
+  PRESENCE_EVENTS,
+  PRESENCE_STATES,
+} from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";
 import { pairsOf } from "../ingest_items.ts";
@@ -89,6 +95,10 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
   const levels = filter.split("/").filter((level) => level !== "#");
   if (filter.startsWith("$share/")) {
     return "no topic begins with $share/; write the filter without $share and its group";
+  }
+  if ([PRESENCE_EVENTS, PRESENCE_STATES].some((start) => intersects(filter, `${start}#`))) {
+    if (settings.blocks.get("broker")?.blocks.has("presence")) return undefined;
+    return "nothing under $SYS is kept without broker.presence; write that, or another filter";
   }
   if (isSystem(filter) || filter.startsWith("$saguin/")) {
     return `nothing that is published under ${levels[0]} is kept; write another filter`;

@@ -9,6 +9,7 @@ import { LISTENER_KEYS } from "./listeners.ts";
 import { EXTENSION_KEYS } from "./extensions.ts";
 import type { Key } from "./key.ts";
 import { LIMIT_KEYS } from "./limits.ts";
+import { PRESENCE_KEYS } from "./presence.ts";
 import { PROCESS_KEYS } from "./process.ts";
 import { STORAGE_KEYS } from "./storage.ts";
 
@@ -17,6 +18,7 @@ const ROWS = [
   ...LISTENER_KEYS,
   ...AUTH_KEYS,
   ...STORAGE_KEYS,
+  ...PRESENCE_KEYS,
   ...LIMIT_KEYS,
   ...CHANNEL_KEYS,
   ...BRIDGE_KEYS,

@@ -153,6 +153,7 @@ export class TableRoutes {
         rows: 0,
         figures: 0,
       };
+      broker.presence?.erased(filter);
       await this.topics?.forget(filter);
       await ingest?.eraseBirths(filter);
       for (const table of ingest?.store.tables.keys() ?? []) {

@@ -172,7 +172,10 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     },
     "delete-retained": onOne("retained value", ["topic"], (topic) => deleteRetained(broker, topic)),
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
-    "forget-session": onOne("session", ["client_id"], (id) => forgetSession(broker.sessions, id)),
+    "forget-session": onOne("session", ["client_id"], async (id) => {
+      const hadSession = await forgetSession(broker.sessions, id);
+      return broker.presence?.forget(id) || hadSession;
+    }),
     "forget-reader": onOne(
       "reader",
       ["channel", "reader"],

@@ -1,0 +1,130 @@
+/** The topics and payloads in which connects and disconnects are reported. */
+import { createHash } from "node:crypto";
+import { utf8Length } from "../../storage/record.ts";
+import { DEAD_LETTER_LEVEL } from "../../topics/dead_letter.ts";
+import { PRESENCE_EVENTS, PRESENCE_STATES } from "../../topics/filter.ts";
+
+/** The reasons for a disconnect that EMQX's manual lists. */
+export type DisconnectReason =
+  | "normal"
+  | "kicked"
+  | "keepalive_timeout"
+  | "not_authorized"
+  | "tcp_closed"
+  | "discarded"
+  | "takenover"
+  | "internal_error";
+
+/** The fields that both events of one connection have. The names are EMQX's, except for AMQP's. */
+export interface ConnectionFields {
+  readonly clientid: string;
+  readonly username: string;
+  readonly ipaddress: string;
+  readonly sockport: number;
+  readonly protocol: "mqtt" | "amqp";
+  readonly proto_name: string;
+  readonly proto_ver: number;
+  readonly connected_at: number;
+  readonly vhost?: string;
+  readonly connection_name?: string;
+}
+
+export interface ConnectFields {
+  readonly keepalive: number;
+  readonly clean_start: boolean;
+  readonly expiry_interval: number;
+}
+
+export interface DisconnectFields {
+  readonly disconnected_at: number;
+  readonly reason: DisconnectReason;
+  /** The broker's own words for why it closed the connection. */
+  readonly detail?: string;
+}
+
+/** One connect or disconnect. Its JSON is the note that the broker keeps of the client. */
+export interface PresenceReport {
+  readonly node: string;
+  /** True if the client id was made up for this one connection, and so never returns. */
+  readonly singleUse: boolean;
+  readonly connection: ConnectionFields;
+  readonly change: ConnectFields | DisconnectFields;
+}
+
+/**
+ * The longest topic level that spells out a client id. Every id of the default
+ * `limits.max_client_id_length` fits, even if each of its 256 bytes is escaped.
+ */
+const LONGEST_LEVEL_BYTES = 768;
+
+// deno-lint-ignore no-control-regex
+const ESCAPED = /[%/+#\x00-\x1f]/g;
+
+const encoder = new TextEncoder();
+
+/**
+ * Turns a name into one topic level. Different names give different levels, because `%` is escaped
+ * too and `%s` is no escape.
+ */
+export function topicLevelOf(name: string): string {
+  // A topic with this level would belong to the dead letters of a queue.
+  if (name === DEAD_LETTER_LEVEL) return escaped(name[0]) + name.slice(1);
+  const level = name.replace(ESCAPED, escaped);
+  if (utf8Length(level) <= LONGEST_LEVEL_BYTES) return level;
+  return `%sha256-${createHash("sha256").update(name).digest("hex")}`;
+}
+
+function escaped(character: string): string {
+  return "%" + character.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0");
+}
+
+/** Returns the topic of a client's retained state. It has no node, so a pair of brokers shares it. */
+export function stateTopicOf(
+  { protocol, clientid }: Pick<ConnectionFields, "protocol" | "clientid">,
+): string {
+  return `${PRESENCE_STATES}${protocol === "mqtt" ? "clients" : "amqp"}/${topicLevelOf(clientid)}`;
+}
+
+export function isOnline(report: PresenceReport | undefined): boolean {
+  return report !== undefined && !("reason" in report.change);
+}
+
+/** Returns the topic of an event. EMQX reports protocols other than MQTT below `gateway`. */
+export function eventTopicOf(report: PresenceReport): string {
+  const { node, connection: { protocol, clientid } } = report;
+  const clients = protocol === "mqtt" ? "clients" : `gateway/${protocol}/clients`;
+  const event = isOnline(report) ? "connected" : "disconnected";
+  return `${PRESENCE_EVENTS}${topicLevelOf(node)}/${clients}/${topicLevelOf(clientid)}/${event}`;
+}
+
+/** Returns the time of the connect or disconnect, in milliseconds since 1970. */
+export function timeOf({ connection, change }: PresenceReport): number {
+  return "reason" in change ? change.disconnected_at : connection.connected_at;
+}
+
+export function eventPayloadOf(report: PresenceReport): Uint8Array {
+  const { connection, change } = report;
+  return encoder.encode(JSON.stringify({ ...connection, ...change, ts: timeOf(report) }));
+}
+
+export function statePayloadOf(report: PresenceReport): Uint8Array {
+  const { node, connection, change } = report;
+  const status = isOnline(report) ? "online" : "offline";
+  const state = { status, node, ...connection, ...change, ts: timeOf(report) };
+  return encoder.encode(JSON.stringify(state));
+}
+
+/** Returns the report that a parsed note holds, or undefined if the note is damaged. */
+export function reportIn(note: unknown): PresenceReport | undefined {
+  const { node, connection, change } = (note ?? {}) as Partial<PresenceReport>;
+  const whole = typeof node === "string" && typeof connection?.clientid === "string" &&
+    typeof change === "object" && change !== null;
+  return whole && Number.isFinite(timeOf(note as PresenceReport))
+    ? note as PresenceReport
+    : undefined;
+}
+
+/** Estimates the memory of a report and of the entries that refer to it, in bytes. */
+export function reportBytes({ connection: { clientid, username } }: PresenceReport): number {
+  return 600 + 2 * (clientid.length + username.length);
+}
