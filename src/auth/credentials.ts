@@ -44,8 +44,8 @@ export function* loadingCredentials(
   readFile: ReadFile,
   findings: Findings,
 ): Steps<Credentials> {
-  const { mqtt, amqp, operations, files } = configuration;
-  const listeners = [...mqtt.listeners, ...amqp?.listeners ?? []];
+  const { mqtt, amqp, http, operations, files } = configuration;
+  const listeners = [...mqtt.listeners, ...amqp?.listeners ?? [], ...http?.listeners ?? []];
   const users = new Map<string, PasswordFile | undefined>();
   for (const { passwordFile } of listeners) {
     if (passwordFile === undefined || users.has(passwordFile)) continue;
@@ -67,6 +67,7 @@ export function* loadingCredentials(
   return {
     listeners: new Map(mqtt.listeners.map(access)),
     amqpListeners: new Map(amqp?.listeners.map(access)),
+    ...http && { httpListeners: new Map(http.listeners.map(access)) },
     acl: yield* readPermissions(configuration, readFile, findings),
     operators: loadOperators(operations, files, readFile, findings),
   };
@@ -119,7 +120,7 @@ function* readPermissions(
   if (bytes === undefined) return undefined;
   const document = yield* readingAcl(bytes, path, configuration, findings);
   const acl = yield* Acl.compile(document, configuration);
-  const unprovided = configuration.mqtt.listeners
+  const unprovided = [...configuration.mqtt.listeners, ...configuration.http?.listeners ?? []]
     .filter((listener) =>
       listener.allowAnonymous && acl.at(listener.name).document.anonymous === undefined
     )
@@ -133,16 +134,16 @@ function* readPermissions(
 }
 
 /**
- * Returns the MQTT listeners that let clients in without authentication, although there is an ACL
+ * Returns the listeners that let clients in without authentication, although there is an ACL
  * file. These clients get the permissions of the user pattern `*`. The broker warns about these
  * listeners at startup and in `--check-config`.
  */
 export function listenersWithoutIdentity(
-  { mqtt, auth }: Configuration,
+  { mqtt, http, auth }: Configuration,
   acl?: Acl,
 ): readonly MqttListenerConfiguration[] {
   if (mqtt.aclFile === undefined) return [];
-  return mqtt.listeners.filter((listener) =>
+  return [...mqtt.listeners, ...http?.listeners ?? []].filter((listener) =>
     listener.passwordFile === undefined &&
     (auth === undefined || listener.allowAnonymous) &&
     acl?.at(listener.name).document.anonymous === undefined &&

@@ -259,6 +259,10 @@ function summaryOf(file: string, configuration: Configuration): string {
   for (const { name, address } of configuration.amqp?.listeners ?? []) {
     summary += `AMQP listener "${plain(name)}" (${plain(address.text)})\n`;
   }
+  for (const listener of configuration.http?.listeners ?? []) {
+    const where = listener.kind === "unix" ? listener.socket : listener.address.text;
+    summary += `HTTP listener "${plain(listener.name)}" (${plain(where)})\n`;
+  }
   for (const { filter, table } of configuration.ingest?.routes ?? []) {
     summary += `ingest "${plain(filter)}": into table ${table}\n`;
   }

@@ -6,7 +6,7 @@ import type { Block, Settings } from "./settings.ts";
  * key's path is listed. The function `settingsInForce` handles the other keys that a reload can
  * change.
  */
-const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
+const RELOADED = new Set(["log_level", "same_origin", "allowed_origins", "allowed_hosts"]);
 
 /**
  * Returns the paths of the changed configuration keys that need a restart.

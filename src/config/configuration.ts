@@ -33,6 +33,8 @@ export interface Configuration extends Fields<"broker"> {
    * undefined if it is disabled.
    */
   readonly operations: OperationsConfiguration | undefined;
+  /** The HTTP listeners for applications. It is absent if there is none. */
+  readonly http?: HttpConfiguration;
   readonly storage: StorageConfiguration;
   readonly retained: RetainedConfiguration;
   readonly qos2: ExactlyOnceConfiguration;
@@ -135,6 +137,13 @@ export interface UnixListenerConfiguration extends ListenerBase {
   /** The permission bits of the socket, such as 0o660. */
   readonly mode: number;
   readonly proxyProtocol: boolean;
+}
+
+export interface HttpConfiguration {
+  /** There is at least one listener. No MQTT listener has the same name. */
+  readonly listeners: readonly (TcpListenerConfiguration | UnixListenerConfiguration)[];
+  readonly allowedOrigins: readonly string[];
+  readonly allowedHosts: readonly string[];
 }
 
 export interface OperationsConfiguration extends Fields<"broker.operations"> {

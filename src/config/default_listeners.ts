@@ -9,15 +9,20 @@ import type { Findings, Place } from "./finding.ts";
 import type { Overrides } from "./overrides.ts";
 import { DEFAULT_PORTS, LOOPBACK_HOST } from "./table/listeners.ts";
 
-type Service = "mqtt" | "amqp" | "operations";
+type Service = "mqtt" | "amqp" | "http" | "operations";
 
-const SERVICES: readonly Service[] = ["mqtt", "amqp", "operations"];
+const SERVICES: readonly Service[] = ["mqtt", "amqp", "http", "operations"];
 
 export const PORT_VARIABLES = {
   mqtt: "SAGUIN_MQTT_PORT",
   amqp: "SAGUIN_AMQP_PORT",
   operations: "SAGUIN_HTTP_PORT",
 } as const;
+
+/** `broker.http` has no variable for its port. `SAGUIN_HTTP_PORT` belongs to operations. */
+function portVariable(service: Service) {
+  return service === "http" ? undefined : PORT_VARIABLES[service];
+}
 
 /**
  * Returns true if a listener in the configuration file has no `address`.
@@ -70,7 +75,8 @@ export class DefaultListeners {
     const { variables, port } = this.overrides;
     const block = lookUp(this.root, "broker", service);
     const listen = lookUp(block, "listen");
-    const asked = variables[PORT_VARIABLES[service]] !== undefined ||
+    const variable = portVariable(service);
+    const asked = (variable && variables[variable]) !== undefined ||
       (service === "mqtt" && port !== undefined);
     if (listen?.form === "map" && listen.entries.length > 0) {
       return asked && lookUp(listen, "tcp") === undefined;
@@ -82,15 +88,16 @@ export class DefaultListeners {
 
   #fillAddress(service: Service, kind: "tcp" | "ws", listener: MapNode): void {
     const secure = lookUp(listener, "tls") !== undefined;
-    const variable = PORT_VARIABLES[service];
+    const variable = portVariable(service);
     // The variable gives the port of a TLS listener only if there is no plain listener.
-    const given = kind === "tcp" && listener === this.#mainListener(service)
-      ? this.overrides.variables[variable]
-      : undefined;
+    const given =
+      variable !== undefined && kind === "tcp" && listener === this.#mainListener(service)
+        ? this.overrides.variables[variable]
+        : undefined;
     const port = given === undefined
       ? DEFAULT_PORTS[kind === "ws" ? kind : service][secure ? "tls" : "plain"]
-      : this.#checkedPort(given, variable);
-    const place = given === undefined ? listener.place : outsideFile(variable);
+      : this.#checkedPort(given, variable!);
+    const place = given === undefined ? listener.place : outsideFile(variable!);
     fill(listener, "address", `${this.#host(service, listener)}:${port}`, place);
   }
 
@@ -131,7 +138,7 @@ export class DefaultListeners {
   }
 
   #hasLogin(service: Service, listener: MapNode): boolean {
-    const shared = lookUp(this.root, "broker", service === "amqp" ? "mqtt" : service);
+    const shared = lookUp(this.root, "broker", service === "operations" ? service : "mqtt");
     if (lookUp(listener, "password_file") ?? lookUp(shared, "password_file")) return true;
     return lookUp(listener, "tls", "client_ca_file") !== undefined &&
       textAt(listener, "tls", "require_certificate")?.toLowerCase() !== "false";

@@ -66,6 +66,8 @@ export function settingsInForce(
   const presence = written.blocks.get("presence");
   if (presence !== undefined) broker.blocks.set("presence", presence);
   else broker.blocks.delete("presence");
+  const [http, writtenHttp] = [broker.blocks.get("http"), written.blocks.get("http")];
+  if (http && writtenHttp) take(http, writtenHttp, ["allowed_origins", "allowed_hosts"]);
   takeFirstPasswordFiles(broker, written);
   takeChannels(next, running.configuration, now, room);
   takeIngest(next, running.configuration, now, room);
@@ -116,7 +118,7 @@ function takeFirstPasswordFiles(broker: Block, written: Block): void {
   // Another `acl_file` needs a restart. Until then nothing would limit newly admitted anonymous clients.
   const aclWaits = mqtt.text("acl_file") !== writtenMqtt.text("acl_file");
   if (aclWaits && writesAnonymous(written)) return;
-  const amqpInherits = isFirstPasswordFile(mqtt, writtenMqtt);
+  const inherited = isFirstPasswordFile(mqtt, writtenMqtt);
   const visit = (block: Block, other: Block | undefined, guarded: boolean) => {
     if (other === undefined) return;
     if (isFirstPasswordFile(block, other)) {
@@ -131,10 +133,10 @@ function takeFirstPasswordFiles(broker: Block, written: Block): void {
       }
     }
   };
-  for (const part of ["mqtt", "amqp", "operations"]) {
+  for (const part of ["mqtt", "amqp", "http", "operations"]) {
     const block = broker.blocks.get(part);
     if (block !== undefined) {
-      visit(block, written.blocks.get(part), part === "amqp" && amqpInherits);
+      visit(block, written.blocks.get(part), inherited && (part === "amqp" || part === "http"));
     }
   }
 }

@@ -6,6 +6,7 @@ import { checkAuth } from "./checks/auth.ts";
 import { checkBridges } from "./checks/bridges.ts";
 import { checkChannels } from "./checks/channels.ts";
 import { anonymousBeyondLoopback, checkListeners } from "./checks/listeners.ts";
+import { checkHttp } from "./checks/http.ts";
 import { checkIngest } from "./checks/ingest.ts";
 import { checkLimits } from "./checks/limits.ts";
 import { checkPostgresqlNames } from "./checks/postgresql.ts";
@@ -79,6 +80,7 @@ export function loadConfiguration(
   checkChannels(settings, findings);
   checkListeners(settings, findings);
   checkAmqp(settings, findings);
+  checkHttp(settings, findings);
   checkAuth(settings, findings);
   checkBridges(settings, findings);
   checkIngest(settings, findings);

@@ -6,7 +6,7 @@ import { isFault } from "../topics/filter.ts";
 import { type Address, parseAddress } from "./address.ts";
 import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
 import { resolveBridge } from "./bridges.ts";
-import { type ListenerBlock, listenersOf } from "./checks/listeners.ts";
+import { httpListenersOf, type ListenerBlock, listenersOf } from "./checks/listeners.ts";
 import { resolveTable } from "./resolve_table.ts";
 import { cleanPath } from "./checks/storage.ts";
 import type {
@@ -15,6 +15,7 @@ import type {
   BackoffConfiguration,
   ChannelConfiguration,
   Configuration,
+  HttpConfiguration,
   IngestConfiguration,
   IngestRoute,
   MqttConfiguration,
@@ -46,6 +47,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     mqtt: resolveMqtt(broker),
     ...auth && { auth },
     operations: resolveOperations(broker.blocks.get("operations")),
+    ...broker.blocks.has("http") && { http: resolveHttp(broker) },
     storage: {
       ...fieldsOf(storage, "broker.storage"),
       providers: new Map(
@@ -134,6 +136,16 @@ function originPort(origin: string): number | undefined {
   const url = URL.parse(origin);
   if (url === null) return undefined;
   return url.port === "" ? (url.protocol === "https:" ? 443 : 80) : Number(url.port);
+}
+
+function resolveHttp(broker: Block): HttpConfiguration {
+  const http = broker.block("http");
+  return {
+    listeners: httpListenersOf(broker).map((listener) => resolveListener(listener, broker))
+      .filter((listener) => listener.kind !== "ws"),
+    allowedOrigins: http.texts("allowed_origins"),
+    allowedHosts: http.texts("allowed_hosts"),
+  };
 }
 
 function resolveAmqp(broker: Block): AmqpConfiguration | undefined {

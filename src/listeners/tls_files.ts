@@ -56,23 +56,25 @@ export function readTlsFiles(tls: TlsConfiguration, listener: string): TlsMateri
   return read.material!;
 }
 
+function everyListener({ mqtt, operations, amqp, http }: Configuration) {
+  return [mqtt, operations, amqp, http].flatMap((service) => [...service?.listeners ?? []]);
+}
+
 /** Reads the TLS files of every listener and adds all their problems to `findings`. */
 export function checkTlsFiles(
-  { mqtt, operations, amqp, files }: Configuration,
+  configuration: Configuration,
   readFile: ReadFile,
   findings: Findings,
 ): void {
   const told = new Set<string>();
-  for (
-    const listener of [...mqtt.listeners, ...operations?.listeners ?? [], ...amqp?.listeners ?? []]
-  ) {
+  for (const listener of everyListener(configuration)) {
     if (!("tls" in listener) || listener.tls === undefined) continue;
     for (const { file, says } of new TlsFiles(listener.tls, readFile).faults) {
       // Listeners may share a file. Report each problem once, since `refuse` reports it at every
       // key that names the file.
       if (told.has(`${file} ${says}`)) continue;
       told.add(`${file} ${says}`);
-      files.refuse(file, says, findings);
+      configuration.files.refuse(file, says, findings);
     }
   }
 }
@@ -100,11 +102,10 @@ export function certificateState(
 
 /** Returns a sentence for each listener whose certificate has expired or expires soon. */
 export function certificateWarnings(
-  { mqtt, operations, amqp }: Configuration,
+  configuration: Configuration,
   readFile: ReadFile,
 ): string[] {
-  const listeners = [...mqtt.listeners, ...operations?.listeners ?? [], ...amqp?.listeners ?? []];
-  return listeners.flatMap((listener) => {
+  return everyListener(configuration).flatMap((listener) => {
     if (!("tls" in listener) || listener.tls === undefined) return [];
     const { material } = new TlsFiles(listener.tls, readFile);
     const state = material && certificateState(material, Date.now());

@@ -15,6 +15,7 @@ import { VERSION } from "../version.ts";
 export interface BoundAddresses {
   readonly mqtt: readonly string[];
   readonly amqp: readonly string[];
+  readonly http?: readonly string[];
   readonly operations: readonly string[];
   /** The access token to put in the dashboard link, if there is one. */
   readonly token?: string;
@@ -31,6 +32,7 @@ export function printBanner(
   const rows: BannerRow[] = [
     ...clientRows("MQTT", configuration.mqtt.listeners, bound.mqtt),
     ...clientRows("AMQP", configuration.amqp?.listeners ?? [], bound.amqp),
+    ...clientRows("HTTP", configuration.http?.listeners ?? [], bound.http ?? []),
     ...pageRows(configuration, bound),
     ...dataRows(configuration),
     ["Recovered", recovered(broker)],

@@ -35,14 +35,16 @@ interface Needed {
  * users must enter come first.
  */
 function* neededBy(configuration: Configuration): Generator<Needed> {
-  const { pidFile, mqtt, operations, storage } = configuration;
+  const { pidFile, mqtt, operations, http, storage } = configuration;
   const around = (key: string, file: string, mode: number) => ({
     by: `${key} ${file}`,
     folder: dirname(file),
     mode,
   });
   if (pidFile !== undefined) yield around("broker.pid_file", pidFile, REACHABLE);
-  for (const listener of [...mqtt.listeners, ...operations?.listeners ?? []]) {
+  for (
+    const listener of [...mqtt.listeners, ...operations?.listeners ?? [], ...http?.listeners ?? []]
+  ) {
     if (listener.kind !== "unix" || listener.socket.startsWith("@")) continue;
     yield around(`${listener.path}.path`, listener.socket, REACHABLE);
   }

@@ -85,6 +85,8 @@ export async function startBroker(
   const amqp = configuration.amqp === undefined
     ? undefined
     : new (await import("./amqp.ts")).AmqpService(configuration, configuration.amqp, identities);
+  const http = configuration.http &&
+    new (await import("./http.ts")).HttpService(configuration.http, identities);
   const operations = configuration.operations === undefined
     ? undefined
     : new (await import("./operations.ts")).OperationsService(
@@ -108,6 +110,7 @@ export async function startBroker(
   const sockets = [
     ...listeners.map(({ socket }) => socket),
     ...amqp?.sockets ?? [],
+    ...http?.sockets ?? [],
     ...operations?.sockets ?? [],
   ];
   const certificates = new CertificateWatch(sockets, context);
@@ -129,6 +132,7 @@ export async function startBroker(
     (_now, next) => identities.reread(next),
     ...amqp === undefined ? [] : [() => amqp.reread()],
     presence.reload,
+    ...http === undefined ? [] : [(_now: Configuration, next: Configuration) => http.reread(next)],
     () => ({ apply() {}, report: () => certificates.warn() }),
     reloadLogLevel(lines, configuration),
   ];
@@ -144,7 +148,7 @@ export async function startBroker(
   try {
     folders.make(configuration, log);
     await Promise.all(sockets.map((socket) => socket.lookUp()));
-    const bind = () => [...listeners, amqp].forEach((listener) => listener?.bind());
+    const bind = () => [...listeners, amqp, http].forEach((listener) => listener?.bind());
     // A standby broker does not bind yet, so that a client with two addresses is refused and tries
     // the other at once.
     if (!configuration.standby) bind();
@@ -195,6 +199,7 @@ export async function startBroker(
     const admission = new Admission(configuration.limits.maxConnections);
     serve(broker, configuration, listeners, admission, identities);
     amqp?.serve(context, admission);
+    http?.serve(broker, admission);
     operations?.serve({
       broker,
       configuration,
@@ -203,7 +208,7 @@ export async function startBroker(
       startedAt,
       timers,
       extensions: () =>
-        [identities.sources, amqp, ingest, bridges, backups, presence.service, certificates]
+        [identities.sources, amqp, http, ingest, bridges, backups, presence.service, certificates]
           .flatMap((service) => service?.families ?? []),
       problems: () => [
         ...certificates.problems(),
@@ -230,6 +235,7 @@ export async function startBroker(
       (await import("./banner.ts")).printBanner(broker, configuration, {
         mqtt: listeners.map((listener) => listener.address),
         amqp: amqp?.addresses ?? [],
+        http: http?.addresses,
         operations: operations?.addresses ?? [],
         token: operations?.token,
       });
@@ -249,6 +255,7 @@ export async function startBroker(
     // Wait for the descriptor check to release its descriptors, because shutdown needs to open
     // files.
     await tried;
+    await http?.drain(timers);
     await backups?.stop();
     operations?.stop();
     await operations?.keepHistory();
@@ -268,6 +275,7 @@ export async function startBroker(
   } finally {
     for (const listener of listeners) listener.stopAccepting();
     amqp?.stopAccepting();
+    http?.stop();
     ingest?.stop();
     operations?.stop();
     health.close();

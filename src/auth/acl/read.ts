@@ -74,7 +74,7 @@ const NOBODY: Assignments = { entries: [], anonymous: undefined };
 /** The parts of the configuration that an ACL file is validated against. */
 export type AclContext =
   & Pick<Configuration, "channels" | "limits" | "mqtt">
-  & Partial<Pick<Configuration, "bridges" | "presence">>;
+  & Partial<Pick<Configuration, "bridges" | "http" | "presence">>;
 
 /**
  * Parses an ACL file. Errors are added to `findings` with line and column. The result holds the
@@ -170,7 +170,8 @@ class AclReader {
 
   *#readListeners(listeners: MapEntry | undefined): Steps<Map<string, Assignments>> {
     const { findings } = this;
-    const names = this.aclContext.mqtt.listeners.map(({ name }) => name);
+    const { mqtt, http } = this.aclContext;
+    const names = [...mqtt.listeners, ...http?.listeners ?? []].map(({ name }) => name);
     const wanted = "names of MQTT listeners, each with users: and anonymous:";
     const read = new Map<string, Assignments>();
     const entries = listeners && entriesOf(listeners.value, "listeners", wanted, findings);

@@ -80,6 +80,14 @@ export class SystemTopics {
     });
   }
 
+  /** Returns the current value of one of these topics, or undefined if there is none. */
+  current(topic: string): Message | undefined {
+    const fresh = this.context.clock.monotonic() - this.#countedAt < FRESH_MS;
+    const value = this.#given.get(topic) ??
+      (fresh ? this.#values : this.#count()).find(([name]) => name === topic)?.[1];
+    return value === undefined ? undefined : messageOf(topic, value);
+  }
+
   /** Sends the current values of the `$SYS` topics that match the filters of a SUBSCRIBE. */
   serve(session: Session, filters: readonly string[]): void {
     const own = filters.filter(isSystem);

@@ -11,6 +11,7 @@ import type {
 } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
+import { HTTP_LISTENER_NAMES } from "../table/http.ts";
 import { DEFAULT_MQTT_ADDRESS } from "../table/listeners.ts";
 import { cleanPath } from "./storage.ts";
 
@@ -29,6 +30,15 @@ export function listenersOf(listen: Block | undefined): readonly ListenerBlock[]
     }
   }
   return listeners;
+}
+
+/** Returns the listeners of `broker.http`, with their default names. */
+export function httpListenersOf(broker: Block | undefined): readonly ListenerBlock[] {
+  return listenersOf(broker?.blocks.get("http")?.blocks.get("listen")).map(({ kind, block }) => ({
+    kind,
+    name: block.text("name") ?? HTTP_LISTENER_NAMES[kind === "unix" ? kind : "tcp"],
+    block,
+  }));
 }
 
 /**
@@ -52,11 +62,12 @@ export function checkListeners(settings: Settings, findings: Findings): void {
   const mqttListeners = listenersOf(mqtt?.blocks.get("listen"));
   const operationsListeners = listenersOf(operations?.blocks.get("listen"));
   const amqpListeners = listenersOf(amqp?.blocks.get("listen"));
-  for (const listeners of [mqttListeners, operationsListeners, amqpListeners]) {
+  const httpListeners = httpListenersOf(broker);
+  for (const listeners of [mqttListeners, operationsListeners, amqpListeners, httpListeners]) {
     checkNames(listeners, findings);
   }
 
-  const all = [...mqttListeners, ...operationsListeners, ...amqpListeners];
+  const all = [...mqttListeners, ...operationsListeners, ...amqpListeners, ...httpListeners];
   checkPorts(all, mqttListeners.length === 0 && !(mqtt !== undefined && isBlamed(mqtt)), findings);
   checkSockets(all, findings);
   for (const { block } of all) checkCertificateRule(block, findings);

@@ -34,6 +34,7 @@ export const DEFAULT_PORTS = {
   ws: { plain: 8083, tls: 8084 },
   amqp: { plain: 5672, tls: 5671 },
   operations: { plain: 9883, tls: 9883 },
+  http: { plain: 9884, tls: 9885 },
 } as const;
 
 function tcpKeys(listener: string, service: keyof typeof DEFAULT_PORTS): readonly Key[] {
@@ -371,4 +372,14 @@ export function originFault(origin: string): string | undefined {
 /** Returns the keys of an AMQP listener, which are the same as those of an MQTT TCP listener. */
 export function amqpListenerKeys(listener: string): readonly Key[] {
   return [nameKey(listener), ...tcpKeys(listener, "amqp"), ...mqttKeys(listener)];
+}
+
+/** Returns the keys of an HTTP listener for applications, whose callers log in as MQTT users. */
+export function httpListenerKeys(kind: "tcp" | "unix", name: string): readonly Key[] {
+  const listener = `broker.http.listen.${kind}`;
+  return [
+    { ...nameKey(listener), default: { says: name } },
+    ...kind === "tcp" ? tcpKeys(listener, "http") : unixKeys(listener),
+    ...mqttKeys(listener),
+  ];
 }

@@ -24,6 +24,12 @@ export const REFUSED_KEYS: readonly RefusedKey[] = [
   { path: "broker.mqtt.listen.ws.proxy_protocol", says: PROXY },
   { path: "broker.amqp.listen.tcp.proxy_protocol", says: PROXY },
   { path: "broker.operations.listen.tcp.proxy_protocol", says: PROXY },
+  { path: "broker.http.listen.unix.tls", says: GATE },
+  { path: "broker.http.listen.tcp.proxy_protocol", says: PROXY },
+  {
+    path: "broker.http.listen.tcp.allowed_origins",
+    says: "holds for every HTTP listener; write it as broker.http.allowed_origins",
+  },
   { path: "broker.mqtt.listen.tcp.same_origin", says: WEB },
   { path: "broker.mqtt.listen.tcp.allowed_origins", says: WEB },
   { path: "broker.mqtt.listen.unix.same_origin", says: WEB },

@@ -5,6 +5,7 @@
 import { AUTH_KEYS } from "./auth.ts";
 import { BRIDGE_KEYS } from "./bridges.ts";
 import { CHANNEL_KEYS } from "./channels.ts";
+import { HTTP_KEYS } from "./http.ts";
 import { LISTENER_KEYS } from "./listeners.ts";
 import { EXTENSION_KEYS } from "./extensions.ts";
 import type { Key } from "./key.ts";
@@ -17,6 +18,7 @@ const ROWS = [
   ...PROCESS_KEYS,
   ...LISTENER_KEYS,
   ...AUTH_KEYS,
+  ...HTTP_KEYS,
   ...STORAGE_KEYS,
   ...PRESENCE_KEYS,
   ...LIMIT_KEYS,

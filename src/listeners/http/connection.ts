@@ -45,6 +45,8 @@ export interface HttpOptions {
   readonly address: string;
   /** If true, another request may follow one whose body was read to its end. */
   readonly staysOpenAfterBody: boolean;
+  /** If true, the connection is over a limit, and is kept only to answer its first request. */
+  readonly refused: boolean;
   readonly answer: (request: HttpRequest) => Promise<HttpResponse>;
   /**
    * Called with the error when the request handler throws. The client gets a 500 response without
@@ -101,7 +103,7 @@ export class HttpConnection {
   /** Serves one request. Returns false if the connection must close. */
   async #serveOne(): Promise<boolean> {
     this.#idle = this.#input.empty;
-    this.#within(this.#idle ? IDLE_MS : HEAD_MS);
+    this.#within(this.#idle && !this.on.refused ? IDLE_MS : HEAD_MS);
     const head = await this.#input.head(() => {
       if (this.#idle) this.#within(HEAD_MS);
       this.#idle = false;
@@ -130,7 +132,7 @@ export class HttpConnection {
       await this.#writeEndless(response, request.head);
       return false;
     }
-    const open = !this.#last && staysOpen(request.head) &&
+    const open = !this.#last && !this.on.refused && staysOpen(request.head) &&
       (body === undefined || body.complete && this.on.staysOpenAfterBody) &&
       !endsByClosing(response, request.head);
     try {

@@ -30,6 +30,8 @@ export interface HttpServing {
 
 /** The handler of one socket's requests. */
 export interface AdmittedHttpSocket {
+  /** If true, the socket is over a limit. It is closed after one response, or after a short time. */
+  readonly refused?: boolean;
   answer(request: HttpRequest, peer: LayeredConnection): Promise<HttpResponse>;
   /** Called when the socket has closed. It may be called more than once. */
   closed?(): void;
@@ -87,7 +89,7 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
   /** Closes the oldest connection that has no request. Returns false if there is none. */
   closeIdle(): boolean {
     for (const [connection, admitted] of this.#connections) {
-      if (!connection.idle) continue;
+      if (!connection.idle || admitted.refused) continue;
       this.#connections.delete(connection);
       connection.cut();
       admitted.closed?.();
@@ -109,6 +111,7 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
       timers,
       address: carried.address,
       staysOpenAfterBody,
+      refused: admitted.refused === true,
       answer: (request) => admitted.answer(request, carried),
       failed: (error) => failed(error instanceof Error ? error.stack ?? error.message : `${error}`),
     });

@@ -18,7 +18,7 @@ import { csvCell } from "../tables/answer_text.ts";
 import { BadParameter, boundOf } from "../tables/parameters.ts";
 import { currentValue } from "./current_value.ts";
 import { firstToPlot, MOST_FIELDS, numberOf, numbersIn, visitFields } from "./fields.ts";
-import { receivedMs, type TimeRange, TopicRecords } from "./records.ts";
+import { receivedMs, type TimeRange, TopicRecords } from "../../broker/channels/topic_records.ts";
 import type { SeenTopics } from "./seen.ts";
 import type { MessageRoute } from "./route.ts";
 import { suggestRoute } from "./suggestion.ts";

@@ -1,0 +1,238 @@
+/** Logs the callers of HTTP requests in as MQTT users, and ends the logins that have lapsed. */
+import type { ClientRules } from "../auth/acl/client_rules.ts";
+import { ExpiryWatch } from "../auth/expiry.ts";
+import type { Claimed, Identification } from "../auth/identity.ts";
+import type { Lapse } from "../auth/login.ts";
+import { hasControlCharacter } from "../auth/password_lines.ts";
+import type { Identity } from "../auth/source.ts";
+import type { Broker } from "../broker/broker.ts";
+import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
+import { ANOTHER_USERS, rightTo } from "../broker/lifecycle/ownership.ts";
+import { Reason, type Refusal } from "../broker/refusals/reason.ts";
+import { refusedConnection } from "../broker/refusals/refusing.ts";
+import type { HttpRequest } from "../listeners/http/message.ts";
+import type { LayeredConnection } from "../listeners/layers.ts";
+import type { Listener } from "../listeners/listener.ts";
+import { utf8Length } from "../storage/record.ts";
+import { offeredLogin } from "./authorization.ts";
+import { HttpLoginCache } from "./login_cache.ts";
+import { namesThisHost } from "./origins.ts";
+import type { HttpCaller } from "./route.ts";
+import { RequestRefused } from "./statuses.ts";
+
+/** The part of the broker's one login path that HTTP uses. */
+export interface HttpIdentities {
+  logIn(
+    protocol: "http",
+    listener: string,
+    claimed: Claimed,
+    gone: () => boolean,
+  ): Promise<Identification>;
+  lapse(protocol: "http", listener: string, who: Identity): Lapse | undefined;
+  onReview(review: () => void): void;
+}
+
+/** The listener on which a request arrived, and the connection that brought it. */
+export interface HttpEntrance {
+  readonly listener: Listener;
+  readonly peer: LayeredConnection;
+}
+
+interface LoginWatcher {
+  readonly caller: HttpCaller;
+  readonly expiresAt: number | undefined;
+  readonly ended: (why: string) => void;
+}
+
+const NOT_BASIC = "Authorization is neither Basic with a user name and a password, nor Bearer";
+const ID_NOT_ALLOWED = "the user may not have this client id";
+const UNKNOWN_HOST: Refusal = {
+  code: Reason.NotAuthorized,
+  reason: "an anonymous caller must use an IP address, localhost or a name of " +
+    "broker.http.allowed_hosts",
+};
+
+export class HttpLogins {
+  readonly #cache: HttpLoginCache<Identity>;
+  /** The logins that are being checked. Equal requests that arrive meanwhile share the check. */
+  readonly #checking = new Map<string, Promise<Identification>>();
+  readonly #watchers = new Set<LoginWatcher>();
+  readonly #expiries: ExpiryWatch<LoginWatcher>;
+
+  constructor(
+    private readonly broker: Broker,
+    private readonly identities: HttpIdentities,
+    private readonly allowedHosts: () => readonly string[],
+  ) {
+    this.#cache = new HttpLoginCache(broker.context.clock);
+    this.#expiries = new ExpiryWatch(
+      broker.context,
+      (watcher) => this.#watchers.has(watcher) ? watcher.expiresAt : undefined,
+      (watchers) => this.#endLapsed(watchers),
+    );
+    identities.onReview(() => {
+      this.#cache.clear();
+      this.#checking.clear();
+      this.#endLapsed([...this.#watchers]);
+    });
+  }
+
+  /**
+   * Returns the caller of a request, if the user may have `clientId`.
+   * @throws RequestRefused
+   */
+  async logIn(request: HttpRequest, entrance: HttpEntrance, clientId: string): Promise<HttpCaller> {
+    const caller = await this.authenticate(request, entrance, clientId);
+    const { user } = caller;
+    const { access, sessions } = this.broker;
+    const cause = caller.lapse();
+    if (cause !== undefined) throw this.refuse(entrance, { ...BAD_CREDENTIALS, cause }, caller);
+    // Otherwise a rule with %c would give one user the topics of another user's device.
+    if (clientId !== "" && rightTo(sessions.get(clientId), user, access) === "none") {
+      throw this.refuse(entrance, { ...ANOTHER_USERS, code: Reason.NotAuthorized }, caller);
+    }
+    return caller;
+  }
+
+  /**
+   * Returns the caller of a request, without asking whether the user may have `clientId`.
+   * @throws RequestRefused
+   */
+  async authenticate(
+    request: HttpRequest,
+    entrance: HttpEntrance,
+    clientId: string,
+  ): Promise<HttpCaller> {
+    const { head, query } = request;
+    const { listener: { configuration }, peer: { proved, address } } = entrance;
+    const fault = this.#clientIdFault(clientId);
+    if (fault !== undefined) {
+      throw this.refuse(entrance, { code: Reason.ClientIdentifierNotValid, reason: fault });
+    }
+    const offered = offeredLogin(head.fields.get("authorization"), query.get("user") ?? undefined);
+    if (offered === undefined) {
+      throw this.refuse(entrance, { ...BAD_CREDENTIALS, reason: NOT_BASIC }, { clientId });
+    }
+    const { user, password } = offered;
+    const claimed = { proved, user, password, address, clientId: clientId || undefined };
+    const who = await this.#identify(configuration.name, claimed, request.gone);
+    if ("refused" in who) {
+      // Many clients first ask without a password. That is no refusal worth a record.
+      if (password === undefined && proved === undefined && who.refused === "bad credentials") {
+        throw new RequestRefused({ ...BAD_CREDENTIALS, reason: "this listener needs a login" });
+      }
+      const refusal = who.refused === "bad credentials" ? BAD_CREDENTIALS : {
+        code: who.refused === "unavailable" ? Reason.ServerUnavailable : Reason.ServerBusy,
+        reason: "the login cannot be checked now",
+      };
+      throw this.refuse(entrance, { ...refusal, cause: who.cause }, { clientId, user });
+    }
+    if (who.user === "" && offered.isToken) {
+      const cause = "no login source takes this token";
+      throw this.refuse(entrance, { ...BAD_CREDENTIALS, cause }, { clientId });
+    }
+    // With TLS, the certificate already ties the name to this broker.
+    const isPlain = configuration.kind === "tcp" && configuration.tls === undefined;
+    if (who.user === "" && isPlain && !namesThisHost(head, this.allowedHosts())) {
+      const cause = `the Host ${head.fields.get("host")} is not in broker.http.allowed_hosts`;
+      throw this.refuse(entrance, { ...UNKNOWN_HOST, cause }, { clientId });
+    }
+    return this.#callerOf(who, entrance, clientId);
+  }
+
+  /** Logs and counts a request that is refused before it reaches a route. Returns what to throw. */
+  refuse(
+    { listener, peer: { address } }: HttpEntrance,
+    refusal: Refusal,
+    { clientId = "", user = "" }: { readonly clientId?: string; readonly user?: string } = {},
+  ): RequestRefused {
+    const { context } = this.broker;
+    refusedConnection(context, { clientId: clientId || nameOf(""), user, address }, refusal);
+    context.log.warn("refused an HTTP request", {
+      listener: listener.configuration.name,
+      address,
+      client: clientId || undefined,
+      user: user || undefined,
+      reason: refusal.cause ?? refusal.reason,
+    });
+    return new RequestRefused(refusal);
+  }
+
+  #clientIdFault(clientId: string): string | undefined {
+    const longest = this.broker.context.limits.maxClientIdLength;
+    if (utf8Length(clientId) > longest) {
+      return `the client id is longer than limits.max_client_id_length (${longest})`;
+    }
+    return hasControlCharacter(clientId) ? "the client id holds a control character" : undefined;
+  }
+
+  async #identify(listener: string, claimed: Claimed, gone: () => boolean) {
+    const { identities } = this;
+    const { proved, user, password, clientId } = claimed;
+    if (password === undefined) return await identities.logIn("http", listener, claimed, gone);
+    const key = this.#cache.keyOf([listener, proved, user, clientId], password);
+    const known = this.#cache.get(key);
+    if (known !== undefined && identities.lapse("http", listener, known) === undefined) {
+      return known;
+    }
+    // A back end may decide by the address and has its own cache, so nothing of it is shared here.
+    const running = this.#checking.get(key);
+    const shared = running && await running;
+    if (shared !== undefined && "user" in shared && shared.source !== "http") return shared;
+    const checking = identities.logIn("http", listener, claimed, gone);
+    this.#checking.set(key, checking);
+    try {
+      const who = await checking;
+      // A review during the check has emptied the table, and may have made the answer wrong.
+      if ("user" in who && who.source !== "http" && this.#checking.get(key) === checking) {
+        this.#cache.set(key, who, password.length);
+      }
+      return who;
+    } finally {
+      if (this.#checking.get(key) === checking) this.#checking.delete(key);
+    }
+  }
+
+  #callerOf(who: Identity, { listener, peer }: HttpEntrance, clientId: string): HttpCaller {
+    const { access } = this.broker;
+    const { user, expiresAt } = who;
+    const { name } = listener.configuration;
+    let current: { readonly version: number; readonly rules: ClientRules } | undefined;
+    const caller: HttpCaller = {
+      user,
+      clientId,
+      name: clientId || nameOf(user),
+      address: peer.address,
+      get rules() {
+        const { version } = access;
+        if (current?.version !== version) {
+          current = { version, rules: access.rules(user, clientId || undefined, name, who) };
+        }
+        return current.rules;
+      },
+      lapse: () =>
+        (peer.certificate && listener.trust?.withdrawn(peer.certificate)) ??
+          this.identities.lapse("http", name, who)?.why ??
+          (access.admits(user, clientId, name) ? undefined : ID_NOT_ALLOWED),
+      watch: (ended) => {
+        const watcher = { caller, expiresAt, ended };
+        this.#watchers.add(watcher);
+        this.#expiries.add(watcher);
+        return () => void this.#watchers.delete(watcher);
+      },
+    };
+    return caller;
+  }
+
+  #endLapsed(watchers: readonly LoginWatcher[]): void {
+    for (const watcher of watchers) {
+      const why = watcher.caller.lapse();
+      if (why !== undefined && this.#watchers.delete(watcher)) watcher.ended(why);
+    }
+  }
+}
+
+/** Returns what stands in the place of a client id for a caller that names none. */
+function nameOf(user: string): string {
+  return user === "" ? "(http)" : `(http ${user})`;
+}

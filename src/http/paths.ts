@@ -1,0 +1,56 @@
+/** Matches the path of a request against a route's, and checks the query. Nothing is normalised. */
+import { HttpError, type HttpRequest } from "../listeners/http/message.ts";
+
+/** The query parameters that every route takes, because they belong to the login. */
+export const LOGIN_PARAMETERS = ["client_id", "user"];
+
+/** The only query parameters that may stand more than once. */
+const REPEATED = ["user_property", "filter"];
+
+/**
+ * Returns the text in the place of the template's `{parameter}`, still percent-encoded. Returns the
+ * empty string for a matching template without one, and undefined if the path does not match.
+ */
+export function parameterIn(template: string, path: string): string | undefined {
+  const opens = template.indexOf("{");
+  if (opens < 0) return path === template ? "" : undefined;
+  const after = template.slice(template.indexOf("}") + 1);
+  if (!path.startsWith(template.slice(0, opens))) return undefined;
+  const rest = path.slice(opens);
+  if (!rest.endsWith(after)) return undefined;
+  const parameter = rest.slice(0, rest.length - after.length);
+  return after !== "" && (parameter === "" || parameter.includes("/")) ? undefined : parameter;
+}
+
+/** @throws HttpError if the text is not percent-encoded UTF-8 */
+export function percentDecoded(text: string, what: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    throw new HttpError(400, `${what} is not percent-encoded UTF-8; write a percent sign as %25`);
+  }
+}
+
+/**
+ * Refuses a query that would otherwise be changed or ignored in silence. An unknown name is often
+ * the rest of a topic with a question mark.
+ * @throws HttpError
+ */
+export function checkQuery({ head: { target }, query }: HttpRequest, known: readonly string[]) {
+  if (target.includes("#")) throw new HttpError(400, "write # in an address as %23");
+  const mark = target.indexOf("?");
+  if (mark < 0) return;
+  percentDecoded(target.slice(mark), "the query");
+  const seen = new Set<string>();
+  for (const name of query.keys()) {
+    if (!known.includes(name) && !LOGIN_PARAMETERS.includes(name)) {
+      const all = [...known, ...LOGIN_PARAMETERS].join(", ");
+      const hint = "write a ? in a topic as %3F";
+      throw new HttpError(400, `${JSON.stringify(name)} is none of the parameters ${all}; ${hint}`);
+    }
+    if (seen.has(name) && !REPEATED.includes(name)) {
+      throw new HttpError(400, `the parameter ${name} stands more than once`);
+    }
+    seen.add(name);
+  }
+}

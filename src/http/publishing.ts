@@ -1,0 +1,118 @@
+/** Hands the publish of an HTTP caller to the publish pipeline, under the rules of MQTT clients. */
+import type { Broker } from "../broker/broker.ts";
+import { LARGE_MESSAGE_BYTES, OUT_OF_MEMORY, reserveForPublish } from "../broker/memory_use.ts";
+import type { PublishCallback, PublishRequest } from "../broker/publishing/publish.ts";
+import { Reason, type Refusal } from "../broker/refusals/reason.ts";
+import { rateRefusal } from "../broker/refusals/refusing.ts";
+import { deniedPublish } from "../broker/subscribing/denials.ts";
+import { type Offset, utf8Length } from "../storage/record.ts";
+import { lapseRefusal } from "./rights.ts";
+import type { HttpCaller } from "./route.ts";
+import type { TimedRefusal } from "./statuses.ts";
+
+export type HttpPublishOutcome =
+  | { readonly kind: "refused"; readonly refusal: TimedRefusal }
+  /** The publish was accepted, and no store, subscriber or other destination took it. */
+  | { readonly kind: "unmatched" }
+  | {
+    readonly kind: "taken";
+    /** The message id, or the empty string for a message outside channels that has none. */
+    readonly id: string;
+    readonly channel: string | undefined;
+    /** The offset in the channel, or 0 if the message has none. */
+    readonly offset: Offset;
+  };
+
+/**
+ * Publishes a message. It enters the pipeline in this turn, so that messages keep the order of the
+ * calls. The promise resolves when an MQTT client would get its PUBACK.
+ * @param refusedAlready a reason to refuse the message that only the route knows
+ */
+export function publishFor(
+  broker: Broker,
+  caller: HttpCaller,
+  request: PublishRequest,
+  refusedAlready?: TimedRefusal,
+): Promise<HttpPublishOutcome> {
+  const { publisher, context, routes } = broker;
+  const { name, user, address } = caller;
+  const { promise, resolve } = Promise.withResolvers<HttpPublishOutcome>();
+  context.counters.publishesReceived++;
+  let refusal = refusedAlready ?? refusalOf(broker, caller, request);
+  const bytes = request.payload.length;
+  const isLarge = refusal === undefined && bytes > LARGE_MESSAGE_BYTES;
+  const reserved = isLarge ? reserveForPublish(broker.providers.values(), bytes, name) : undefined;
+  if (isLarge && reserved === undefined) refusal = OUT_OF_MEMORY;
+  const channel = routes.holder(request.topic)?.name;
+  let accepted: HttpPublishOutcome = { kind: "unmatched" };
+  const callback: PublishCallback = {
+    user,
+    address,
+    taken: ({ messageId: id }, offset) => accepted = { kind: "taken", id, channel, offset },
+    answered: (_token, refusal) => {
+      reserved?.release();
+      resolve(refusal === undefined ? accepted : { kind: "refused", refusal });
+    },
+  };
+  if (refusal !== undefined) publisher.refuse(request, name, callback, 0, refusal);
+  else publisher.publish(request, name, callback, 0, caller.rules);
+  return promise;
+}
+
+/** Waits while the provider of the last publish has more writes than it should queue. */
+export async function untilStorageAccepts({ publisher }: Broker): Promise<void> {
+  const { saturated } = publisher;
+  publisher.saturated = undefined;
+  if (saturated === undefined || saturated.accepting) return;
+  await new Promise<void>((resolve) => saturated.onceAccepting(resolve));
+}
+
+/** Makes the checks that an MQTT connection makes before the pipeline sees a publish. */
+function refusalOf(
+  broker: Broker,
+  caller: HttpCaller,
+  request: PublishRequest,
+): TimedRefusal | undefined {
+  return lapseRefusal(caller) ?? sizeRefusal(broker, request) ?? charge(broker, caller, request) ??
+    deniedPublish(caller.rules, request, broker.routes.route(request.topic));
+}
+
+/** The budget is the user's, so that neither a new connection nor a new client id refills it. */
+function charge(
+  { budgets }: Broker,
+  { user, rules }: HttpCaller,
+  { topic, payload }: PublishRequest,
+): TimedRefusal | undefined {
+  const over = budgets.take({ user, clientId: "" }, rules.rates, payload.length + topic.length);
+  return over && {
+    ...rateRefusal(over),
+    reason: `this user is over its ${over.limit} (${over.perSecond} a second)`,
+    waitMs: over.waitMs,
+  };
+}
+
+export function tooLarge({ context: { limits } }: Broker): Refusal {
+  return {
+    code: Reason.PacketTooLarge,
+    reason: `the message is larger than limits.max_message_size (${limits.maxMessageSize})`,
+    limit: "max_message_size",
+  };
+}
+
+/** Returns a refusal if the message would be too large as a PUBLISH packet of MQTT 5. */
+export function sizeRefusal(broker: Broker, request: PublishRequest): Refusal | undefined {
+  return packetBytes(request) > broker.context.limits.maxMessageSize ? tooLarge(broker) : undefined;
+}
+
+function packetBytes({ topic, payload, qos, properties: given }: PublishRequest): number {
+  const text = (value: string | undefined) => value === undefined ? 0 : 3 + utf8Length(value);
+  const withLength = (bytes: number) => bytes + Math.ceil(bytes.toString(2).length / 7);
+  let properties = text(given.contentType) + text(given.responseTopic) +
+    (given.correlationData === undefined ? 0 : 3 + given.correlationData.length) +
+    (given.payloadFormat === undefined ? 0 : 2) + (given.messageExpiry === undefined ? 0 : 5);
+  for (const [name, value] of given.userProperties ?? []) {
+    properties += 5 + utf8Length(name) + utf8Length(value);
+  }
+  const packetId = qos === 0 ? 0 : 2;
+  return 1 + withLength(2 + utf8Length(topic) + packetId + withLength(properties) + payload.length);
+}

@@ -1,0 +1,107 @@
+import type { Broker } from "../broker/broker.ts";
+import { Reason } from "../broker/refusals/reason.ts";
+import { HttpError, type HttpRequest, type HttpResponse } from "../listeners/http/message.ts";
+import { listed } from "../listeners/request_head.ts";
+import { StorageFailure } from "../storage/contract.ts";
+import type { HttpEntrance, HttpLogins } from "./logins.ts";
+import { OPENAPI_PATH, openApiResponse } from "./openapi.ts";
+import { admitsPage, originHeaders, preflightResponse } from "./origins.ts";
+import { checkQuery, parameterIn, percentDecoded } from "./paths.ts";
+import type { ApplicationRoute } from "./route.ts";
+import { refusalResponse, RequestRefused } from "./statuses.ts";
+
+const ANOTHER_ORIGIN = {
+  code: Reason.NotAuthorized,
+  reason: "a page of another origin must be listed in broker.http.allowed_origins",
+};
+
+/** Takes a request through its checks to its route: origin, path, method, query and login. */
+export class ApplicationRouter {
+  /** The number of responses, by the path of their route and by their status. */
+  readonly answered = new Map<string, Map<number, number>>();
+  readonly #paths: readonly string[];
+
+  constructor(
+    private readonly routes: readonly ApplicationRoute[],
+    private readonly broker: Broker,
+    private readonly logins: HttpLogins,
+    private readonly allowedOrigins: () => readonly string[],
+  ) {
+    this.#paths = [...new Set(routes.map(({ path }) => path)), OPENAPI_PATH];
+  }
+
+  /** @param busy why the connection may not be served, if it is over a limit */
+  async answer(
+    request: HttpRequest,
+    entrance: HttpEntrance,
+    busy?: string,
+  ): Promise<HttpResponse> {
+    const path = this.#paths.find((path) => parameterIn(path, request.path) !== undefined);
+    const admitted = admitsPage(request.head, this.allowedOrigins());
+    let response: HttpResponse;
+    try {
+      if (!admitted) {
+        const cause = `the origin ${
+          request.head.fields.get("origin") ?? "of a page"
+        } is not listed`;
+        throw this.logins.refuse(entrance, { ...ANOTHER_ORIGIN, cause });
+      }
+      if (busy !== undefined) {
+        throw this.logins.refuse(entrance, { code: Reason.ServerBusy, reason: busy });
+      }
+      response = await this.#route(path, request, entrance);
+    } catch (error) {
+      response = errorResponse(error);
+    }
+    const statuses = this.answered.get(path ?? "none") ?? new Map<number, number>();
+    statuses.set(response.status, (statuses.get(response.status) ?? 0) + 1);
+    this.answered.set(path ?? "none", statuses);
+    const headers = [...response.headers ?? [], ...originHeaders(request.head, admitted)];
+    return { ...response, headers };
+  }
+
+  async #route(
+    path: string | undefined,
+    request: HttpRequest,
+    entrance: HttpEntrance,
+  ): Promise<HttpResponse> {
+    if (path === undefined) {
+      throw new HttpError(404, `there is no such route; there are ${this.#paths.join(", ")}`);
+    }
+    const wanted = request.method === "HEAD" ? "GET" : request.method;
+    if (path === OPENAPI_PATH && wanted === "GET") return openApiResponse();
+    const route = this.routes.find((route) => route.path === path && route.method === wanted);
+    if (route === undefined) return this.#otherMethod(path, request);
+    checkQuery(request, route.query);
+    if (listed(request.head, "content-encoding").some((coding) => coding !== "identity")) {
+      throw new HttpError(415, "send the body without a Content-Encoding");
+    }
+    const parameter = percentDecoded(parameterIn(path, request.path)!, "the path");
+    const { broker, logins } = this;
+    const as = (clientId: string) => logins.logIn(request, entrance, clientId);
+    const clientId = request.query.get("client_id") ?? "";
+    const caller = route.namesClientIds
+      ? await logins.authenticate(request, entrance, clientId)
+      : await as(clientId);
+    return await route.answer({ broker, request, caller, parameter, as });
+  }
+
+  #otherMethod(path: string, { method, head }: HttpRequest): HttpResponse {
+    const own = this.routes.filter((route) => route.path === path).map(({ method }) => method);
+    const methods = (path === OPENAPI_PATH ? ["GET"] : own).join(", ").replace("GET", "GET, HEAD");
+    if (method === "OPTIONS") return preflightResponse(head, methods);
+    const response = refusalResponse(405, { reason: `this route takes ${methods}` });
+    return { ...response, headers: [["Allow", methods]] };
+  }
+}
+
+/** @throws the error itself, unless it is a refusal or a failure of storage */
+function errorResponse(error: unknown): HttpResponse {
+  if (error instanceof RequestRefused) {
+    const { code, reason, waitMs } = error.refusal;
+    return refusalResponse(error.status, { reason, reason_code: code }, waitMs);
+  }
+  if (error instanceof HttpError) return refusalResponse(error.status, { reason: error.message });
+  if (error instanceof StorageFailure) return refusalResponse(503, { reason: error.message });
+  throw error;
+}

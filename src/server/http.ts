@@ -1,0 +1,157 @@
+/** Starts, reloads and stops the HTTP listeners for applications. */
+import type { Broker } from "../broker/broker.ts";
+import { refusedHandshake } from "../broker/refusals/refusing.ts";
+import type { Configuration, HttpConfiguration } from "../config/configuration.ts";
+import { HttpLogins } from "../http/logins.ts";
+import { ApplicationRouter } from "../http/router.ts";
+import { APPLICATION_ROUTES } from "../http/routes.ts";
+import { type Admission, ConnectRate } from "../listeners/admission.ts";
+import { type AdmittedHttpSocket, HttpListener } from "../listeners/http/listener.ts";
+import type { Listener } from "../listeners/listener.ts";
+import type { Family } from "../operations/metrics/exposition.ts";
+import type { Scrape } from "../operations/metrics/family.ts";
+import { memory, NO_MEMORY } from "../platform/memory/account.ts";
+import type { Timers } from "../platform/timers.ts";
+import type { Identities } from "./identities.ts";
+import type { PreparedReload } from "./reload.ts";
+
+/** How long the requests in progress have to be answered when the broker stops. */
+const GOODBYE_MS = 2_000;
+
+/** The name under which memory statistics count HTTP connections, and the estimate for one. */
+const HOLDER = "http_connections";
+const CONNECTION_BYTES = 8_000;
+
+const TOO_MANY = "the broker has as many connections as limits.max_connections allows";
+
+export class HttpService {
+  readonly #listeners: readonly HttpListener[];
+  #router: ApplicationRouter | undefined;
+
+  /**
+   * Reads the TLS certificate files of every listener.
+   * @throws Error that names the listener, the configuration key and the file
+   */
+  constructor(private configuration: HttpConfiguration, private readonly identities: Identities) {
+    this.#listeners = configuration.listeners.map((listener) => new HttpListener(listener));
+  }
+
+  /** The listening sockets and their TLS files. */
+  get sockets(): Listener[] {
+    return this.#listeners.map(({ socket }) => socket);
+  }
+
+  /** The bound address of each listener, in the order of the configuration. */
+  get addresses(): string[] {
+    return this.#listeners.map((listener) => listener.address);
+  }
+
+  get #open(): number {
+    return this.#listeners.reduce((sum, listener) => sum + listener.open, 0);
+  }
+
+  /**
+   * Binds the address of every listener.
+   * @throws Error with one sentence naming the listener and its address
+   */
+  bind(): void {
+    for (const listener of this.#listeners) listener.bind();
+  }
+
+  serve(broker: Broker, admission: Admission): void {
+    const { context } = broker;
+    const { clock, timers, log, limits } = context;
+    const logins = new HttpLogins(broker, this.identities, () => this.configuration.allowedHosts);
+    const origins = () => this.configuration.allowedOrigins;
+    this.#router = new ApplicationRouter(APPLICATION_ROUTES, broker, logins, origins);
+    memory.add({
+      name: HOLDER,
+      measure: (report) => report(this.#open * CONNECTION_BYTES, "broker", "http"),
+    });
+    for (const listener of this.#listeners) {
+      const { name } = listener.configuration;
+      listener.accept({
+        clock,
+        timers,
+        log,
+        staysOpenAfterBody: true,
+        handshakeMs: limits.connectTimeoutMs,
+        rate: new ConnectRate(limits.maxConnectRate, clock),
+        onRefused: (code, address, reason) => refusedHandshake(context, address, { code, reason }),
+        admit: () => this.#admit(listener.socket, admission),
+        failed: (error) =>
+          log.error("an HTTP request failed on an internal error", { listener: name, error }),
+      });
+      log.info("listening for HTTP", { listener: name, address: listener.address });
+    }
+  }
+
+  /**
+   * Counts a new socket against `limits.max_connections`. At that limit, an HTTP connection without
+   * a request makes room. If there is none, the new socket gets one refusal and is closed.
+   */
+  #admit(listener: Listener, admission: Admission): AdmittedHttpSocket | undefined {
+    const place = admission.enter();
+    if (place === undefined) return undefined;
+    if (!place.hasSlot) this.#listeners.some((each) => each.closeIdle());
+    place.stopWaiting();
+    const hasMemory = memory.admitsReceiver(HOLDER, CONNECTION_BYTES, "broker", "http");
+    const busy = !place.hasSlot ? TOO_MANY : hasMemory ? undefined : NO_MEMORY;
+    return {
+      refused: busy !== undefined,
+      answer: (request, peer) => this.#router!.answer(request, { listener, peer }, busy),
+      closed: () => place.leave(),
+    };
+  }
+
+  /**
+   * Prepares a reload of the listeners' TLS files, and of the allowed origins and hosts.
+   * @throws Error that names the listener, the configuration key and the file
+   */
+  reread({ http }: Configuration): PreparedReload {
+    const renewals = this.#listeners.map((listener) => listener.renew());
+    return {
+      apply: () => {
+        for (const renewal of renewals) renewal.apply();
+        const { allowedOrigins, allowedHosts } = http ?? this.configuration;
+        this.configuration = { ...this.configuration, allowedOrigins, allowedHosts };
+      },
+      report: (log) => {
+        for (const [i, { expires }] of renewals.entries()) {
+          if (expires === undefined) continue;
+          const listener = this.#listeners[i].configuration.name;
+          log.info("certificate of an HTTP listener", { listener, expires: expires.toISOString() });
+        }
+      },
+    };
+  }
+
+  get families(): readonly Family<Scrape>[] {
+    return [{
+      name: "saguin_http_connections",
+      type: "gauge",
+      labels: [],
+      help: "Open connections of the HTTP listeners for applications.",
+      samples: (_scrape, add) => add(this.#open),
+    }, {
+      name: "saguin_http_requests_total",
+      type: "counter",
+      labels: ["route", "status"],
+      help: "Requests that the HTTP listeners for applications answered, by route and status.",
+      samples: (_scrape, add) => {
+        for (const [route, statuses] of this.#router?.answered ?? []) {
+          for (const [status, count] of statuses) add(count, route, `${status}`);
+        }
+      },
+    }];
+  }
+
+  /** Answers the requests in progress and closes every connection. Storage must still be open. */
+  async drain(timers: Timers): Promise<void> {
+    await Promise.all(this.#listeners.map((listener) => listener.drain(GOODBYE_MS, timers)));
+  }
+
+  stop(): void {
+    for (const listener of this.#listeners) listener.stop();
+  }
+}
