@@ -1,3 +1,5 @@
+import { ExpiryWatch } from "../auth/expiry.ts";
+import { LOGIN_EXPIRED } from "../auth/login.ts";
 import { refusalName } from "../broker/refusals/reason.ts";
 import { refusedHandshake } from "../broker/refusals/refusing.ts";
 import type { Context } from "../broker/context.ts";
@@ -22,6 +24,9 @@ export class AmqpListener {
    * function returns why the login is no longer valid, or undefined if it still is.
    */
   readonly #lapses = new WeakMap<AmqpConnection, () => string | undefined>();
+  /** The time at which each open connection's login expires, if it does. */
+  readonly #expiries = new Map<AmqpConnection, number>();
+  #expiring: ExpiryWatch<AmqpConnection> | undefined;
 
   /**
    * @throws Error if a TLS file cannot be used. The message names the listener, the configuration
@@ -58,6 +63,11 @@ export class AmqpListener {
    */
   serve(amqp: Amqp, context: Context, admission: Admission): void {
     const { limits, clock, log, timers, counters } = context;
+    this.#expiring = new ExpiryWatch(
+      context,
+      (connection) => this.#expiries.get(connection),
+      (expired) => expired.forEach((connection) => connection.stop(LOGIN_EXPIRED.why)),
+    );
     // The TLS handshake counts towards the timeout of the AMQP handshake.
     const handshakes = this.#handshakes = new Handshakes(
       this.socket.layers,
@@ -99,12 +109,16 @@ export class AmqpListener {
       }
       let lapsed: (() => string | undefined) | undefined;
       const login: Access["login"] = async (credentials, gone) => {
-        const outcome = await this.access.login(credentials, gone);
-        if (outcome.admitted) lapsed = outcome.lapsed;
+        const outcome = await this.access.login({ ...credentials, address: carried.address }, gone);
+        if (!outcome.admitted || gone()) return outcome;
+        lapsed = outcome.lapsed;
+        if (outcome.expiresAt === undefined) this.#expiries.delete(connection);
+        else this.#expiries.set(connection, outcome.expiresAt);
+        this.#expiring!.add(connection);
         return outcome;
       };
       const { ignoresProvedName } = this.access;
-      const connection = new AmqpConnection(
+      const connection: AmqpConnection = new AmqpConnection(
         amqp.connectionContext(this.configuration.name, { login, ignoresProvedName }),
         carried.link,
         carried,
@@ -117,6 +131,7 @@ export class AmqpListener {
       this.#connections.add(connection);
       await connection.run();
       this.#connections.delete(connection);
+      this.#expiries.delete(connection);
     } finally {
       place.leave();
     }

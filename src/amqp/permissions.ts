@@ -2,6 +2,8 @@ import type { AccessControl } from "../auth/acl/access.ts";
 import { type AmqpGrant, isTopicGrant } from "../auth/acl/amqp_rules.ts";
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { AmqpVerb } from "../auth/acl/document.ts";
+import { Implicit } from "../auth/acl/implicit_rights.ts";
+import { limitsTopics } from "../auth/rights.ts";
 import type { Routes } from "../broker/routes.ts";
 import type { HostDefinitions } from "./definitions/host_definitions.ts";
 import { DottedLevels } from "./crossing/dotted_levels.ts";
@@ -16,6 +18,7 @@ import { type Author, RouteGuard } from "./exchanges/route_guard.ts";
 import { type AmqpMessage, bodyBytes } from "./message.ts";
 import { type AmqpRefusal, type ObjectKind, placeOf, refuse, Reply } from "./reply.ts";
 import { DIRECT_REPLY } from "./wire/properties.ts";
+import { loginOf, userOf } from "./owner.ts";
 
 export const GENERATED_PREFIX = "amq.gen-";
 export const REPLY_PREFIX = `${DIRECT_REPLY}.`;
@@ -27,6 +30,8 @@ export const DEFAULT_EXCHANGE_ALIAS = "amq.default";
 
 /** The maximum number of users whose permissions are cached. */
 const KNOWN_LOGINS = 16_384;
+/** The maximum total length of the cached users' names and of the rights that they carry. */
+const KNOWN_LENGTH = 2 * 1024 * 1024;
 
 /**
  * Whether `name` is a queue name or reply address that the broker generated. Such a name cannot be
@@ -43,6 +48,8 @@ interface UserRules {
   readonly may: AmqpGrant;
   /** True if the ACL file lets the user open the virtual host. */
   readonly opens: boolean;
+  /** False if no rule lets the user publish to any topic. */
+  readonly writes: boolean;
   /**
    * The ACL rules that decide which topics the user may receive through bindings on `amq.topic`. It
    * is undefined if the user may receive every topic.
@@ -58,17 +65,19 @@ interface Objects {
   readonly queues: DeclaredObjects;
   readonly exchanges: DeclaredObjects;
   readonly jobQueues: ReadonlyMap<string, unknown>;
+  bindingsTo(queue: string): Iterable<Binding>;
 }
 
 /**
  * Checks a user's permissions on the queues and exchanges of one virtual host. The checks use the
  * ACL file and, in a restricted host, the host's stored permissions. Each method whose name
  * begins with `to` returns a refusal, or undefined if the action is allowed. A `user` of null, as
- * for an operator, may do everything.
+ * for an operator, may do everything. Any other `user` is an owner's text, as `owner.ts` describes.
  */
 export class AmqpPermissions {
   readonly dottedLevels = new DottedLevels();
-  readonly #logins = new Map<string, UserRules>();
+  readonly #logins = new Map<string, UserRules | null>();
+  #knownLength = 0;
   #restricted = false;
 
   constructor(
@@ -79,7 +88,7 @@ export class AmqpPermissions {
 
   /** Forgets the cached permissions. Call it after the ACL file or a stored permission has changed. */
   refresh(): void {
-    this.#logins.clear();
+    this.#forget();
     this.#restricted = this.objects.definitions.settings.restricted;
   }
 
@@ -87,35 +96,70 @@ export class AmqpPermissions {
     return this.access.acl !== undefined;
   }
 
+  /** True if there is an ACL file, or a login source whose logins can carry rules of their own. */
+  get limitsAnybody(): boolean {
+    return this.access.acl !== undefined || this.access.hasSources;
+  }
+
   /**
-   * True if this virtual host exchanges messages with MQTT clients, and the ACL file has a deny
-   * rule for reading a topic.
+   * True if this virtual host exchanges messages with MQTT clients, and the ACL file or a login
+   * can have a deny rule for reading a topic.
    *
    * Such a rule also applies to dead letters. If a user is forbidden to read a topic, dead letters
    * from that topic must not reach a queue that the user has bound.
    */
   get deniesSomeReading(): boolean {
-    return this.objects.settings.crossing && (this.access.acl?.amqp.deniesSomeReading ?? false);
+    return this.objects.settings.crossing &&
+      (this.access.hasSources || (this.access.acl?.amqp.deniesSomeReading ?? false));
   }
 
-  #login(user: string | null) {
-    const { acl } = this.access;
-    if (acl === undefined || user === null) return undefined;
-    let login = this.#logins.get(user);
+  #login(owner: string | null): UserRules | undefined {
+    if (!this.limitsAnybody || owner === null) return undefined;
+    let login = this.#logins.get(owner);
     if (login === undefined) {
-      if (this.#logins.size >= KNOWN_LOGINS) this.#logins.clear();
-      const [entry, rules] = [acl.entry(user), this.access.rules(user, undefined)];
-      const limit = this.access.implicitLimits.of(user);
-      const subscriber = acl.amqp.bindsEveryTopic(entry, limit) ? undefined : rules;
-      const ruled = acl.amqp.opens(entry, user, this.objects);
-      // Outside the default host, the stored permissions alone decide for a user without a rule.
-      const delegated = !ruled && this.#restricted && !this.objects.isDefault &&
-        entry !== undefined;
-      const may = delegated ? () => true : acl.amqp.grant(entry, user, this.objects, limit);
-      login = { rules, subscriber, may, opens: ruled || delegated };
-      this.#logins.set(user, login);
+      if (this.#logins.size >= KNOWN_LOGINS || this.#knownLength >= KNOWN_LENGTH) this.#forget();
+      this.#logins.set(owner, login = this.#compile(owner) ?? null);
+      this.#knownLength += owner.length;
     }
-    return login;
+    return login ?? undefined;
+  }
+
+  #forget(): void {
+    this.#logins.clear();
+    this.#knownLength = 0;
+  }
+
+  /** Builds the permissions of an owner. Returns undefined if nothing limits it. */
+  #compile(owner: string): UserRules | undefined {
+    const { access, objects } = this;
+    const { acl } = access;
+    const [user, carried] = [userOf(owner), loginOf(owner)];
+    const rights = carried && access.rightsOf(user, carried);
+    if (rights?.superuser || (acl === undefined && rights === undefined)) return undefined;
+    const rules = access.rules(user, undefined, undefined, carried);
+    const hasTopicRules = rights !== undefined && limitsTopics(rights);
+    if (acl === undefined) {
+      // Another user's queue could hold the very topics that the login's rules deny.
+      const may: AmqpGrant = (_verb, _name, own) => own && rules.mayConnectAmqp;
+      return { rules, subscriber: rules, may, opens: objects.isDefault, writes: hasTopicRules };
+    }
+    const entry = rights?.roles ? { roles: acl.rolesNamed(rights.roles) } : acl.entry(user);
+    const limit = hasTopicRules
+      ? Implicit.OwnNames
+      : rights?.roles
+      ? access.implicitLimits.ofCarriedRoles
+      : access.implicitLimits.of(user);
+    const subscriber = acl.amqp.bindsEveryTopic(entry, limit) ? undefined : rules;
+    const ruled = acl.amqp.opens(entry, user, objects);
+    // Outside the default host, the stored permissions alone decide for a user without a rule.
+    const delegated = !ruled && this.#restricted && !objects.isDefault && entry !== undefined;
+    const may = delegated ? () => true : acl.amqp.grant(entry, user, objects, limit);
+    const writes = hasTopicRules ||
+      entry !== undefined &&
+        entry.roles.some(({ rules }) =>
+          rules.some((rule) => isTopicGrant(rule) && rule.verbs.includes("write"))
+        );
+    return { rules, subscriber, may, opens: ruled || delegated, writes };
   }
 
   /**
@@ -128,11 +172,14 @@ export class AmqpPermissions {
   /** Checks the permission to open the virtual host. */
   toOpen(user: string): AmqpRefusal | undefined {
     const { name, definitions } = this.objects;
-    const why = this.#restricted && definitions.permissions.get(user) === undefined
+    const why = this.#restricted && definitions.permissions.get(userOf(user)) === undefined
       ? "the user has no permission in this vhost"
       : this.#login(user)?.opens === false && "no amqp rule names this vhost";
     return why
-      ? refuse(Reply.NotAllowed, `access to vhost '${name}' refused for user '${user}': ${why}`)
+      ? refuse(
+        Reply.NotAllowed,
+        `access to vhost '${name}' refused for user '${userOf(user)}': ${why}`,
+      )
       : undefined;
   }
 
@@ -149,10 +196,10 @@ export class AmqpPermissions {
   ): AmqpRefusal | undefined {
     if (!this.#restricted || user === null) return undefined;
     if (kind === "exchange" && name === DEFAULT_EXCHANGE) name = DEFAULT_EXCHANGE_ALIAS;
-    if (this.objects.definitions.grants(user, verb, kind, name)) return undefined;
+    if (this.objects.definitions.grants(userOf(user), verb, kind, name)) return undefined;
     return refuse(
       Reply.AccessRefused,
-      `access to ${placeOf(kind, name, this.objects.name)} refused for user '${user}': ` +
+      `access to ${placeOf(kind, name, this.objects.name)} refused for user '${userOf(user)}': ` +
         `the user's permission in this vhost does not grant ${verb}`,
     );
   }
@@ -173,12 +220,12 @@ export class AmqpPermissions {
     const isDefault = kind === "exchange" && name === DEFAULT_EXCHANGE;
     if (isDefault) name = DEFAULT_EXCHANGE_ALIAS;
     const found = (kind === "queue" ? queues : exchanges).get(name);
-    const own = found === undefined ? !isDefault : found.declaredBy === user;
+    const own = found === undefined ? !isDefault : userOf(found.declaredBy) === userOf(user);
     if (own && isServerNamed(name) || login.may(verb, name, own)) return undefined;
     const place = placeOf(kind, name, settings.name);
     return refuse(
       Reply.AccessRefused,
-      `access to ${place} refused for user '${user}': no amqp rule grants ${verb}`,
+      `access to ${place} refused for user '${userOf(user)}': no amqp rule grants ${verb}`,
     );
   }
 
@@ -189,10 +236,7 @@ export class AmqpPermissions {
 
   /** Returns true if the ACL file gives the user no permission to publish to any topic. */
   writesNoTopic(user: string | null): boolean {
-    if (this.#login(user) === undefined) return false;
-    return !this.access.acl!.entry(user!)?.roles.some(({ rules }) =>
-      rules.some((rule) => isTopicGrant(rule) && rule.verbs.includes("write"))
-    );
+    return this.#login(user)?.writes === false;
   }
 
   /**
@@ -259,12 +303,12 @@ export class AmqpPermissions {
    * undefined if no check is needed, for example without an ACL file.
    */
   guard(user: string | null, message: AmqpMessage): RouteGuard | undefined {
-    if (!this.hasAclFile) return undefined;
+    if (!this.limitsAnybody) return undefined;
     return this.guardOf({ user, rules: this.rulesOf(user) }, bodyBytes(message) === 0);
   }
 
   guardOf(author: Author, empty: boolean): RouteGuard | undefined {
-    return this.hasAclFile && this.objects.settings.crossing
+    return this.limitsAnybody && this.objects.settings.crossing
       ? new RouteGuard(this, author, empty)
       : undefined;
   }
@@ -286,7 +330,7 @@ export class AmqpPermissions {
   ): boolean {
     const rules = this.rulesOf(queue.declaredBy);
     return rules === undefined || isServerNamed(queue.name) ||
-      this.access.acl!.amqp.claims(queue.name, this.objects.name) ||
+      this.access.acl?.amqp.claims(queue.name, this.objects.name) ||
       rules.mayRead(topic, this.routes.holder(topic)?.name);
   }
 
@@ -306,14 +350,36 @@ export class AmqpPermissions {
   }
 
   toConsume(user: string | null, name: string): AmqpRefusal | undefined {
-    if (!this.objects.jobQueues.has(name)) return this.to(user, "read", "queue", name);
+    if (!this.objects.jobQueues.has(name)) {
+      return this.to(user, "read", "queue", name) ?? this.#toTakeOverBindings(user, name);
+    }
     if (this.rulesOf(user)?.mayConsume(name) ?? true) {
       return this.byStored(user, "read", "queue", name);
     }
     return refuse(
       Reply.AccessRefused,
-      `user '${user}' may not take jobs of queue channel '${name}'`,
+      `user '${userOf(user)}' may not take jobs of queue channel '${name}'`,
     );
+  }
+
+  /**
+   * Refuses a queue that another login of the same name has bound to topics which this login may not
+   * read. The login may still remove such a binding, or bind it again with its own rights.
+   */
+  #toTakeOverBindings(user: string | null, queue: string): AmqpRefusal | undefined {
+    const rules = this.access.hasSources ? this.#login(user)?.subscriber : undefined;
+    if (rules === undefined || !this.objects.settings.crossing) return undefined;
+    for (const { exchange, routingKey, boundBy } of this.objects.bindingsTo(queue)) {
+      if (exchange.name !== CROSSING_EXCHANGE || boundBy === user) continue;
+      if (userOf(boundBy) !== userOf(user)) continue;
+      if (!rules.narrows && rules.maySubscribe(filterOf(routingKey))) continue;
+      return refuse(
+        Reply.AccessRefused,
+        `access to ${placeOf("queue", queue, this.objects.name)} refused for user ` +
+          `'${userOf(user)}': a login with other rights bound it to '${routingKey}'`,
+      );
+    }
+    return undefined;
   }
 
   /**
@@ -355,7 +421,7 @@ export class AmqpPermissions {
       `access to topic '${routingKey}' in ${
         placeOf("exchange", name, settings.name)
       } refused for ` +
-        `user '${user}': no rule grants reading ${filter}`,
+        `user '${userOf(user)}': no rule grants reading ${filter}`,
     );
   }
 

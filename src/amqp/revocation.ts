@@ -1,5 +1,6 @@
 import { type Binding, CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
 import type { VirtualHost } from "./virtual_host.ts";
+import { userOf } from "./owner.ts";
 
 /**
  * Checks all connections, consumers and bindings of a host against the permissions. It runs when
@@ -14,15 +15,7 @@ export function applyRights(host: VirtualHost): void {
     const refusal = permissions.toOpen(connection.user);
     if (refusal !== undefined) connection.raise(refusal, undefined);
   }
-  for (const source of host.sources()) {
-    for (const consumer of source.consumerList) {
-      const { user } = consumer;
-      if (permissions.toConsume(user, source.name) === undefined) continue;
-      log.warn("cancelled an AMQP consumer that lost its right", { user, queue: source.name });
-      consumer.sourceGone();
-      source.leave(consumer);
-    }
-  }
+  reviewConsumers(host);
   for (const binding of host.bindings()) {
     if (
       host.isDefault && permissions.hasAclFile && binding.boundBy === null &&
@@ -34,6 +27,21 @@ export function applyRights(host: VirtualHost): void {
       });
     }
     reviewBinding(host, binding);
+  }
+}
+
+/** Cancels the consumers that have lost their permission. */
+export function reviewConsumers(host: VirtualHost): void {
+  for (const source of host.sources()) {
+    for (const consumer of source.consumerList) {
+      if (host.permissions.toConsume(consumer.user, source.name) === undefined) continue;
+      host.log.warn("cancelled an AMQP consumer that lost its right", {
+        user: userOf(consumer.user),
+        queue: source.name,
+      });
+      consumer.sourceGone();
+      source.leave(consumer);
+    }
   }
 }
 

@@ -81,7 +81,7 @@ export interface HostOptions {
 /** The details of an open AMQP connection that are shown to operators. */
 export interface OpenConnection extends MeasuredConnection {
   readonly address: string;
-  /** The user whose permissions apply. It is empty for an anonymous client. */
+  /** The owner's text of the login whose permissions apply. It is empty for an anonymous client. */
   readonly user: string;
   readonly claimedUser: string;
   readonly channels: AmqpChannels;
@@ -219,6 +219,11 @@ export class VirtualHost implements QueueHost {
 
   *bindings(): Iterable<Binding> {
     for (const exchange of this.exchanges.values()) yield* exchange.bindings();
+  }
+
+  bindingsTo(queue: string): Iterable<Binding> {
+    const found = this.queues.get(queue);
+    return (found && this.#bound.get(found)) ?? [];
   }
 
   /** Returns the next message sequence number. All queues share one sequence. */

@@ -23,3 +23,22 @@ export function giveSameRules(one: Login | undefined, other: Login | undefined):
   return one?.user === other?.user && one?.listener === other?.listener &&
     one?.source === other?.source && JSON.stringify(one?.rights) === JSON.stringify(other?.rights);
 }
+
+/** Returns true if something other than the roles of the ACL file decides about the login's topics. */
+export function limitsTopics(
+  { roles: _roles, superuser: _superuser, ...others }: LoginRights,
+): boolean {
+  return Object.values(others).some((value) => value !== undefined);
+}
+
+/** The estimated memory of one role name or topic rule of a login, without its text. */
+const RULE_BYTES = 100;
+
+/** Estimates the memory that a session needs for its login's rights. */
+export function rightsBytes(rights: LoginRights | undefined): number {
+  let bytes = 0;
+  if (rights === undefined) return bytes;
+  for (const role of rights.roles ?? []) bytes += RULE_BYTES + role.length;
+  for (const { filter } of rights.topics ?? []) bytes += RULE_BYTES + filter.length;
+  return bytes;
+}

@@ -2,10 +2,11 @@
  * Reports the memory use of sessions, deliveries and publishes to the process-wide memory
  * accounting. Refuses MQTT requests when memory use is near its limit.
  */
+import { rightsBytes } from "../auth/rights.ts";
 import { memory, NO_MEMORY, type Reservation } from "../platform/memory/account.ts";
 import type { ReportBytes } from "../platform/memory/holders.ts";
 import { BROADCAST_LOG, RETAINED } from "../storage/contract.ts";
-import type { Provider, StoredWill } from "../storage/contract.ts";
+import type { Login, Provider, StoredWill } from "../storage/contract.ts";
 import { Reason, type Refusal } from "./refusals/reason.ts";
 import type { Route } from "./routes.ts";
 
@@ -54,6 +55,7 @@ interface SessionOwner {
 interface MeasuredSession extends SessionOwner {
   readonly subscriptions: { keys(): Iterable<string> };
   readonly will: { readonly armed: StoredWill | undefined };
+  readonly lifetime?: { readonly login: Login | undefined };
   readonly link: { readonly buffered: number } | undefined;
 }
 
@@ -93,7 +95,7 @@ function measureSessions(
     if (session.durable !== durable) continue;
     const { user, clientId, link, will, subscriptions } = session;
     let bytes = (link === undefined ? SESSION_BYTES : CONNECTION_BYTES) +
-      (will.armed?.payload.length ?? 0);
+      (will.armed?.payload.length ?? 0) + rightsBytes(session.lifetime?.login?.rights);
     for (const filter of subscriptions.keys()) bytes += filterBytes(filter);
     if (durable && user !== "") users.set(user, bytes + (users.get(user) ?? 0));
     else report(bytes, "client", clientId);

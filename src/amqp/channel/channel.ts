@@ -26,6 +26,7 @@ import { ChannelSteps } from "./steps.ts";
 import type { QueueTurns } from "./turns.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { AMQP_UNFINISHED, NO_AMQP_MEMORY } from "../memory_use.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * The states of an AMQP channel.
@@ -280,7 +281,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     host.counters.refused.add(refusal.code);
     host.refusals.add(this.link, refusal, method);
     host.log.warn("closed an AMQP channel", {
-      user,
+      user: userOf(user),
       channel: this.number,
       code: refusal.code,
       reason: text,

@@ -23,7 +23,7 @@ export interface ChannelLink extends TimeoutLink {
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
   readonly address: string;
-  /** The authenticated user name. It is empty for an anonymous client. */
+  /** The login as an owner's text (see `owner.ts`). It is empty for an anonymous client. */
   readonly user: string;
   /**
    * The authenticated user name. If the listener does not authenticate clients, this is the

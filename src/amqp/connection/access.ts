@@ -1,6 +1,8 @@
 import type { ListenerAccess } from "../../auth/identity.ts";
+import { rightsSize } from "../../auth/rights.ts";
 import type { Identities } from "../../server/identities.ts";
 import type { Access, LoginOutcome, SaslCredentials } from "./login.ts";
+import { MOST_AMQP_RIGHTS_SIZE, ownerText } from "../owner.ts";
 
 /**
  * Logs in the clients of one AMQP listener, and checks that their rights let them connect by AMQP.
@@ -18,15 +20,27 @@ export class ListenerLogins implements Access {
   }
 
   async login(
-    { user, password, proved }: SaslCredentials,
+    { user, password, proved, address }: SaslCredentials,
     gone: () => boolean,
   ): Promise<LoginOutcome> {
     const { identities, name } = this;
     // With SASL PLAIN, an empty user name is the only way to send none.
-    const claimed = { proved, user: user === "" ? undefined : user, password };
+    const claimed = { proved, user: user === "" ? undefined : user, password, address };
     const who = await identities.logIn("amqp", name, claimed, gone);
     if ("refused" in who) {
-      return { admitted: false, why: who.refused === "bad credentials" ? "wrong" : "busy" };
+      const { refused, cause } = who;
+      const why = refused === "server busy"
+        ? "busy"
+        : refused === "unavailable"
+        ? refused
+        : "wrong";
+      return { admitted: false, why, ...this.listener.loginSources && { cause } };
+    }
+    if (rightsSize(who.rights) > MOST_AMQP_RIGHTS_SIZE) {
+      const cause = `the login's roles and rules are larger than ${
+        MOST_AMQP_RIGHTS_SIZE / 1024
+      } KiB`;
+      return { admitted: false, why: "denied", cause };
     }
     const mayConnect = () =>
       identities.access.rules(who.user, undefined, undefined, who).mayConnectAmqp;
@@ -36,6 +50,8 @@ export class ListenerLogins implements Access {
         (mayConnect() ? undefined : "the user may no longer connect to AMQP");
     // The configuration may have been reloaded while the password was checked.
     if (lapsed() !== undefined) return { admitted: false, why: "wrong" };
-    return { admitted: true, user: who.user, lapsed };
+    const { source, expiresAt } = who;
+    const renewable = source === "jwt" || expiresAt !== undefined;
+    return { admitted: true, user: ownerText(who.user, who), lapsed, expiresAt, renewable };
   }
 }

@@ -8,6 +8,7 @@ import { WireFault } from "../wire/fault.ts";
 import { type Arguments, formOf, type MethodName, readMethod } from "../wire/methods.ts";
 import type { FieldReader } from "../wire/reader.ts";
 import type { Outbound } from "./outbound.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * The timeout for the client's part of closing a connection. The client has this long to send
@@ -66,7 +67,7 @@ export class Closing {
     } catch (error) {
       // Send no close-ok, which would tell the client that its acknowledgements are stored.
       host.log.warn("closed an AMQP connection whose settled messages could not be stored", {
-        user,
+        user: userOf(user),
         error: errorText(error),
       });
       return this.cut();

@@ -1,3 +1,4 @@
+import { reviewConsumers } from "../revocation.ts";
 import { packetTrace } from "../../broker/diagnostics/trace.ts";
 import type { DisconnectReason } from "../../broker/presence/reports.ts";
 import { traceMethod } from "./tracing.ts";
@@ -34,6 +35,7 @@ import { FieldReader } from "../wire/reader.ts";
 import type { FieldTable } from "../wire/table.ts";
 import { MemoryPace } from "./memory_pace.ts";
 import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * The memory limit for partly received messages on one connection, as a multiple of the maximum
@@ -351,9 +353,19 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     }
     if (formOf(name).from === "server") this.#invalid(`${name} is not a method of clients`);
     if (!this.#opened) this.#isBusy(this.#handshake.method(method));
-    // This method renews an expiring token. No login here expires, so there is nothing to do.
-    else if (name === "connection.update-secret") this.write("connection.update-secret-ok", {});
+    else if (name === "connection.update-secret") this.#isBusy(this.#renew(method.newSecret));
     else throw new WireFault(Reply.ChannelError, `${name} on an open connection`);
+  }
+
+  /** Renews an expiring login. The rights of the new one hold before the client gets its answer. */
+  async #renew(secret: Uint8Array): Promise<void> {
+    const before = this.user;
+    const refusal = await this.#handshake.renew(secret, () => !this.#running) ??
+      this.host.permissions.toOpen(this.user);
+    if (refusal !== undefined) return this.raise(refusal, "connection.update-secret");
+    if (!this.#running) return;
+    if (this.user !== before && this.consumers.count > 0) reviewConsumers(this.host);
+    this.write("connection.update-secret-ok", {});
   }
 
   /** Stops the connection from decoding further frames until the promise `work` has settled. */
@@ -367,13 +379,19 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     return this.#opened || !this.#running;
   }
 
-  refusedLogin(user: string, why: string, detail: string): void {
+  refusedLogin(user: string, why: string, detail: string, cause?: string): void {
     const { listener } = this.context;
     this.host.refusals.add(
       { address: this.address, claimedUser: user },
       refuse(Reply.AccessRefused, detail),
     );
-    this.host.log.warn("refused an AMQP login", { user, listener, address: this.address, why });
+    this.host.log.warn("refused an AMQP login", {
+      user,
+      listener,
+      address: this.address,
+      why,
+      cause,
+    });
   }
 
   tuned(tuned: TuneOffer): void {
@@ -467,7 +485,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
       this.host.refusals.add(this, refusal, method);
     }
     this.host.log.warn("closed an AMQP connection", {
-      user: this.user,
+      user: userOf(this.user),
       listener: this.context.listener,
       address: this.address,
       code: refusal.code,
@@ -489,7 +507,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
 
   internalError(error: unknown): void {
     this.host.log.error("an AMQP connection ended on an internal error", {
-      user: this.user,
+      user: userOf(this.user),
       listener: this.context.listener,
       error: error instanceof Error ? error.stack ?? error.message : String(error),
     });
@@ -524,13 +542,13 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   }
 
   #trace(direction: "in" | "out", channel: number, type: MethodName, args: object): void {
-    const { address, user } = this;
+    const [address, user] = [this.address, userOf(this.user)];
     traceMethod({ address, user, name: this.#handshake.name }, direction, channel, type, args);
   }
 
   #log(message: string, level: "info" | "warn"): void {
     this.host.log[level](message, {
-      user: this.user,
+      user: userOf(this.user),
       listener: this.context.listener,
       address: this.address,
       name: this.#handshake.name === "" ? undefined : this.#handshake.name,
@@ -540,7 +558,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   // ------------------------------------------------------------------------------- what channels need
 
   get claimedUser(): string {
-    return this.user || this.#handshake.givenUser;
+    return userOf(this.user) || this.#handshake.givenUser;
   }
 
   get cancelNotify(): boolean {

@@ -15,6 +15,7 @@ import { WireFault } from "../wire/fault.ts";
 import type { Arguments, Method, MethodName, MethodOf } from "../wire/methods.ts";
 import { encodeText } from "../wire/text.ts";
 import { EMPTY_TABLE } from "../wire/table.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * The delay before the broker closes the socket after a wrong password. It applies to clients that
@@ -34,7 +35,7 @@ export interface HandshakeEvents {
    */
   readonly over: boolean;
   tuned(tuned: TuneOffer): void;
-  refusedLogin(user: string, why: string, detail: string): void;
+  refusedLogin(user: string, why: string, detail: string, cause?: string): void;
   /** Joins the virtual host that the client asks for. Returns a refusal if that is not possible. */
   enter(vhost: string): AmqpRefusal | undefined;
   /** Called after connection.open was accepted and open-ok was written. */
@@ -63,7 +64,9 @@ export interface HandshakeOptions {
  */
 export class Handshake {
   #state: "header" | "starting" | "login" | "tuning" | "opening" = "header";
+  /** The login as an owner's text. */
   user = "";
+  #renewable = false;
   /**
    * The user name that the client sent in its login. It is set even if the listener does not check
    * user names.
@@ -129,6 +132,7 @@ export class Handshake {
     if (events.over) return;
     if (outcome.admitted) {
       this.user = outcome.user;
+      this.#renewable = outcome.renewable === true;
       this.givenUser = credentials.user;
       this.#state = "tuning";
       const { channelMax, frameMax, heartbeat } = options.offer;
@@ -139,13 +143,37 @@ export class Handshake {
       ? `login refused for user '${user}'`
       : outcome.why === "denied"
       ? `user '${user}' may not connect to AMQP`
+      : outcome.why === "unavailable"
+      ? "the login cannot be checked now; try again"
       : "too many logins wait to be checked; try again";
-    events.refusedLogin(user, outcome.why, detail);
+    events.refusedLogin(user, outcome.why, detail, outcome.cause);
     if (outcome.why === "wrong" && !this.capabilities.authenticationFailureClose) {
       await new Promise<void>((resolve) => options.timers.after(WRONG_PASSWORD_MS, resolve));
       return events.cut();
     }
-    events.raise(refuse(Reply.AccessRefused, detail), method.method);
+    // Clients take 403 for a wrong password and give up, but connect again after 320.
+    const code = outcome.why === "unavailable" ? Reply.ConnectionForced : Reply.AccessRefused;
+    events.raise(refuse(code, detail), method.method);
+  }
+
+  /**
+   * Replaces the login with one by the token of connection.update-secret. Returns a refusal if the
+   * token is not accepted or names another user. A login that cannot expire is left as it is.
+   */
+  async renew(secret: Uint8Array, gone: () => boolean): Promise<AmqpRefusal | undefined> {
+    if (!this.#renewable) return undefined;
+    const password = new Uint8Array(secret);
+    const outcome = await this.options.access.login({ user: this.givenUser, password }, gone);
+    if (gone()) return undefined;
+    const user = userOf(this.user);
+    if (outcome.admitted && userOf(outcome.user) === user) {
+      this.user = outcome.user;
+      return undefined;
+    }
+    const detail = `the new secret is refused for user '${user}'`;
+    if (outcome.admitted) this.events.refusedLogin(user, "wrong", detail, "it is of another user");
+    else this.events.refusedLogin(user, outcome.why, detail, outcome.cause);
+    return refuse(Reply.NotAllowed, detail);
   }
 
   #tune(method: MethodOf<"connection.tune-ok">): void {

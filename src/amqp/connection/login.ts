@@ -21,6 +21,8 @@ export interface SaslCredentials {
    * client sent.
    */
   readonly proved?: string;
+  /** The peer's address, as the log shows it. */
+  readonly address?: string;
 }
 
 /**
@@ -30,14 +32,24 @@ export interface SaslCredentials {
 export type LoginOutcome =
   | {
     readonly admitted: true;
+    /** The login as an owner's text, which holds the user name and any rights that it carries. */
     readonly user: string;
+    /** The time in Unix milliseconds at which the login expires. */
+    readonly expiresAt?: number;
+    /** True if connection.update-secret replaces this login. */
+    readonly renewable?: boolean;
     /**
      * Checks the login again after the broker has reloaded its credentials. Returns the reason why
      * the login would now be refused, or undefined if it is still valid.
      */
     readonly lapsed?: () => string | undefined;
   }
-  | { readonly admitted: false; readonly why: "wrong" | "denied" | "busy" };
+  | {
+    readonly admitted: false;
+    readonly why: "wrong" | "denied" | "busy" | "unavailable";
+    /** Details for the log, which the client must not get. */
+    readonly cause?: string;
+  };
 
 /** Authenticates AMQP clients. The implementation decides where users and permissions come from. */
 export interface Access {

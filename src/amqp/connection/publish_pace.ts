@@ -3,6 +3,7 @@ import type { PublishBudgets } from "../../auth/publish_rates.ts";
 import { slowedPublisher } from "../../broker/refusals/refusing.ts";
 import type { Log } from "../../platform/log.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * The publish rate limits, and the record of how much each client has published recently. MQTT and
@@ -32,7 +33,7 @@ export class PublishPace {
     private readonly host: { readonly timers: Timers; readonly log: Log },
     private readonly resume: () => void,
   ) {
-    this.#login = rates.access.client(user, "");
+    this.#login = rates.access.client(userOf(user), "");
   }
 
   /**

@@ -167,7 +167,7 @@ export class FromMqtt implements Copying {
     rights: Rights | undefined,
   ) {
     const { permissions } = this.host;
-    if (!permissions.hasAclFile) return undefined;
+    if (!permissions.limitsAnybody) return undefined;
     const author = { user: rights?.user ?? null, rules: rights?.rules, topic, clientId };
     return permissions.guardOf(author, payload.length === 0);
   }

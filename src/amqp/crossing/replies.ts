@@ -6,6 +6,7 @@ import type { AmqpQueue } from "../queues/queue.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { takenOutsideAmqp } from "./destinations.ts";
 import type { ResponseTopic } from "./response_topics.ts";
+import { userOf } from "../owner.ts";
 
 type Sent = Pick<AcceptedPublish, "message" | "user">;
 
@@ -54,14 +55,16 @@ export class Replies {
    */
   #bypasses(queue: AmqpQueue, { topic, restoredKey }: ResponseTopic, { message, user }: Sent) {
     const { permissions, responseTopics } = this.host;
-    if (queue.declaredBy === user || permissions.mayShadow(queue, topic)) return false;
+    if (userOf(queue.declaredBy) === userOf(user) || permissions.mayShadow(queue, topic)) {
+      return false;
+    }
     // A restored request may have come by AMQP, and this may be the reply queue of its sender.
     if (restoredKey !== undefined && permissions.writesKey(queue.declaredBy, restoredKey, false)) {
       return false;
     }
     if (responseTopics.isCorrelated(message)) return true;
     // An answer without the correlation id looks like any other message. The ACL file decides then.
-    return !this.#senders.get(queue)?.has(user) && permissions.namesBranchOf(topic);
+    return !this.#senders.get(queue)?.has(userOf(user)) && permissions.namesBranchOf(topic);
   }
 
   /**
@@ -75,14 +78,14 @@ export class Replies {
    */
   stayedInAmqp({ message, user }: Sent): void {
     const { host } = this;
-    if (!host.permissions.hasAclFile) return;
+    if (!host.permissions.limitsAnybody) return;
     const { routingKey: key } = message;
     const queue = host.addressed(key);
     const topic = host.responseTopics.answeredBy(user, message)?.topic;
     if (queue !== undefined && topic === undefined) {
       const senders = this.#senders.get(queue);
-      if (senders === undefined) this.#senders.set(queue, new Set([user]));
-      else senders.add(user);
+      if (senders === undefined) this.#senders.set(queue, new Set([userOf(user)]));
+      else senders.add(userOf(user));
     } else if (
       queue === undefined && topic !== undefined &&
       !host.permissions.mayPublishTo(user, topic, bodyBytes(message) === 0)

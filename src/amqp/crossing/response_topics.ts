@@ -5,6 +5,7 @@ import { isServerNamed } from "../permissions.ts";
 import { hasProperty, propertiesOf } from "../wire/properties.ts";
 import { wholeText } from "../wire/text.ts";
 import { isTopic, keyOf, topicOf } from "./names.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * The maximum number of MQTT Response Topics that are remembered for one requesting user. The limit
@@ -118,7 +119,7 @@ export class ResponseTopics {
     if (restored && message.exchange === CROSSING_EXCHANGE && isTopic(key) && !isServerNamed(key)) {
       this.remember(topicOf(key), UNKNOWN_REQUESTER, correlation, message.routingKey);
     }
-    this.#byKey.get(key)?.receivers.add(user);
+    this.#byKey.get(key)?.receivers.add(userOf(user));
   }
 
   /**
@@ -134,7 +135,7 @@ export class ResponseTopics {
   answeredBy(user: string | null, message: AmqpMessage): ResponseTopic | undefined {
     const { routingKey: key } = message;
     const named = this.#byKey.size === 0 ? undefined : this.#byKey.get(key);
-    if (named === undefined || named.receivers.has(user)) return named;
+    if (named === undefined || named.receivers.has(userOf(user))) return named;
     return this.isCorrelated(message) ? named : undefined;
   }
 

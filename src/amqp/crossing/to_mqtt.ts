@@ -21,6 +21,7 @@ import { isTopic, topicOf } from "./names.ts";
 import { mqttProperties } from "./properties.ts";
 import { Replies } from "./replies.ts";
 import { encodeJobProperties } from "./job_properties.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * The maximum total size of the extra MQTT copies of one AMQP message. Each routing key in a `CC`
@@ -98,7 +99,7 @@ export class ToMqtt implements Elsewhere {
       ? permissions.mayPublishTo(user, topic, empty)
       : permissions.writesKey(user, topic, empty);
     if (!granted) {
-      publisher.refuse({ topic }, "", { ...NOBODY_WAITS, user: user! }, 0, NO_GRANT);
+      publisher.refuse({ topic }, "", { ...NOBODY_WAITS, user: userOf(user!) }, 0, NO_GRANT);
       return refuse(Reply.AccessRefused, NO_GRANT.reason);
     }
     if (!crosses || !this.#tooLarge(message)) return undefined;
@@ -144,7 +145,7 @@ export class ToMqtt implements Elsewhere {
     });
     const rules = host.permissions.rulesOf(user);
     publication.takenElsewhere = topics.some((topic) => this.#isTaken(topic));
-    publication.user = user ?? "";
+    publication.user = userOf(user) ?? "";
     publication.handOver = requests.length === 1
       ? () => publisher.publish(requests[0], "", publication, 0, rules, publication)
       : () => this.#publishAll(requests, publication, rules);

@@ -6,6 +6,7 @@ import { reviewBinding } from "../revocation.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { canonicalTable, encodeTable, type FieldTable } from "../wire/table.ts";
 import { type Asker, channelQueue, DEFAULT_IS_FIXED, locked, noRoom, store } from "./common.ts";
+import { userOf } from "../owner.ts";
 
 export interface BindRequest {
   readonly source: string;
@@ -58,7 +59,9 @@ export function unbind(
     const found = like.exchange.find(like);
     if (refusal !== undefined || found === undefined) return refusal;
     // A user may remove its own binding, even if it could not create that binding again.
-    const denied = found.boundBy === asker.user ? undefined : host.permissions.toBind(like);
+    const denied = userOf(found.boundBy) === userOf(asker.user)
+      ? undefined
+      : host.permissions.toBind(like);
     if (denied !== undefined) return denied;
     const stored = bindingWrites(host, "unbind", found);
     host.removeBindings([found], stored);

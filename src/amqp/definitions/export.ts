@@ -8,6 +8,7 @@ import { isServerNamed } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import type { DefinitionTable } from "./table.ts";
+import { loginOf, userOf } from "../owner.ts";
 
 /**
  * Returns one kind of a virtual host's definitions, such as its policies, as JSON objects.
@@ -53,7 +54,12 @@ function objectsOf(host: VirtualHost) {
   const { name: vhost, permissions, definitions } = host;
   // The ACL file limits a binding or a dead-letter route to what its owner may do. Without the
   // owner, an import would remove that limit.
-  const owned = (owner: string | null) => permissions.hasAclFile && owner !== null && { owner };
+  const owned = (owner: string | null) => {
+    if (owner === null) return undefined;
+    const login = loginOf(owner);
+    if (login === undefined) return permissions.hasAclFile && { owner };
+    return { owner: userOf(owner), owner_login: login };
+  };
   const common = (object: AmqpQueue | Exchange) => ({
     name: object.name,
     vhost,

@@ -20,6 +20,7 @@ import { expressionFrom } from "./expressions.ts";
 import { topicPermissionName } from "./host_definitions.ts";
 import { idleKeys, matches, type Policy } from "./policies.ts";
 import type { DefinitionTable } from "./table.ts";
+import { ownerText } from "../owner.ts";
 
 /** An entry of the definitions, or a part of an entry, that has no effect in saguin. */
 export interface NotCarried {
@@ -329,10 +330,11 @@ class Import {
 /**
  * Returns the owner of an imported queue, exchange or binding. The user name comes from the `owner`
  * field, which saguin adds to its exports. If the field is missing, the user is null, which stands
- * for the operator.
+ * for the operator. `owner_login` holds the rights of an owner that a login source admitted.
  */
-function askerOf({ owner }: Json): Asker {
-  return { user: owner === undefined ? null : shortFrom(owner, "owner"), keepsOwners: true };
+function askerOf({ owner, owner_login: login }: Json): Asker {
+  const user = owner === undefined ? null : ownerText(shortFrom(owner, "owner"), objectOf(login));
+  return { user, keepsOwners: true };
 }
 
 /**

@@ -5,6 +5,7 @@ import { keyOf, topicOf } from "../crossing/names.ts";
 import type { AmqpCounters, WithheldCause } from "../counters.ts";
 import type { AmqpPermissions } from "../permissions.ts";
 import type { Binding } from "./exchange.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * The user whose publish permissions are checked while a message is routed. Normally this is the
@@ -243,7 +244,7 @@ export function reportWithheld(
   counters.withheld.add(cause);
   log.warn("withheld an AMQP copy whose routing key a user may not write", {
     client: clientId,
-    user: user ?? "",
+    user: userOf(user) ?? "",
     topic,
     key,
     destination,

@@ -19,6 +19,7 @@ import {
 } from "../virtual_host.ts";
 import { splitName } from "./names.ts";
 import { SharedState } from "./shared.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * An empty virtual host counts as this many objects towards `broker.amqp.max_objects`: the host
@@ -99,7 +100,9 @@ export class VirtualHosts {
     if (refusal !== undefined || host.connections.size < most) return refusal ?? host;
     return refuse(
       Reply.NotAllowed,
-      `access to vhost '${name}' refused for user '${user}': connection limit (${most}) is reached`,
+      `access to vhost '${name}' refused for user '${
+        userOf(user)
+      }': connection limit (${most}) is reached`,
     );
   }
 

@@ -13,6 +13,7 @@ import type { ConsumerSource } from "../queues/source.ts";
 import type { OpenConnection, VirtualHost } from "../virtual_host.ts";
 import { EMPTY_TABLE, encodeTable } from "../wire/table.ts";
 import { type Json, tableJson } from "./json.ts";
+import { userOf } from "../owner.ts";
 
 export const DEFAULT_EXCHANGE_SHOWN = new Exchange(DEFAULT_EXCHANGE, {
   type: "direct",
@@ -129,7 +130,7 @@ export class Views {
     return {
       ...this.#binding(host, binding, binding.destination),
       ...reason !== undefined &&
-        { suspended: true, suspended_reason: reason, user: binding.boundBy },
+        { suspended: true, suspended_reason: reason, user: userOf(binding.boundBy) },
     };
   }
 

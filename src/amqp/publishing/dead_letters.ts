@@ -17,6 +17,7 @@ import { deadLetterOf } from "./death.ts";
 import { behindSuspendedBindings } from "./missed_copies.ts";
 import { originOf } from "./origin.ts";
 import { Publication, type PublicationHost } from "./publication.ts";
+import { userOf } from "../owner.ts";
 
 const LONGEST_RETRY_MS = 60_000;
 
@@ -274,7 +275,7 @@ class DeadLetterBacklog {
       queue: queue.name,
       exchange: message.exchange,
       key: unauthorized?.key,
-      ...!permitted && { no_grant_for: unauthorized?.user ?? queue.declaredBy! },
+      ...!permitted && { no_grant_for: userOf(unauthorized?.user ?? queue.declaredBy!) },
     };
     if (
       !permitted || (keepsDeadLetters || missing.length > 0) && routed.length === 0 ||

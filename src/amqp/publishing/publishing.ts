@@ -14,6 +14,7 @@ import { withClientDeaths } from "./client_deaths.ts";
 import { furtherKeys, MOST_FURTHER_KEYS } from "./further_keys.ts";
 import { behindSuspendedBindings, isReadersBoundedQueue } from "./missed_copies.ts";
 import { Publication } from "./publication.ts";
+import { userOf } from "../owner.ts";
 
 /** How many messages of a transaction are forwarded to MQTT at a time. This bounds their memory. */
 const CROSSING_AT_ONCE = 4_096;
@@ -219,7 +220,9 @@ export class Publishing {
 function withheldRefusal({ key, user }: WithheldCopy): AmqpRefusal {
   return refuse(
     Reply.AccessRefused,
-    `the message would reach ${CROSSING_EXCHANGE}, where user '${user}' may not write '${key}'`,
+    `the message would reach ${CROSSING_EXCHANGE}, where user '${
+      userOf(user)
+    }' may not write '${key}'`,
   );
 }
 

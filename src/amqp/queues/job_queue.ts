@@ -13,6 +13,7 @@ import { composeMessage, LONGEST_SHORT_STRING, PERSISTENT } from "../wire/proper
 import { integerField, textField } from "../wire/table.ts";
 import { encodeText } from "../wire/text.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
+import { userOf } from "../owner.ts";
 
 /**
  * Adapts an AMQP consumer to the worker interface of a job queue. For a basic.get, there is no
@@ -37,7 +38,7 @@ class AmqpWorker implements Worker {
   ) {}
 
   get holder(): string {
-    return this.consumer?.user ? `amqp:${this.consumer.user}` : "amqp";
+    return this.consumer?.user ? `amqp:${userOf(this.consumer.user)}` : "amqp";
   }
 
   get live(): boolean {

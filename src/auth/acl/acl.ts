@@ -37,7 +37,7 @@ export class Acl {
     aclContext: AclContext,
     private readonly roles: Map<Role, RoleGrants>,
   ) {
-    this.amqp = new AmqpRules(document);
+    this.amqp = new AmqpRules(document, "auth" in aclContext);
     this.#channels = channelsByName(aclContext.channels);
     this.#holders = new TopicHolders(
       aclContext.channels.flatMap((channel) =>

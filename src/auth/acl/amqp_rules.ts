@@ -29,6 +29,9 @@ const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
  */
 export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
 
+/** An entry of the ACL file, or a login that carries roles of its own. */
+type RoleHolder = Pick<UserEntry, "roles">;
+
 /**
  * The virtual host for which ACL rules are evaluated. A rule without `vhost:` applies only to the
  * default host, and so do a user's default permissions.
@@ -74,7 +77,8 @@ export class AmqpRules {
    */
   readonly #claimed: readonly { readonly names: Pattern; readonly vhost: Pattern | undefined }[];
 
-  constructor(private readonly document: AclDocument) {
+  /** @param carried true if logins can carry roles, so that any user may have any role */
+  constructor(private readonly document: AclDocument, carried = false) {
     const roles = [...document.roles.values()];
     const byRole = this.#byRole = new Map(roles.map((role) => [role, rulesOf([role])]));
     this.#rolesWithTopics = new Set(
@@ -88,7 +92,8 @@ export class AmqpRules {
     const claimed = new Map<string, readonly [names: string, vhost: string | undefined]>();
     // After the first user of a role, only the rules with `%u` can claim more names.
     const personal = new Map<readonly AmqpRule[], readonly AmqpRule[]>();
-    for (const { roles, pattern: { text } } of document.entries) {
+    const anybody = carried ? [{ roles, pattern: { text: "*" } }] : [];
+    for (const { roles, pattern: { text } } of [...document.entries, ...anybody]) {
       for (const all of roles.map((role) => byRole.get(role)!)) {
         if (all.length === 0) continue;
         for (const rule of personal.get(all) ?? all) {
@@ -145,7 +150,7 @@ export class AmqpRules {
    *
    * The setting `implicit_amqp_rights` can turn default access off. It is not checked here.
    */
-  implicitLevel({ roles }: UserEntry): Implicit {
+  implicitLevel({ roles }: RoleHolder): Implicit {
     if (roles.some((role) => this.#byRole.get(role)?.length)) return Implicit.Nothing;
     if (this.#hasAmqpRule) return Implicit.OwnNames;
     return roles.some((role) => this.#rolesWithTopics.has(role))
@@ -160,7 +165,7 @@ export class AmqpRules {
    *
    * Returns false if these users are not allowed to log in to AMQP.
    */
-  exceeds(entry: UserEntry, limit: Implicit): boolean {
+  exceeds(entry: RoleHolder, limit: Implicit): boolean {
     return this.implicitLevel(entry) > limit && entry.roles.some(connects);
   }
 
@@ -171,7 +176,7 @@ export class AmqpRules {
    * @param limit the most access that this user may get by default. The result can be true only if
    *   `limit` is `EveryTopic`.
    */
-  bindsEveryTopic(entry: UserEntry | undefined, limit: Implicit = Implicit.EveryTopic): boolean {
+  bindsEveryTopic(entry: RoleHolder | undefined, limit: Implicit = Implicit.EveryTopic): boolean {
     return this.#silent && entry !== undefined && limit === Implicit.EveryTopic &&
       this.exceeds(entry, Implicit.EveryName);
   }
@@ -216,7 +221,7 @@ export class AmqpRules {
    * less strict. It also admits a user who has a topic rule, and a user who has no `amqp:` rule at
    * all.
    */
-  opens(entry: UserEntry | undefined, user: string, host: RuledHost): boolean {
+  opens(entry: RoleHolder | undefined, user: string, host: RuledHost): boolean {
     const roles = entry?.roles ?? [];
     const rules = rulesOf(roles);
     if (rules.some((rule) => appliesIn(host, rule, user))) return true;
@@ -230,7 +235,7 @@ export class AmqpRules {
    * access.
    */
   grant(
-    entry: UserEntry | undefined,
+    entry: RoleHolder | undefined,
     user: string,
     host: RuledHost,
     limit: Implicit = Implicit.EveryTopic,

@@ -54,6 +54,8 @@ export class ImplicitLimits {
    */
   readonly #byName = new Map<string, Implicit>();
   readonly #patterns = new PatternIndex<Pattern>();
+  /** The same limit for logins that carry roles, whose names the file need not list. */
+  ofCarriedRoles: Implicit = Implicit.EveryName;
 
   /**
    * Returns the most AMQP access that `user` may get by default, without an `amqp:` rule.
@@ -78,6 +80,9 @@ export class ImplicitLimits {
    * increase it.
    */
   record(acl: CompiledAcl): void {
+    if (acl.amqp.implicitLevel({ roles: [] }) === Implicit.OwnNames) {
+      this.ofCarriedRoles = Implicit.OwnNames;
+    }
     const names = new Set(this.#byName.keys());
     for (const { pattern } of acl.document.entries) names.add(pattern.text);
     const limits = [...names].map((name) => {

@@ -1,0 +1,41 @@
+/**
+ * Inside AMQP, one text stands for whoever acts or owns a queue, an exchange or a binding. For most
+ * logins it is the user name. For a login of a source it also holds the source and the login's
+ * rights, so that a durable binding keeps the rights that it was made with:
+ *
+ * ```
+ * pump-7<U+001F>{"source":"jwt","rights":{"roles":["device"]}}
+ * ```
+ *
+ * No user name holds a control character, so no client can choose such a text.
+ */
+import { type Carried, NO_RIGHTS } from "../auth/rights.ts";
+import { areRights } from "../storage/login_text.ts";
+
+const SEPARATOR = "\x1f";
+
+/** The maximum size of an AMQP login's rights. Every durable object that it makes stores them. */
+export const MOST_AMQP_RIGHTS_SIZE = 8 * 1024;
+
+export function ownerText(user: string, { source, rights }: Carried): string {
+  return source === undefined ? user : user + SEPARATOR + JSON.stringify({ source, rights });
+}
+
+/** Returns the user name in an owner's text. Logs, replies and comparisons of owners use it. */
+export function userOf<Owner extends string | null>(owner: Owner): Owner {
+  const end = owner?.indexOf(SEPARATOR) ?? -1;
+  return end < 0 ? owner : owner!.slice(0, end) as Owner;
+}
+
+/** Returns the source and the rights in an owner's text. A damaged text gives no rights at all. */
+export function loginOf(owner: string): Carried | undefined {
+  const end = owner.indexOf(SEPARATOR);
+  if (end < 0) return undefined;
+  const damaged = { source: "jwt", rights: NO_RIGHTS } as const;
+  try {
+    const login: Carried = JSON.parse(owner.slice(end + 1));
+    return typeof login.source === "string" && areRights(login.rights) ? login : damaged;
+  } catch {
+    return damaged;
+  }
+}
