@@ -17,6 +17,7 @@ import { AppendChannel } from "./channels/append.ts";
 import { LatestChannel } from "./channels/latest.ts";
 import { QueueChannel } from "./channels/queue.ts";
 import { AddedChannels } from "./lifecycle/added_channels.ts";
+import { connectWithAnswers } from "./lifecycle/connect_questions.ts";
 import { permit } from "./lifecycle/connect_access.ts";
 import type { Context } from "./context.ts";
 import { compare } from "./control/compare.ts";
@@ -383,7 +384,13 @@ export class Broker {
    * - `PassedOver`: a newer CONNECT with the same client id got the session.
    * - `Refusal`: the CONNECT is refused.
    */
-  async connect(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
+  connect(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
+    const asked = request.access?.rules.asked;
+    if (asked === undefined) return this.#connect(request);
+    return connectWithAnswers(asked, request.will, this.routes, () => this.#connect(request));
+  }
+
+  async #connect(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
     if (request.will !== undefined) {
       const refusal = this.#wills.refusal(request.will, request.access?.rules);
       if (refusal !== undefined) return refusal;

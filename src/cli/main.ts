@@ -7,6 +7,7 @@ import {
   listenersWithoutIdentity,
   loadCredentials,
 } from "../auth/credentials.ts";
+import { readClientTls } from "../config/client_tls.ts";
 import { readSecrets } from "../bridge/client/secrets.ts";
 import { BridgeRoutes } from "../bridge/describe.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -208,6 +209,8 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
   const { readFile } = on.options;
   const credentials = loadCredentials(loading.configuration, readFile, findings);
   const { bridges, files } = loading.configuration;
+  const backEnd = loading.configuration.auth?.http;
+  if (backEnd) readClientTls(backEnd, readFile, (file, says) => files.refuse(file, says, findings));
   for (const bridge of bridges) {
     readSecrets(bridge, readFile, (file, says) => files.refuse(file, says, findings));
   }

@@ -1,4 +1,5 @@
 /** Resolves `broker.auth`, and decides which login sources a listener asks. */
+import { type LoginBackEndConfiguration, resolveLoginBackEnd } from "./login_back_end.ts";
 import type { Block } from "./settings.ts";
 import { LOGIN_SOURCES, type LoginSourceName } from "./table/auth.ts";
 
@@ -6,13 +7,16 @@ import { LOGIN_SOURCES, type LoginSourceName } from "./table/auth.ts";
 export interface AuthConfiguration {
   /** The configured sources, in the order in which they are asked. There is at least one. */
   readonly sources: readonly LoginSourceName[];
+  readonly http?: LoginBackEndConfiguration;
 }
 
 export function resolveAuth(broker: Block): AuthConfiguration | undefined {
   const sources = configuredSources(broker);
   if (sources.length === 0) return undefined;
+  const http = broker.block("auth").blocks.get("http");
   return {
     sources,
+    ...http && { http: resolveLoginBackEnd(http) },
   };
 }
 

@@ -4,6 +4,7 @@ import { deniedPublish } from "../broker/subscribing/denials.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import type { ClientLink } from "../broker/session/link.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
+import { NO_ANSWER } from "../broker/refusals/no_answer.ts";
 import { rateRefusal, refusedPublish, slowedPublisher } from "../broker/refusals/refusing.ts";
 import { DROPPED } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
@@ -147,6 +148,15 @@ export class Requests {
       this.link.end(denied);
       return false;
     }
+    const asked = access?.rules.asked;
+    if (asked !== undefined && (route.kind === "broadcast" || route.kind === "channel")) {
+      const channel = route.kind === "channel" ? route.channel.name : undefined;
+      const asking = asked.pending("write", request.topic, channel, bytes === 0);
+      if (asking !== undefined) {
+        pacing.busy = this.#publishOnceAnswered(request, asking);
+        return false;
+      }
+    }
     const exceeds = qos === 2 && this.#beyondReceiveMaximum(packetId);
     if (exceeds && this.link.level === 5) {
       pacing.busy = this.#endBeyondReceiveMaximum(request);
@@ -200,6 +210,16 @@ export class Requests {
   async #publishBehind(request: PublishPacket): Promise<void> {
     await this.pacing.allAnswered();
     if (this.link.open) this.#publish(request);
+  }
+
+  /** Delays a publish, and so the connection's later packets, until the back end has decided. */
+  async #publishOnceAnswered(request: PublishPacket, asking: Promise<boolean>): Promise<void> {
+    const answered = await asking;
+    if (!this.link.open) return;
+    if (answered) this.#publish(request);
+    // An error in a PUBREC would end an exchange whose first PUBLISH the broker may already hold.
+    else if (request.qos === 2 && request.dup) this.link.end(NO_ANSWER);
+    else this.#refuse(request, NO_ANSWER);
   }
 
   /**
@@ -343,7 +363,15 @@ export class Requests {
   async subscribe(packet: SubscribePacket): Promise<void> {
     await this.#behindPublishes();
     if (!this.link.open) return;
+    const asked = this.session.access?.rules.asked;
+    const release = asked && await asked.hold(
+      packet.subscriptions.slice(0, this.broker.context.limits.maxSubscriptions)
+        .map(({ filter }) => ({ access: "subscribe", topic: filter })),
+    );
+    // Clients subscribe again after a reconnect, but not after an error in a SUBACK.
+    if (asked !== undefined && release === undefined) return this.link.end(NO_ANSWER);
     try {
+      if (!this.link.open) return;
       await this.broker.subscribe(this.session, {
         filters: this.bridge ? packet.subscriptions.map(ofBridge) : packet.subscriptions,
         identifier: packet.subscriptionIdentifier,
@@ -360,6 +388,8 @@ export class Requests {
     } catch (error) {
       if (!(error instanceof SubscribeProtocolError)) throw error;
       this.link.end(error.refusal);
+    } finally {
+      release?.();
     }
   }
 

@@ -9,6 +9,7 @@ const OPENERS: { readonly [Name in LoginSourceName]?: OpenSource } = {
   // Tokens.
 
   // The HTTP back end.
+  http: async (host) => new (await import("../auth/http/source.ts")).BackEndSource(host),
 };
 
 export function openLoginSource(name: LoginSourceName, host: SourceHost): Promise<LoginSource> {

@@ -8,7 +8,7 @@ import type { Publisher } from "../../broker/publishing/publish.ts";
 export function takenOutsideAmqp(publisher: Publisher, topic: string, origin: Protocol): boolean {
   const { routes, broadcast, shares } = publisher.destinations;
   return routes.route(topic).kind === "channel" ||
-    broadcast.subscribers(topic).some(({ access }) => access?.mayReceive(topic) ?? true) ||
+    broadcast.subscribers(topic).some(({ access }) => access?.mightReceive(topic) ?? true) ||
     shares.matching(topic).length > 0 ||
     publisher.copying.some((each) => each.takes?.(topic, origin));
 }

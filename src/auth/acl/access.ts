@@ -28,6 +28,8 @@ export class AccessControl {
   #channels: ChannelsByName;
   /** True if a login source is configured, so that logins can carry rights without an ACL file. */
   readonly hasSources: boolean;
+  /** Adds a back end's decisions about topics to the rules of the ACL file. Its source sets it. */
+  withQuestions: ((file: ClientRules, user: string, clientId: string) => ClientRules) | undefined;
   readonly #onReplaced: (() => void)[] = [];
 
   /**
@@ -133,13 +135,14 @@ export class AccessControl {
     const subject = { user, clientId };
     // Without an ACL file every role is unknown, and an unknown role grants nothing.
     const byRoles = acl?.rules(user, clientId, rights.roles) ??
-      (rights.roles === undefined ? this.#open : new GrantedRules(
+      (rights.roles === undefined && !rights.asks ? this.#open : new GrantedRules(
         this.#channels,
         new TopicHolders([]),
         new Grants([], subject),
         this.broadRates,
         false,
       ));
+    if (rights.asks) return this.withQuestions?.(byRoles, user, clientId ?? "") ?? byRoles;
     return rights.topics === undefined
       ? byRoles
       : new LoginRules(rights, subject, byRoles, this.#channels, acl !== undefined);

@@ -6,6 +6,7 @@ import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { compareExactness, covers } from "../../topics/filter.ts";
 import type { TopicHolders } from "../../topics/holder.ts";
 import type { PublishRates } from "../publish_rates.ts";
+import type { AskedRights } from "./asked_rights.ts";
 import { CHANNEL_VERBS, type Feature, type Verb } from "./document.ts";
 import type { Grants, WithheldRule } from "./grants.ts";
 import { splitAtDots, type WholeLevels } from "./key_patterns.ts";
@@ -18,6 +19,8 @@ const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
  * group of stored topics that a topic belongs to. It is undefined if the topic is in no such group.
  */
 export interface ClientRules {
+  /** Set if a back end decides this client's topics. It must be asked before a check. */
+  readonly asked?: AskedRights;
   /**
    * Whether the client may publish to `topic`. `empty` is true for an empty payload. On a topic
    * that stores only its latest value, an empty payload deletes the value and needs the `delete`
@@ -61,8 +64,11 @@ export interface ClientRules {
    *   in stored messages.
    *
    * @param filter a valid topic filter, without any `$share` prefix
+   * @param written the filter as the client wrote it, with that prefix
    */
-  maySubscribe(filter: string): boolean;
+  maySubscribe(filter: string, written?: string): boolean;
+  /** Like `maySubscribe`, but as if the ACL file did not set `wide_filters: narrow`. */
+  grantsFilter?(filter: string): boolean;
   /**
    * True if the broker accepts every subscription of this client, but delivers only the topics that
    * the client may read.
@@ -225,11 +231,15 @@ export class GrantedRules implements ClientRules {
   }
 
   maySubscribe(filter: string): boolean {
+    return this.grantsFilter(filter, this.narrows);
+  }
+
+  grantsFilter(filter: string, narrows = false): boolean {
     const { grants } = this;
     if (filter.startsWith(QUEUE_FORM)) return this.mayConsume(queueNameIn(filter));
     const reply = SEEK_REPLY.exec(filter);
     if (reply !== null) return this.maySeek(reply[1]);
-    if (this.narrows) return true;
+    if (narrows) return true;
     if (grants === undefined || grants.deniesPartOf(filter)) return false;
     // A filter that overlaps a queue never receives its jobs, so it needs no permission on the
     // queue.

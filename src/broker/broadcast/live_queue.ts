@@ -10,6 +10,9 @@ import { Fifo } from "../../platform/fifo.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 import { logReaders } from "./log_reader.ts";
 
+/** The `filterVersion` of a message that was queued before a back end had decided its topic. */
+const UNCHECKED = -1;
+
 /** An MQTT message that waits in a session's in-memory queue until it can be sent. */
 interface QueuedDelivery {
   readonly message: Message;
@@ -161,9 +164,11 @@ export class LiveQueue implements DeliverySource, Borrower {
    */
   offer(message: Message, grant: SubscriptionGrant, qos: 0 | 1 | 2): void {
     const { session, context } = this;
-    if (session.link === undefined || !session.mayRead(message.topic, undefined)) return;
+    if (session.link === undefined) return;
+    const undecided = session.awaitsRead(message.topic, undefined, this.length > 0);
+    if (!undecided && !session.mayRead(message.topic, undefined)) return;
     const bytes = recordSize(message);
-    if (this.length === 0 && this.#mayLeave(message, qos, bytes, Infinity)) {
+    if (this.length === 0 && !undecided && this.#mayLeave(message, qos, bytes, Infinity)) {
       return this.#send(message, grant, qos, bytes);
     }
     const loan = this.#loan ??= new Loan(context.bursts, this, session.outbox, ENTRY_BYTES);
@@ -172,7 +177,7 @@ export class LiveQueue implements DeliverySource, Borrower {
     if (qos === 0 && outbound > session.outbox.queueBytes / 2 && !loan.granted) {
       return shedAtOnce(session, message.topic, context);
     }
-    const { filterVersion } = session;
+    const filterVersion = undecided ? UNCHECKED : session.filterVersion;
     this.#waiting.push({ message, grant, qos, filterVersion, bytes, logEnd: this.#logEnd });
     this.#charge(charged);
     if (this.length === 1) this.#moved();
@@ -227,8 +232,12 @@ export class LiveQueue implements DeliverySource, Borrower {
 
   pump(): void {
     for (let sent = 0; sent < QUANTUM && this.length > 0; sent++) {
-      const { message, qos, bytes, logEnd } = this.#waiting.peek()!;
-      if (!this.#mayLeave(message, qos, bytes, logEnd)) return this.session.outbox.park(this);
+      const { session } = this;
+      const { message, qos, bytes, logEnd, filterVersion } = this.#waiting.peek()!;
+      if (
+        !this.#mayLeave(message, qos, bytes, logEnd) ||
+        (filterVersion !== session.filterVersion && session.awaitsRead(message.topic, undefined))
+      ) return session.outbox.park(this);
       this.#sendWaiting(this.#take());
     }
     if (this.length > 0) this.session.outbox.wait(this);

@@ -255,6 +255,10 @@ export class LogReader implements DeliverySource, Recipient, Borrower {
 
   #hand(owed: Owed, message: Message): SendOutcome {
     const { session } = this;
+    if (session.awaitsRead(message.topic, undefined)) {
+      session.outbox.park(this);
+      return "later";
+    }
     const grant = session.mayRead(message.topic, undefined) ? session.grant(message) : undefined;
     const now = message.properties.messageExpiry === undefined ? 0n : this.#context.clock.wall();
     if (grant === undefined || (now !== 0n && isExpired(message, now))) {

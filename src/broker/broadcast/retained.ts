@@ -245,6 +245,10 @@ class RetainedValues implements DeliverySource, OfflineSearch {
     const grant = session.grant(message);
     const now = clock.wall();
     if (grant === undefined || isExpired(message, now)) return true;
+    if (session.awaitsRead(message.topic, undefined)) {
+      session.outbox.park(this);
+      return false;
+    }
     if (!session.mayRead(message.topic, undefined)) return true;
     const qos = Math.min(grant.qos, message.qos) as QoS;
     const bytes = recordSize(message);

@@ -325,7 +325,13 @@ export class AppendConsumer implements DeliverySource {
       this.#stepTo(Math.max(open, record.offset + 1));
       return true;
     }
-    if (!this.session.mayRead(record.message.topic, this.channel.name)) return this.#stopAt(record);
+    if (this.session.awaitsRead(record.message.topic, this.channel.name)) return this.#park();
+    if (!this.session.mayRead(record.message.topic, this.channel.name)) {
+      if (this.session.access?.rules.asked === undefined) return this.#stopAt(record);
+      // A back end may allow a filter and deny some of its topics, which are then left out.
+      this.#stepTo(record.offset + 1);
+      return true;
+    }
     const qos = this.channel.qosFor(grant.qos, record.message);
     if (qos === 0 && this.#open.storing) return this.#park();
     if (qos === 0 ? !this.session.outbox.resent() : !this.session.outbox.fits(bytes)) return false;

@@ -312,9 +312,10 @@ export class GroupReader implements Feed, WindowSource {
       return true;
     }
     const suits = (member: Member) =>
-      member.session.mayRead(message.topic, this.channel.name) &&
+      member.session.mightRead(message.topic, this.channel.name) &&
       member.takes(this.#delivery(member, record));
     const member = members.choose(lane.slice, suits, ({ session, qos }) => {
+      if (session.awaitsRead(message.topic, this.channel.name)) return false;
       if (members.ordered && lane.out > 0 && lane.holder !== session) return false;
       if (!this.#attempts.admits(session)) return false;
       const sentAt = this.channel.qosFor(qos, message);
@@ -391,17 +392,17 @@ export class GroupReader implements Feed, WindowSource {
    * - The record exceeds the members' Maximum Packet Size, and no member has a persistent session.
    * - The ACL forbids the record's topic to every member, although each may read other parts of the
    *   channel. This applies only with the ACL setting `wide_filters: narrow`, which leaves out
-   *   forbidden messages instead of refusing the subscription.
+   *   forbidden messages instead of refusing the subscription, and to a back end's denials.
    */
   #skipOrHold(record: StoredRecord): boolean {
     const { offset, message } = record;
     const sessions = this.group.members.all.map(({ session }) => session);
-    const mayRead = (session: Session) => session.mayRead(message.topic, this.channel.name);
+    const mayRead = (session: Session) => session.mightRead(message.topic, this.channel.name);
     // Where filters are narrowed, any client may join, so only members that may read the channel
     // can cause a skip.
     const narrowedAway = (session: Session) =>
-      session.access?.rules.narrows &&
-      session.access.rules.verbs(this.channel.name).includes("read") && !mayRead(session);
+      (session.access?.rules.asked !== undefined || session.access?.rules.narrows &&
+          session.access.rules.verbs(this.channel.name).includes("read")) && !mayRead(session);
     const tooLarge = sessions.some((session) => session.outbox.connected && mayRead(session));
     if (tooLarge && !sessions.some(({ durable }) => durable)) {
       this.context.counters.sessionDeliveriesDropped.add("no_shared_member");

@@ -425,6 +425,10 @@ export class LatestView implements DeliverySource {
     // A change that comes straight from its commit cannot be past retention yet.
     if (granted === undefined && this.channel.isPast(message)) return "skipped";
     const qos = Math.min(grant.qos, message.qos) as 0 | 1 | 2;
+    if (session.awaitsRead(message.topic, this.channel.name)) {
+      session.outbox.park(this);
+      return "blocked";
+    }
     if (!session.mayRead(message.topic, this.channel.name)) {
       this.#refuse(record.offset, qos);
       return "skipped";

@@ -191,8 +191,11 @@ export class OpenDeliveries implements RowOrigin {
       const entry: WindowEntry = next;
       next = entry.newer;
       if (entry.state !== "withheld") continue;
+      if (this.consumer.session.awaitsRead(entry.delivery.message.topic, this.channel)) {
+        return entry;
+      }
       if (this.#mayRead(entry)) outbox.sendWithheld(entry);
-      else if (access?.rules.narrows) outbox.skipWithheld(entry);
+      else if (access?.rules.narrows || access?.rules.asked) outbox.skipWithheld(entry);
       else return entry;
     }
     this.#withholding = false;

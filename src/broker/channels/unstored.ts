@@ -22,10 +22,10 @@ export function sendUnstored(
   const { outbox } = session;
   if (!outbox.connected) return false;
   const grant = session.grant(message);
-  if (grant === undefined || !session.mayRead(message.topic, channel)) return false;
+  if (grant === undefined || !session.mightRead(message.topic, channel)) return false;
   // No queue absorbs a burst of these, so the connection's buffer may grow to the size of one.
   const fits = session.link!.buffered < context.limits.sessionQueueBytes;
-  if (!inOrder || !fits || !outbox.resent()) {
+  if (session.awaitsRead(message.topic, channel) || !inOrder || !fits || !outbox.resent()) {
     shedAtOnce(session, message.topic, context);
     return false;
   }

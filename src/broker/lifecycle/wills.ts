@@ -9,6 +9,8 @@ import { deniedWill } from "../subscribing/denials.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
+import { NO_ANSWER } from "../refusals/no_answer.ts";
+import { willQuestion } from "./connect_questions.ts";
 import { WillRetries } from "./will_retries.ts";
 
 /** The estimated memory overhead, in bytes, of a Will that waits for a retry. */
@@ -18,6 +20,9 @@ const CLIENT_IS_BACK: Refusal = {
   code: Reason.UnspecifiedError,
   reason: "its client connected again before the storage was back",
 };
+
+/** A Will that the login back end has not decided is tried again, like one whose storage is away. */
+const UNDECIDED: Refusal = { ...NO_ANSWER, storageAway: true };
 
 /**
  * Publishes Will messages through the normal publish path, and logs those that fail. A Will is:
@@ -55,6 +60,16 @@ export class Wills {
     // The CONNACK reports every problem with the topic itself as Topic Name invalid.
     const code = route.kind === "refused" ? Reason.TopicNameInvalid : refusal.code;
     return { ...refusal, code, reason: `the Will is refused: ${refusal.reason}` };
+  }
+
+  /**
+   * Returns true if the rules no longer allow an accepted Will. A back end is asked only when the
+   * Will is due.
+   */
+  isWithdrawn(will: StoredWill, rules: ClientRules): boolean {
+    if (rules.asked === undefined) return this.refusal(will, rules) !== undefined;
+    const route = this.publisher.destinations.routes.route(will.topic);
+    return deniedWill(rules, will, route) !== undefined;
   }
 
   /**
@@ -129,17 +144,23 @@ export class Wills {
   ): Promise<void> {
     // Connected subscribers get a QoS 0 Will even if it cannot be stored, and must not get it twice.
     let passedOn = false;
+    // The start of the broker does not wait for a back end.
+    let waits = cause !== "start";
     const attempt = async () => {
+      const asking = this.#ask(clientId, will, login);
+      if (asking !== undefined && !(waits && await asking)) return UNDECIDED;
       const refusal = await this.#attempt(clientId, will, cause, login, passedOn);
       passedOn ||= refusal?.passedOn === true;
       return refusal;
     };
     const refusal = await attempt();
     if (refusal === undefined) return;
+    waits = true;
     const route = this.publisher.destinations.routes.route(will.topic);
+    const place = route.kind === "channel" ? route.channel.name : `$${will.qos} ${will.retain}`;
     const queued = refusal.storageAway === true && this.retries.add({
       clientId,
-      destination: route.kind === "channel" ? route.channel.name : `$${will.qos} ${will.retain}`,
+      destination: refusal === UNDECIDED ? "$back end" : place,
       bytes: willCharge(will) + RETRY_ENTRY_BYTES,
       attempt: async () => {
         // A late "offline" would overwrite the "online" that the client has published since.
@@ -150,11 +171,24 @@ export class Wills {
       },
     });
     if (!queued) return this.#logDropped(clientId, will, refusal);
-    this.context.log.warn("a Will waits for its storage; it is tried again every second", {
-      client: clientId,
-      topic: will.topic,
+    const { log } = this.context;
+    const fields = { client: clientId, topic: will.topic };
+    if (refusal === UNDECIDED) return log.warn("a Will waits for the login back end", fields);
+    log.warn("a Will waits for its storage; it is tried again every second", {
+      ...fields,
       reason: refusal.reason,
     });
+  }
+
+  /** Asks the login back end about a Will, if that decides it and its answer is not known. */
+  #ask(clientId: string, will: StoredWill, login: Login | undefined): Promise<boolean> | undefined {
+    if (!login?.rights?.asks) return undefined;
+    const { access, topic, channel, empty } = willQuestion(
+      will,
+      this.publisher.destinations.routes,
+    );
+    const { asked } = this.access.rules(will.user, clientId, login.listener, login);
+    return asked?.pending(access, topic, channel, empty);
   }
 
   #attempt(

@@ -57,6 +57,18 @@ export class SessionAccess {
     return this.rules.mayRead(topic, this.routes.holder(topic)?.name);
   }
 
+  /** Like `mayReceive`, but also true while a back end has yet to decide. It asks nothing. */
+  mightReceive(topic: string): boolean {
+    const { rules } = this;
+    const channel = this.routes.holder(topic)?.name;
+    return rules.asked?.undecided(topic, channel) || rules.mayRead(topic, channel);
+  }
+
+  /** Returns the name of the channel that holds `topic`. */
+  channelOf(topic: string): string | undefined {
+    return this.routes.holder(topic)?.name;
+  }
+
   mayConsume(queue: string): boolean {
     if (this.#version !== this.control.version) {
       this.#version = this.control.version;

@@ -402,6 +402,7 @@ export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
 
   #fits(member: Member, message: Message, bytes: number): boolean {
     const { session } = member;
+    if (member.awaitsAnswer(message)) return false;
     if (Math.min(member.qos, message.qos) === 0) {
       return !logReaders.of(session)?.window.storing;
     }

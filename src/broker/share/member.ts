@@ -65,9 +65,16 @@ export class Member implements DeliverySource {
     return identifier === undefined ? NO_IDENTIFIERS : [identifier];
   }
 
+  /** Returns true while a back end is being asked whether the member may receive the message. */
+  awaitsAnswer({ topic }: Message): boolean {
+    const { session, session: { access } } = this;
+    return access?.rules.asked !== undefined && session.awaitsRead(topic, access.channelOf(topic));
+  }
+
+  /** Also true while a back end has yet to decide, so that the message is kept for the member. */
   mayReceive({ topic }: Message): boolean {
     const { access } = this.session;
-    return access === undefined || (access.mayReceive(topic) && !access.rules.denies("share"));
+    return access === undefined || (access.mightReceive(topic) && !access.rules.denies("share"));
   }
 
   /** Returns true if the member is connected and the delivery fits its Maximum Packet Size. */

@@ -218,9 +218,8 @@ export class Subscriptions {
     return request.filters.map((asked, place) => {
       const decided = this.#admission.filter(session, asked, declared.partitions);
       if ("reason" in decided) return decided;
-      if (session.access?.rules.maySubscribe(sharedInner(asked.filter) ?? asked.filter) === false) {
-        return NO_GRANT;
-      }
+      const inner = sharedInner(asked.filter) ?? asked.filter;
+      if (session.access?.rules.maySubscribe(inner, asked.filter) === false) return NO_GRANT;
       const before = session.subscriptions.get(asked.filter);
       const again = granted.has(asked.filter);
       const fresh = before === undefined && !again;

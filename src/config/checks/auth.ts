@@ -1,12 +1,15 @@
 /** Checks `broker.auth`, and the listeners' choice of login sources. */
 import { configuredSources, sourcesAt } from "../auth.ts";
 import type { Findings } from "../finding.ts";
+import { checkLoginBackEnd } from "../login_back_end.ts";
 import type { Block, Settings } from "../settings.ts";
 import { listenersOf, provesName } from "./listeners.ts";
 
 export function checkAuth(settings: Settings, findings: Findings): void {
   const broker = settings.blocks.get("broker");
   if (broker === undefined) return;
+  const backEnd = broker.blocks.get("auth")?.blocks.get("http");
+  if (backEnd !== undefined) checkLoginBackEnd(backEnd, findings);
   for (const service of ["mqtt", "amqp", "http"]) {
     for (const { block } of listenersOf(broker.blocks.get(service)?.blocks.get("listen"))) {
       checkChoice(block, broker, findings);

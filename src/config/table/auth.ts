@@ -1,5 +1,6 @@
 /** The configuration keys of the login sources: the places beside password files that know users. */
 import type { Key } from "./key.ts";
+import { LOGIN_BACK_END_KEYS } from "./login_back_end.ts";
 import { optionalBlock } from "./kinds.ts";
 
 /** The login sources, in the order in which they are asked. Each has a block in `broker.auth`. */
@@ -30,4 +31,5 @@ export const AUTH_KEYS = [
     doc: "The sources of logins beside password files. With any of them, `allow_anonymous` " +
       "defaults to false on every listener.",
   },
+  ...LOGIN_BACK_END_KEYS,
 ] as const satisfies readonly Key[];

@@ -63,6 +63,8 @@ export interface LoginRights {
   readonly topics?: readonly LoginTopicRule[];
   /** True if a topic that none of `topics` matches is denied, whatever the roles say. */
   readonly topicsOnly?: true;
+  /** True if the login back end is asked about each topic that the ACL file does not decide. */
+  readonly asks?: true;
 }
 
 /** Describes the client that last connected to a session, and how it authenticated. */

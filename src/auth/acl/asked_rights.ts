@@ -1,0 +1,46 @@
+/**
+ * The rights of a login whose topics a back end decides one by one. Permission checks cannot wait,
+ * so a caller first makes sure here that the answer is known. A check says no to what is not known.
+ */
+
+export type TopicAccess = "read" | "write" | "subscribe";
+
+/** One question. The topic of `subscribe` is the whole filter, with any `$share` prefix. */
+export interface TopicQuestion {
+  readonly access: TopicAccess;
+  readonly topic: string;
+  readonly channel?: string | undefined;
+  /** True for a publish without a payload. */
+  readonly empty?: boolean;
+}
+
+export interface AskedRights {
+  /**
+   * Returns undefined if the check can be made now. Otherwise asks the back end, and resolves to
+   * true once the check can be made, or to false if the back end has failed. It never rejects.
+   */
+  pending(
+    access: TopicAccess,
+    topic: string,
+    channel?: string,
+    empty?: boolean,
+  ): Promise<boolean> | undefined;
+  /**
+   * Gets the answers to several questions, and keeps them known until the result is called.
+   * Resolves to undefined if the back end has failed.
+   */
+  hold(questions: Iterable<TopicQuestion>): Promise<(() => void) | undefined>;
+  /** Returns true if it is not known whether the client may read `topic`. It asks nothing. */
+  undecided(topic: string, channel: string | undefined): boolean;
+  /**
+   * Like `undecided`, but it also asks the back end. `reader` is told when to check again, which is
+   * a little later if the back end has failed.
+   * @param ahead true if other messages are due first, so that this question may be left for later
+   */
+  awaitsRead(
+    topic: string,
+    channel: string | undefined,
+    reader: { roomMade(): void },
+    ahead: boolean,
+  ): boolean;
+}

@@ -1,0 +1,184 @@
+import type { AskedRights, TopicAccess, TopicQuestion } from "../acl/asked_rights.ts";
+import type { ClientRules } from "../acl/client_rules.ts";
+import type { Feature, Verb } from "../acl/document.ts";
+import type { WholeLevels } from "../acl/key_patterns.ts";
+import { sharedInner } from "../../broker/share/shares.ts";
+import { QUEUE_FORM } from "../../topics/queue_filter.ts";
+import type { Asker, TopicAnswers } from "./topic_answers.ts";
+
+/** The most questions that one client has open for a SUBSCRIBE, or for messages that are not due. */
+const MOST_AHEAD = 16;
+
+/** The most questions that one client has open about messages. */
+const MOST_READS = 32;
+
+/**
+ * The rights of a user of the back end who is no superuser. The ACL file comes first: what it grants
+ * or denies is not asked. The back end decides all other topics and filters.
+ *
+ * The back end knows nothing of queues, seeks and AMQP, so only the ACL file grants those.
+ */
+export class AskedRules implements ClientRules, AskedRights {
+  readonly asked = this;
+  /** An unknown topic must wait for its answer, so no topic may be left out in advance. */
+  readonly narrows = false;
+  readonly listed = true;
+  /** The topics whose messages wait for an answer, or for the end of the pause after a failure. */
+  #reads: Set<string> | undefined;
+  #failed = false;
+
+  /** @param file what the ACL file grants to the user, which is nothing if there is no such file */
+  constructor(
+    private readonly file: ClientRules,
+    private readonly asker: Asker,
+    private readonly answers: TopicAnswers,
+  ) {}
+
+  /** Returns the decision of the ACL file, or undefined if the back end decides. */
+  #inFile(access: TopicAccess, topic: string, channel?: string, empty = false) {
+    const { file } = this;
+    switch (access) {
+      case "read":
+        return file.mayRead(topic, channel) || (file.deniesReading(topic) ? false : undefined);
+      case "write":
+        return file.mayPublish(topic, channel, empty) ||
+          (file.deniesWriting?.(topic) ? false : undefined);
+      case "subscribe": {
+        const filter = sharedInner(topic) ?? topic;
+        // A file that narrows accepts any filter, which must not spare the back end's decision.
+        const granted = file.grantsFilter?.(filter) ?? false;
+        return granted || (filter.startsWith(QUEUE_FORM) ? false : undefined);
+      }
+    }
+  }
+
+  #may(access: TopicAccess, topic: string, channel?: string, empty?: boolean): boolean {
+    return this.#inFile(access, topic, channel, empty) ??
+      this.answers.allows(this.asker, access, topic);
+  }
+
+  #mustAsk(access: TopicAccess, topic: string, channel?: string, empty?: boolean): boolean {
+    return this.#inFile(access, topic, channel, empty) === undefined &&
+      !this.answers.knows(this.asker, access, topic);
+  }
+
+  // ---------------------------------------------------------------------------------------- asking
+
+  pending(
+    access: TopicAccess,
+    topic: string,
+    channel?: string,
+    empty?: boolean,
+  ): Promise<boolean> | undefined {
+    if (!this.#mustAsk(access, topic, channel, empty)) return undefined;
+    return this.answers.ask(this.asker, access, topic).then((allowed) => allowed !== undefined);
+  }
+
+  async hold(questions: Iterable<TopicQuestion>): Promise<(() => void) | undefined> {
+    const releases: (() => void)[] = [];
+    const release = () => releases.splice(0).forEach((each) => each());
+    const left = [...questions].values();
+    let failed = false;
+    const askInTurn = async () => {
+      for (const { access, topic, channel, empty } of left) {
+        if (failed) return;
+        if (this.#inFile(access, topic, channel, empty) !== undefined) continue;
+        const held = await this.answers.hold(this.asker, access, topic);
+        if (held === undefined) failed = true;
+        else releases.push(held);
+      }
+    };
+    await Promise.all(Array.from({ length: MOST_AHEAD }, askInTurn));
+    return failed ? void release() : release;
+  }
+
+  undecided(topic: string, channel: string | undefined): boolean {
+    return this.#mustAsk("read", topic, channel);
+  }
+
+  awaitsRead(
+    topic: string,
+    channel: string | undefined,
+    reader: { roomMade(): void },
+    ahead: boolean,
+  ): boolean {
+    if (!this.undecided(topic, channel)) return false;
+    const reads = this.#reads ??= new Set();
+    // A back end that fails gets one question at a time from each client.
+    const most = this.#failed ? Number(!ahead) : ahead ? MOST_AHEAD : MOST_READS;
+    if (reads.size >= most || reads.has(topic)) return true;
+    reads.add(topic);
+    const checkAgain = () => {
+      reads.delete(topic);
+      reader.roomMade();
+    };
+    void this.answers.ask(this.asker, "read", topic).then((allowed) => {
+      this.#failed = allowed === undefined;
+      if (this.#failed) this.answers.afterPause(checkAgain);
+      else checkAgain();
+    });
+    return true;
+  }
+
+  // ---------------------------------------------------------------------------------------- checks
+
+  mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean {
+    return this.#may("write", topic, channel, empty);
+  }
+
+  mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {
+    return this.file.mayPublishKey(topic, empty, whole);
+  }
+
+  mayRead(topic: string, channel: string | undefined): boolean {
+    return this.#may("read", topic, channel);
+  }
+
+  maySubscribe(filter: string, written = filter): boolean {
+    return this.#may("subscribe", written);
+  }
+
+  deniesKey(topic: string): boolean {
+    return this.file.deniesKey(topic);
+  }
+
+  deniesReading(topic: string): boolean {
+    return this.file.deniesReading(topic);
+  }
+
+  deniesReadingKey(topic: string): boolean {
+    return this.file.deniesReadingKey(topic);
+  }
+
+  mayConsume(queue: string): boolean {
+    return this.file.mayConsume(queue);
+  }
+
+  maySeek(channel: string): boolean {
+    return this.file.maySeek(channel);
+  }
+
+  verbs(channel: string): readonly Verb[] {
+    return this.file.verbs(channel);
+  }
+
+  denies(feature: Feature): boolean {
+    return this.file.denies(feature);
+  }
+
+  get mayDisconnect(): boolean {
+    return this.file.mayDisconnect;
+  }
+
+  get mayConnectAmqp(): boolean {
+    return this.file.mayConnectAmqp;
+  }
+
+  get rates() {
+    return this.file.rates;
+  }
+
+  get withheld() {
+    return this.file.withheld;
+  }
+}

@@ -1,0 +1,109 @@
+/** Asks go-auth's ACL address about topics and filters, and remembers the answers. */
+import type { Context } from "../../broker/context.ts";
+import { errorText } from "../../platform/log.ts";
+import type { TopicAccess } from "../acl/asked_rights.ts";
+import { AnswerCache, lifetimeMs } from "./answer_cache.ts";
+import type { BackEnd } from "./back_end.ts";
+import { BackEndFailure } from "./endpoint.ts";
+import { ACC, goAuthRequest, goAuthVerdict } from "./go_auth.ts";
+
+/**
+ * A check follows the test whether its answer is known. An answer counts this much longer for the
+ * check, so that an expiry between the two is not taken for a no.
+ */
+const GRACE_MS = 2_000;
+
+/** After a failure, a waiting message is asked about again in one to two times this many ms. */
+const PAUSE_MS = 1_000;
+
+/** Who a question is about. The client id is empty for a caller that has none. */
+export interface Asker {
+  readonly user: string;
+  readonly clientId: string;
+}
+
+export class TopicAnswers {
+  /** The number of questions that were not sent, because their answer was known. */
+  hits = 0;
+  readonly cache: AnswerCache<boolean>;
+  readonly #asking = new Map<string, Promise<boolean | undefined>>();
+  /** The answers that must stay known, whatever happens to the cache. */
+  readonly #held = new Map<string, { allowed: boolean; holders: number }>();
+
+  constructor(private readonly context: Context, private readonly backEnd: () => BackEnd) {
+    this.cache = new AnswerCache(context.clock);
+  }
+
+  knows(asker: Asker, access: TopicAccess, topic: string): boolean {
+    const known = this.cache.get(keyOf(asker, access, topic)) !== undefined;
+    if (known) this.hits++;
+    return known;
+  }
+
+  /** Returns true only if the back end has said yes. */
+  allows(asker: Asker, access: TopicAccess, topic: string): boolean {
+    const key = keyOf(asker, access, topic);
+    return this.cache.get(key, GRACE_MS) ?? this.#held.get(key)?.allowed ?? false;
+  }
+
+  /** Resolves to the answer, or to undefined if the back end has failed. It never rejects. */
+  ask(asker: Asker, access: TopicAccess, topic: string): Promise<boolean | undefined> {
+    const key = keyOf(asker, access, topic);
+    let asking = this.#asking.get(key);
+    if (asking === undefined) {
+      asking = this.#send(key, asker, access, topic).finally(() => this.#asking.delete(key));
+      this.#asking.set(key, asking);
+    }
+    return asking;
+  }
+
+  async #send(key: string, asker: Asker, access: TopicAccess, topic: string) {
+    const backEnd = this.backEnd();
+    const { configuration, acl } = backEnd;
+    // A reload has removed the address, and is about to end the logins that relied on it.
+    if (acl === undefined) return undefined;
+    const fields = { username: asker.user, clientid: asker.clientId, topic, acc: ACC[access] };
+    try {
+      const { allowed } = await acl.ask(
+        goAuthRequest(configuration, fields),
+        (answer) => goAuthVerdict(configuration, answer),
+      );
+      const { aclCacheTimeMs, cacheJitterMs } = configuration;
+      // An answer from before a reload serves only those who waited for it.
+      const cacheMs = backEnd === this.backEnd() ? aclCacheTimeMs : PAUSE_MS;
+      this.cache.set(key, allowed, lifetimeMs(allowed, cacheMs, cacheJitterMs));
+      return allowed;
+    } catch (error) {
+      if (error instanceof BackEndFailure) return undefined;
+      this.context.log.error("a question to the login back end failed on an internal error", {
+        error: errorText(error),
+      });
+    }
+  }
+
+  /**
+   * Gets an answer and keeps it known until the result is called. Resolves to undefined if the back
+   * end has failed.
+   */
+  async hold(asker: Asker, access: TopicAccess, topic: string): Promise<(() => void) | undefined> {
+    const key = keyOf(asker, access, topic);
+    const allowed = this.knows(asker, access, topic)
+      ? this.allows(asker, access, topic)
+      : await this.ask(asker, access, topic);
+    if (allowed === undefined) return undefined;
+    const held = this.#held.get(key) ?? { allowed, holders: 0 };
+    held.allowed = allowed;
+    held.holders++;
+    this.#held.set(key, held);
+    return () => void (--held.holders === 0 && this.#held.delete(key));
+  }
+
+  afterPause(then: () => void): void {
+    this.context.timers.after(PAUSE_MS * (1 + Math.random()), then);
+  }
+}
+
+/** These questions hold no secret. The lengths keep one field from passing for a part of another. */
+function keyOf({ user, clientId }: Asker, access: TopicAccess, topic: string): string {
+  return [ACC[access], user.length, clientId.length, user, clientId, topic].join(" ");
+}

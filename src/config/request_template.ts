@@ -1,0 +1,43 @@
+/** The placeholders, such as `${username}`, in the request to a login back end of EMQX's dialect. */
+import { list } from "./reading.ts";
+
+export const PLACEHOLDERS = [
+  "username",
+  "password",
+  "clientid",
+  "peerhost",
+  "peerport",
+  "listener",
+] as const;
+
+export type PlaceholderValues = Readonly<Record<typeof PLACEHOLDERS[number], string>>;
+
+const PLACEHOLDER = /\$\{([^}]*)\}/g;
+
+export function hasPlaceholder(template: string): boolean {
+  return template.includes("${");
+}
+
+/** Returns true if the template is one placeholder and nothing else, and so holds no secret. */
+export function isPlaceholder(template: string): boolean {
+  return /^\$\{\w+\}$/.test(template);
+}
+
+/** Returns an error message if the template has an unknown placeholder. It never quotes the text. */
+export function templateFault(template: string): string | undefined {
+  const rest = template.replace(
+    PLACEHOLDER,
+    (whole, name) => PLACEHOLDERS.includes(name) ? "" : whole,
+  );
+  if (!hasPlaceholder(rest)) return undefined;
+  return `has an unknown placeholder; write ${list(PLACEHOLDERS.map((name) => `\${${name}}`))}`;
+}
+
+/** Fills in a valid template in one pass, so that a placeholder inside a value stays text. */
+export function fillIn(
+  template: string,
+  values: PlaceholderValues,
+  encode: (value: string) => string = (value) => value,
+): string {
+  return template.replace(PLACEHOLDER, (_, name: keyof PlaceholderValues) => encode(values[name]));
+}
