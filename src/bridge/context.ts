@@ -3,11 +3,27 @@ import type { BridgeConfiguration } from "../config/bridges.ts";
 import type { LogFields } from "../platform/log.ts";
 import type { Message } from "../storage/record.ts";
 
+type UnsentCause =
+  | "peer_refused"
+  | "broadcast_refused"
+  | "unmappable"
+  | "live_queue_full"
+  | "superseded"
+  | "expired"
+  | "keep_full"
+  | "retention";
+
 /** The state that all parts of one bridge share: its settings, counters and logging. */
 export class BridgeContext {
   /** True once the broker is shutting down. No new storage operations may start. */
   stopped = false;
   connected = false;
+  /** True while a webhook is down and has no record with which to try its receiver again. */
+  probing = false;
+  /** True after a webhook's receiver has answered 410. Nothing is sent until a reload. */
+  gone = false;
+  /** Says whether the ACL lets a local topic leave. Only a webhook with `local_user` asks it. */
+  mayRead: (topic: string) => boolean = () => true;
   /**
    * True if the remote broker keeps each topic's messages in order itself, which only saguin does.
    * The bridge can then send several messages of a topic without waiting for each acknowledgement.
@@ -50,7 +66,7 @@ export class BridgeContext {
   sent = 0;
   received = 0;
   loopsSkipped = 0;
-  readonly unsent = {
+  readonly unsent: Record<UnsentCause, number> & { denied?: number } = {
     peer_refused: 0,
     broadcast_refused: 0,
     unmappable: 0,
@@ -79,9 +95,16 @@ export class BridgeContext {
   }
 
   notSent(cause: keyof BridgeContext["unsent"], topic: string, reason: string, count = 1): void {
-    const total = this.unsent[cause] += count;
+    const total = this.unsent[cause] = (this.unsent[cause] ?? 0) + count;
     if (!this.#due(`out ${cause}`, topic, reason)) return;
     this.warn("a bridge did not send a record", { cause, topic, reason, total });
+  }
+
+  /** Returns true if a message of this local topic may leave. If not, it counts as dropped. */
+  permits(topic: string): boolean {
+    if (this.mayRead(topic)) return true;
+    this.notSent("denied", topic, "acl_file does not let the local_user read it");
+    return false;
   }
 
   notStored(cause: keyof BridgeContext["unstored"], topic: string, reason: string): void {
@@ -98,7 +121,7 @@ export class BridgeContext {
     this.notStored("never_accepted", topic, why);
     this.oversizedAlertUntil = this.context.clock.monotonic() + OVERSIZED_ALERT_MS;
     if (!this.#mayLog("oversized")) return;
-    this.#callOperator(`a message on ${topic} was discarded, and the bridge goes on: ${why}`);
+    this.callOperator(`a message on ${topic} was discarded, and the bridge goes on: ${why}`);
   }
 
   /** True if the bridge has recently discarded an oversized inbound message. */
@@ -124,11 +147,11 @@ export class BridgeContext {
    */
   reportStoppedTopic(topic: string, refusal: string): boolean {
     if (!this.#mayLog("stopped")) return false;
-    this.#callOperator(`the topic ${topic} is parked, and the other topics go on: ${refusal}`);
+    this.callOperator(`the topic ${topic} is parked, and the other topics go on: ${refusal}`);
     return true;
   }
 
-  #callOperator(reason: string): void {
+  callOperator(reason: string): void {
     const { name: bridge, peer } = this.settings;
     const fields = { bridge, peer: peer.text, reason };
     this.context.log.error("a bridge has stopped and needs a person", fields);

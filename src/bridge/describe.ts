@@ -43,13 +43,14 @@ export class BridgeRoutes {
     const ways: Way[] = this.#holders.inside(subject)?.value.type === "queue"
       ? ["in"]
       : ["out", "in"];
-    return this.configuration.bridges.flatMap(({ name: bridge, rules }) =>
+    return this.configuration.bridges.flatMap(({ name: bridge, rules, webhook }) =>
       ways.flatMap((direction) =>
         rules.filter((rule) => goes(rule, direction) && intersects(rule.filter, subject))
           .slice(0, isFilter ? undefined : 1)
           .map(({ filter, topic: template }) => {
             const mapping = new TopicMapping(filter, template);
-            const topic = isFilter ? mapping.image : mapping.map(subject) ?? null;
+            const mapped = webhook && template === undefined ? subject : mapping.map(subject);
+            const topic = isFilter ? mapping.image : mapped ?? null;
             return { bridge, direction, filter, topic };
           })
       )
@@ -61,16 +62,18 @@ export class BridgeRoutes {
    * example topic and any warnings.
    */
   summary(): string {
-    const lines = this.configuration.bridges.flatMap(({ name, peer, rules }) =>
+    const lines = this.configuration.bridges.flatMap(({ name, peer, rules, webhook }) =>
       rules.flatMap((rule, at) => {
         const mapping = new TopicMapping(rule.filter, rule.topic);
         const says = [
           ...goes(rule, "in") ? [`lands in ${this.#places(mapping.image, "in", rule)}`] : [],
-          ...goes(rule, "out") ? [`carries ${this.#carried(rule, peer.text)}`] : [],
+          ...goes(rule, "out")
+            ? [`carries ${this.#carried(rule, peer.text, webhook !== undefined)}`]
+            : [],
         ];
         return [
           `bridge "${name}", ${rule.direction} "${rule.filter}": ${says.join("; ")}`,
-          `  for example, ${example(rule, mapping)}`,
+          `  for example, ${example(rule, mapping, webhook !== undefined)}`,
           ...this.#notes(rule, mapping, rules.slice(0, at)).map((note) => `  note: ${note}`),
         ];
       })
@@ -78,20 +81,24 @@ export class BridgeRoutes {
     return lines.map((line) => `${plain(line)}\n`).join("");
   }
 
-  #carried(rule: BridgeRule, peer: string): string {
+  #carried(rule: BridgeRule, peer: string, isWebhook: boolean): string {
     const queues = this.#holders.touched(rule.filter).filter(({ type }) => type === "queue");
-    return `${this.#places(rule.filter, "out", rule)} to ${peer}` +
+    return `${this.#places(rule.filter, "out", rule, isWebhook)} to ${peer}` +
       queues.map(({ name }) => `; crosses ${name} (queue), never served`).join("");
   }
 
-  #places(filter: string, way: Way, { keep }: BridgeRule): string {
+  #places(filter: string, way: Way, { keep }: BridgeRule, isWebhook = false): string {
     const places = this.#holders.touched(filter)
       .filter((each) =>
         way === "out" ? each.type !== "queue" : each.type !== "append" || !each.deadLetterOf
       )
       .map(({ name, type }) => `${name} (${type})`).sort();
     if (this.#holders.inside(filter) === undefined) {
-      const fate = keep === undefined ? "lost" : keep.written ? "kept" : "QoS 1 and 2 kept";
+      const fate = keep === undefined
+        ? "lost"
+        : keep.written || isWebhook
+        ? "kept"
+        : "QoS 1 and 2 kept";
       places.push(way === "in" ? "broadcast" : `broadcast (${fate} while the link is down)`);
     }
     return places.join(", ") || "nothing";
@@ -118,9 +125,14 @@ function goes({ direction }: BridgeRule, way: Way): boolean {
   return direction === way || direction === "both";
 }
 
-function example({ direction, filter }: BridgeRule, mapping: TopicMapping): string {
+function example(
+  { direction, filter }: BridgeRule,
+  mapping: TopicMapping,
+  isWebhook: boolean,
+): string {
   let number = 0;
   const topic = filter.replaceAll("+", () => `x${++number}`).replace("#", "a/b");
   const [from, to] = direction === "in" ? ["there", "here"] : ["here", "there"];
-  return `${topic} ${from} is ${mapping.map(topic) ?? "dropped"} ${to}`;
+  const mapped = isWebhook && mapping.template === undefined ? topic : mapping.map(topic);
+  return `${topic} ${from} is ${mapped ?? "dropped"} ${to}`;
 }

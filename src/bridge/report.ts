@@ -1,7 +1,8 @@
 /** Builds the status of a bridge for `/v1/operations/bridges`, the web page and the metrics. */
 import type { BridgeRule } from "../config/bridges.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
-import type { Bridge } from "./bridge.ts";
+import type { BridgeBase } from "./base.ts";
+import { Bridge } from "./bridge.ts";
 
 /**
  * The maximum number of parked topics that a bridge's status lists. A topic is parked when the
@@ -11,18 +12,19 @@ const PARKED_SHOWN = 20;
 
 export type BridgeReport = ReturnType<typeof report>;
 
-export function report(bridge: Bridge) {
-  const { deps, inbox, subscriptions } = bridge;
+export function report(bridge: BridgeBase) {
+  const { deps } = bridge;
+  const mqtt = mqttBridge(bridge);
   const { settings, context: { clock } } = deps;
   const rules = settings.rules.map((rule) => ruleReport(bridge, rule));
-  const held = inbox.reason ?? rules.find(({ reason }) => reason !== null)?.reason;
-  const retries = [bridge, inbox, subscriptions].map(({ retry }) => retry.count);
-  const { parking, advice } = bridge.outbox;
+  const held = mqtt?.inbox.reason ?? rules.find(({ reason }) => reason !== null)?.reason;
+  const retries = [bridge, mqtt?.inbox, mqtt?.subscriptions].map((part) => part?.retry.count ?? 0);
+  const { parking } = bridge.outbox;
   const parked = parking.totals();
   return {
     name: settings.name,
     peer: settings.peer.text,
-    client_id: settings.clientId,
+    client_id: mqtt ? settings.clientId : null,
     state: stateOf(bridge),
     connected: deps.connected,
     state_seconds: Math.floor((clock.monotonic() - bridge.changedAt) / 1_000),
@@ -32,9 +34,9 @@ export function report(bridge: Bridge) {
     lag_records: sum(rules.map((rule) => rule.lag_records)),
     lag_seconds: Math.max(...rules.map((rule) => rule.lag_seconds)),
     in_flight: bridge.outbox.inFlight,
-    inbound_waiting: inbox.lag,
-    healing: bridge.healer.healing,
-    healed: { ...bridge.healer.copier.copied },
+    inbound_waiting: mqtt?.inbox.lag ?? 0,
+    healing: mqtt?.healer.healing ?? false,
+    healed: { out: 0, in: 0, ...mqtt?.healer.copier.copied },
     sent: deps.sent,
     received: deps.received,
     loops_skipped: deps.loopsSkipped,
@@ -46,17 +48,25 @@ export function report(bridge: Bridge) {
     parked_topics: parked.topics,
     parked_records: parked.records,
     parked: [...parking.describe().take(PARKED_SHOWN)],
-    advice: advice.text ?? null,
+    advice: mqtt?.outbox.advice.text ?? null,
     rules,
   };
 }
 
-function stateOf({ deps, subscriptions }: Bridge) {
-  if (!deps.connected) return deps.whyDown === undefined ? "connecting" : "down";
-  return subscriptions.asking && subscriptions.refused.size === 0 ? "connecting" : "connected";
+/** Returns the bridge if its peer is an MQTT broker, and undefined if it is a webhook. */
+export function mqttBridge(bridge: BridgeBase): Bridge | undefined {
+  return bridge instanceof Bridge ? bridge : undefined;
 }
 
-function ruleReport({ rules, subscriptions, deps }: Bridge, settings: BridgeRule) {
+function stateOf(bridge: BridgeBase) {
+  const { deps } = bridge;
+  const subscriptions = mqttBridge(bridge)?.subscriptions;
+  if (!deps.connected) return deps.whyDown === undefined ? "connecting" : "down";
+  return subscriptions?.asking && subscriptions.refused.size === 0 ? "connecting" : "connected";
+}
+
+function ruleReport(bridge: BridgeBase, settings: BridgeRule) {
+  const { rules, deps } = bridge;
   const { direction, filter, topic } = settings;
   const outbound = rules.find((rule) => rule.settings === settings);
   const sources = outbound?.sources ?? [];
@@ -65,7 +75,7 @@ function ruleReport({ rules, subscriptions, deps }: Bridge, settings: BridgeRule
   const reasons = [
     ...sources.map(({ lane }) => lane.reason),
     ...outbound?.failures.values() ?? [],
-    direction === "out" ? undefined : subscriptions.refused.get(filter),
+    direction === "out" ? undefined : mqttBridge(bridge)?.subscriptions.refused.get(filter),
   ];
   return {
     direction,

@@ -24,12 +24,13 @@ export class Retry {
   /**
    * Schedules a retry after a failed attempt, with exponential backoff. Does nothing if a retry is
    * already scheduled.
+   * @param atLeastMs the pause that the peer has asked for
    */
-  failed(): void {
+  failed(atLeastMs = 0): void {
     if (this.waiting) return;
     const { retryMinMs, retryMaxMs } = this.bounds;
     const longest = Math.min(retryMaxMs, retryMinMs * 2 ** this.#failures++);
-    this.#timer = this.timers.after(longest * (1 + Math.random()) / 2, () => {
+    this.#timer = this.timers.after(Math.max(atLeastMs, longest * (1 + Math.random()) / 2), () => {
       this.#timer = undefined;
       this.count++;
       this.attempt();

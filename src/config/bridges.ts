@@ -7,6 +7,12 @@ import { expandBraces } from "../topics/braces.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { parsePeer, type PeerAddress } from "./peer.ts";
 import type { Block } from "./settings.ts";
+import {
+  isWebhookUrl,
+  resolveWebhook,
+  type WebhookConfiguration,
+  webhookPeer,
+} from "./webhooks.ts";
 
 /**
  * The name of the store in which bridges save their internal state. Every storage provider
@@ -24,6 +30,10 @@ export const DEFAULT_KEEP_MS = 7 * 24 * 3_600_000;
 export interface BridgeConfiguration extends Fields<"bridges.*"> {
   readonly name: string;
   readonly peer: PeerAddress;
+  /** Set if the peer is an HTTP URL. */
+  readonly webhook: WebhookConfiguration | undefined;
+  /** The client id at the peer. A webhook has none, and its name stands in for it. */
+  readonly clientId: string;
   /**
    * The MQTT version for connecting to the remote broker: 4 is MQTT 3.1.1 and 5 is MQTT 5. If
    * undefined, the bridge tries MQTT 5, and falls back to 3.1.1 if that is rejected.
@@ -76,22 +86,30 @@ export interface BridgeRule {
 /** Converts the validated settings of one bridge into the configuration that the broker uses. */
 export function resolveBridge(bridge: Block): BridgeConfiguration {
   const version = bridge.text("protocol_version");
+  const fields = fieldsOf(bridge, "bridges.*");
+  const peer = bridge.text("peer")!;
+  const webhook = isWebhookUrl(peer) ? resolveWebhook(bridge) : undefined;
+  const clientId = bridge.text("client_id") ?? bridge.name;
   return {
-    ...fieldsOf(bridge, "bridges.*"),
+    ...fields,
+    // One batch leaves while the position after the previous batch is being stored.
+    receiveMaximum: Math.max(fields.receiveMaximum, 2 * (webhook?.batchRecords ?? 0)),
     name: bridge.name,
-    peer: parsePeer(bridge.text("peer")!),
+    peer: webhook === undefined ? parsePeer(peer) : webhookPeer(peer),
+    webhook,
+    clientId,
     level: version === "auto" ? undefined : version === "5" ? 5 : 4,
     maxQos: bridge.number("max_qos") === 1 ? 1 : 2,
-    notificationTopic: notificationTopicOf(bridge),
+    notificationTopic: notificationTopicOf(bridge, clientId),
     rules: bridge.list("topics").flatMap((row) => resolveRules(bridge, row)),
   };
 }
 
-function notificationTopicOf(bridge: Block): string | undefined {
+function notificationTopicOf(bridge: Block, clientId: string): string | undefined {
   const written = bridge.text("notification_topic");
   if (written !== undefined) return written === "none" ? undefined : written;
   // A topic name must not contain a wildcard, but a client id may.
-  return `$SYS/broker/connection/${bridge.text("client_id")!.replace(/[+#]/g, "_")}/state`;
+  return `$SYS/broker/connection/${clientId.replace(/[+#]/g, "_")}/state`;
 }
 
 function resolveRules(bridge: Block, row: Block): BridgeRule[] {

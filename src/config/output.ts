@@ -18,7 +18,7 @@ function blockLines(block: Block, schema: SchemaNode): string[] {
   for (const [name, child] of schema.children) {
     const setting = block.settings.get(name);
     if (setting !== undefined) {
-      lines.push(...asYaml(name, setting));
+      if (!setting.unused) lines.push(...asYaml(name, setting));
       continue;
     }
     const under = block.blocks.get(name);

@@ -26,6 +26,8 @@ export interface Setting {
   readonly value: SettingValue;
   /** True if the user wrote the value, and false if it is a default. */
   readonly written: boolean;
+  /** True for a default that has no effect in its section. It is not printed. */
+  readonly unused?: true;
 }
 
 /**

@@ -96,8 +96,14 @@ class Walker {
     for (const entry of entries) {
       if (entry.key !== "type") this.#entry(block, schema, entry, type);
     }
+    const near = (key: string) => {
+      const node = written.get(key)?.value;
+      return node?.form === "scalar" ? node.text : undefined;
+    };
     for (const [name, child] of schema.children) {
-      if (!written.has(name)) this.#absent(block, name, child, type);
+      if (!written.has(name) && !child.key?.optionalIf?.(near)) {
+        this.#absent(block, name, child, type);
+      }
     }
   }
 

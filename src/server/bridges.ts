@@ -1,8 +1,9 @@
 /** Starts, reloads and stops the bridges of a running broker, and provides their metrics. */
 import { isDeepStrictEqual } from "node:util";
+import type { BridgeBase } from "../bridge/base.ts";
 import { Bridge } from "../bridge/bridge.ts";
 import { parkedView } from "../bridge/outbound/parked_view.ts";
-import { type BridgeReport, report } from "../bridge/report.ts";
+import { type BridgeReport, mqttBridge, report } from "../bridge/report.ts";
 import type { Broker } from "../broker/broker.ts";
 import { ChannelSource } from "../bridge/outbound/channel_source.ts";
 import type { Channel } from "../broker/channels/channel.ts";
@@ -23,7 +24,7 @@ type BridgeMetric = readonly [
   help: string,
   value: (
     status: BridgeReport,
-    bridge: Bridge,
+    bridge: BridgeBase,
   ) => number | boolean | Readonly<Record<string, number>>,
   label?: string,
 ];
@@ -35,7 +36,7 @@ const METRICS: readonly BridgeMetric[] = [
     "stopped",
     "1 while at least one topic is parked, and for 15 minutes after an oversized inbound " +
     "message was discarded. The bridge still forwards its other messages.",
-    (b, { deps }) => b.parked_topics > 0 || deps.alertsOversized,
+    (b, { deps }) => b.parked_topics > 0 || deps.alertsOversized || deps.gone,
   ],
   ["held", "1 while the peer or local storage refuses the messages of a rule.", (b) => b.held],
   ["lag_records", "Records that wait to be sent.", (b) => b.lag_records],
@@ -65,7 +66,7 @@ const METRICS: readonly BridgeMetric[] = [
 const REOPEN_MS = 5_000;
 
 export class BridgeService {
-  #bridges: Bridge[] = [];
+  #bridges: BridgeBase[] = [];
   #wanted: readonly BridgeConfiguration[];
   #broker!: Broker;
   /**
@@ -74,7 +75,7 @@ export class BridgeService {
    */
   readonly #addedAt = new Map<Channel, Offset>();
   /** The channels that existed when each bridge was opened. */
-  readonly #channelsOf = new WeakMap<Bridge, ReadonlySet<Channel>>();
+  readonly #channelsOf = new WeakMap<BridgeBase, ReadonlySet<Channel>>();
   #known = new Set<Channel>();
   readonly #changes = new Serial();
   #stopped = false;
@@ -94,8 +95,13 @@ export class BridgeService {
     memory.add({
       name: BRIDGE_QUEUES,
       measure: (report) => {
-        for (const { deps, rules, inbox, healer } of this.#bridges) {
-          const holders = [inbox, healer.copier, ...rules.flatMap(({ sources }) => sources)];
+        for (const bridge of this.#bridges) {
+          const { deps, rules } = bridge;
+          const mqtt = mqttBridge(bridge);
+          const holders = [
+            ...mqtt ? [mqtt.inbox, mqtt.healer.copier] : [],
+            ...rules.flatMap(({ sources }) => sources),
+          ];
           report(holders.reduce((sum, { bytes }) => sum + bytes, 0), "bridge", deps.settings.name);
         }
       },
@@ -142,6 +148,7 @@ export class BridgeService {
         !this.#runsAs(bridge, wanted.get(bridge.deps.settings.name))
       );
       if (this.#stopped) return;
+      for (const bridge of this.#bridges) if (!outdated.includes(bridge)) bridge.reloaded();
       await Promise.all(outdated.map((bridge) => this.#retire(bridge, wanted)));
       let failed = false;
       for (const [name, settings] of wanted) {
@@ -166,7 +173,7 @@ export class BridgeService {
    * Returns true if `bridge` can keep running after a configuration reload. It cannot if it has
    * stopped, if its settings have changed, or if a new channel matches one of its rules.
    */
-  #runsAs(bridge: Bridge, settings: BridgeConfiguration | undefined): boolean {
+  #runsAs(bridge: BridgeBase, settings: BridgeConfiguration | undefined): boolean {
     if (bridge.deps.stopped || !isDeepStrictEqual(bridge.deps.settings, settings)) return false;
     const known = this.#channelsOf.get(bridge)!;
     return bridge.rules.every(({ filter }) =>
@@ -178,7 +185,10 @@ export class BridgeService {
    * Stops a bridge that a reload has changed or removed. A changed bridge keeps buffering outgoing
    * messages until its replacement is ready.
    */
-  async #retire(bridge: Bridge, wanted: ReadonlyMap<string, BridgeConfiguration>): Promise<void> {
+  async #retire(
+    bridge: BridgeBase,
+    wanted: ReadonlyMap<string, BridgeConfiguration>,
+  ): Promise<void> {
     const { name, notificationTopic } = bridge.deps.settings;
     await bridge.stop();
     await bridge.close();
@@ -188,10 +198,13 @@ export class BridgeService {
     this.#broker.context.log.info("a reload removed a bridge", { bridge: name });
   }
 
-  async #open(settings: BridgeConfiguration): Promise<Bridge> {
+  async #open(settings: BridgeConfiguration): Promise<BridgeBase> {
     const broker = this.#broker;
     const home = broker.providers.get(this.configuration.session.storage)!;
-    const bridge = new Bridge(settings, broker, home);
+    const { webhook } = settings;
+    const bridge = webhook === undefined
+      ? new Bridge(settings, broker, home)
+      : new (await import("../bridge/webhook/webhook.ts")).Webhook(settings, webhook, broker, home);
     const old = this.#named(settings.name);
     const known = old && this.#channelsOf.get(old);
     this.#channelsOf.set(bridge, new Set(broker.channels));
@@ -210,18 +223,18 @@ export class BridgeService {
   /**
    * Replaces the bridge `old` with `bridge` in one step, so that every publish reaches one of them.
    */
-  #swap(old: Bridge | undefined, bridge: Bridge | undefined): void {
+  #swap(old: BridgeBase | undefined, bridge: BridgeBase | undefined): void {
     const { copying } = this.#broker.publisher;
     for (const each of old?.copying ?? []) copying.splice(copying.indexOf(each), 1);
     copying.push(...bridge?.copying ?? []);
     if (old !== undefined) bridge?.continueCounts(old);
     const order = this.#wanted.map(({ name }) => name);
-    const placeOf = ({ deps }: Bridge) => order.indexOf(deps.settings.name);
+    const placeOf = ({ deps }: BridgeBase) => order.indexOf(deps.settings.name);
     this.#bridges = [...this.#bridges.filter((each) => each !== old), ...bridge ? [bridge] : []]
       .sort((a, b) => placeOf(a) - placeOf(b));
   }
 
-  #named(name: string): Bridge | undefined {
+  #named(name: string): BridgeBase | undefined {
     return this.#bridges.find(({ deps }) => deps.settings.name === name);
   }
 
@@ -246,7 +259,7 @@ export class BridgeService {
             }),
         }))
       ),
-      refill: () => bridge.healer.refill(),
+      refill: () => mqttBridge(bridge)?.healer.refill(),
     };
   }
 

@@ -7,11 +7,14 @@ import type { BridgeConfiguration } from "../../config/bridges.ts";
 import { readClientTls } from "../../config/client_tls.ts";
 import type { ReadFile } from "../../config/named_files.ts";
 import { unreadable } from "../../config/walk.ts";
+import { signingKeys, signingSecretFault } from "../../config/webhooks.ts";
 import type { ClientTls } from "../../platform/tls/client_files.ts";
 
 export interface Secrets extends ClientTls {
   readonly password: Uint8Array | undefined;
   readonly proxyPassword: string | undefined;
+  /** The keys with which a webhook signs its requests. */
+  readonly signingKeys: readonly Uint8Array[];
 }
 
 /**
@@ -24,20 +27,31 @@ export function readSecrets(
   refuse: (file: string, says: string) => void,
 ): Secrets {
   const tls = readClientTls(bridge, readFile, refuse);
-  const passwordIn = (file: string | undefined) => {
+  const read = (file: string | undefined, faultOf: (text: string) => string | undefined) => {
     if (file === undefined) return undefined;
     try {
       const text = new TextDecoder().decode(readFile(file));
-      if (/^[^\r\n]{1,65535}[\r\n]*$/.test(text)) return text.replace(/[\r\n]+$/, "");
-      refuse(file, "is not one line; write the password and nothing else");
+      const fault = faultOf(text);
+      if (fault === undefined) return text;
+      refuse(file, fault);
     } catch (error) {
       refuse(file, unreadable(error));
     }
   };
+  const passwordIn = (file: string | undefined) =>
+    read(file, passwordFault)?.replace(/[\r\n]+$/, "");
+  const signing = read(bridge.signingSecretFile, signingSecretFault) ??
+    bridge.webhook?.signingSecret;
   const line = passwordIn(bridge.passwordFile);
   const proxyPassword = passwordIn(bridge.proxyPasswordFile);
   const password = line === undefined ? undefined : new TextEncoder().encode(line);
-  return { password, proxyPassword, ...tls };
+  return { password, proxyPassword, signingKeys: signingKeys(signing ?? "") ?? [], ...tls };
+}
+
+function passwordFault(text: string): string | undefined {
+  return /^[^\r\n]{1,65535}[\r\n]*$/.test(text)
+    ? undefined
+    : "is not one line; write the password and nothing else";
 }
 
 /**

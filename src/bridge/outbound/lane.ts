@@ -9,10 +9,15 @@ export const HOLD_BYTES = 1_024;
 /** The name under which memory statistics count a bridge's outgoing messages and refused topics. */
 export const BRIDGE_MEMORY = "bridge_messages";
 
+/** A message with the topic that it has at the peer. `localTopic` is set if a rule renamed it. */
+export interface AddressedMessage extends Message {
+  readonly localTopic?: string;
+}
+
 /** A message that a bridge has queued for sending to the other broker (the peer). */
 export interface Parcel {
   /** The message, with its topic already mapped to the peer's topic. */
-  readonly message: Message;
+  readonly message: AddressedMessage;
   /**
    * True if the bridge drops the message when it expires before being sent. False for messages that
    * are stored in a channel, which are forwarded even after their expiry.
@@ -347,9 +352,10 @@ export class BridgeLane implements HoldOwner {
   #advance(line: TopicWindow): void {
     if (line.rewinding || line.hold !== undefined) return;
     const most = this.#mostPerTopic;
+    const isMqtt = this.deps.settings.webhook === undefined;
     for (let next; line.open < most && (next = line.waiting?.peek());) {
-      // A peer preserves order only among messages of the same QoS.
-      if (line.open > 0 && next.message.qos !== line.out.last()!.message.qos) return;
+      // An MQTT peer preserves order only among messages of the same QoS.
+      if (isMqtt && line.open > 0 && next.message.qos !== line.out.last()!.message.qos) return;
       this.#letOut(line, line.waiting!.shift()!);
     }
   }

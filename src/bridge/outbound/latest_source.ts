@@ -179,10 +179,10 @@ export class LatestSource implements BridgeSource {
    * disconnected. Unsent values then stay queued, where newer values can replace them.
    */
   get #hasRoom(): boolean {
-    const { settings, connected, stopped } = this.rule.deps;
+    const { settings, connected, probing, stopped } = this.rule.deps;
     // Raise the limit while the peer refuses some topics, so that they do not block the others.
     const most = settings.receiveMaximum + (this.lane.reason === undefined ? 0 : VALUES_IN_HAND);
-    return connected && !stopped && !this.#reading && this.#sending.size < most &&
+    return (connected || probing) && !stopped && !this.#reading && this.#sending.size < most &&
       this.#bytes < BYTES_IN_HAND && !this.waits();
   }
 

@@ -65,7 +65,8 @@ export class LiveSource implements BridgeSource {
    */
   copies(published: Message): Copies | undefined {
     const { deps } = this.rule;
-    if (deps.whyDown !== undefined) {
+    // One failed request takes a webhook down, so its messages wait here for the next try.
+    if (deps.whyDown !== undefined && (deps.settings.webhook === undefined || deps.stopped)) {
       const reason = "the link is down, and the rule has no keep";
       return void deps.notSent("broadcast_refused", published.topic, reason);
     }

@@ -19,6 +19,7 @@ const PAUSE_MS = 5_000;
  *
  * - `keep` is not set: QoS 1 and 2 messages wait in storage. So do retained QoS 0 messages, while
  *   the bridge is offline or has a stored backlog. If storing fails, the publish still succeeds.
+ *   A webhook stores all QoS 0 messages too.
  * - `keep` is a size: every message waits in storage. If storing fails, the publish is refused.
  * - `keep: none`: messages wait only in memory.
  */
@@ -89,7 +90,8 @@ export class OrdinarySource implements BridgeSource {
     if (own === undefined) return live.copies(message);
     if (settings.keep!.written) return own.copies(message);
     // A retained QoS 0 message must not overtake the older values of its topic in the buffer.
-    const waits = message.qos > 0 || (message.retain && (!deps.connected || this.#buffered));
+    const waits = message.qos > 0 || deps.settings.webhook !== undefined ||
+      (message.retain && (!deps.connected || this.#buffered));
     const { clock } = deps.context;
     if (!waits || clock.monotonic() < this.#pausedUntil) return live.copies(message);
     // While the link is up, a message outside the buffer would overtake the buffered messages.

@@ -308,8 +308,8 @@ export class Parking {
 
   #search(): void {
     this.#searchAt = Infinity;
-    const { connected, stopped, settings: { retryMaxMs } } = this.deps;
-    if (!connected || stopped) return;
+    const { connected, probing, stopped, settings: { retryMaxMs } } = this.deps;
+    if (!(connected || probing) || stopped) return;
     const now = this.#now;
     const due: TopicHold[] = [];
     let next = Infinity;

@@ -8,7 +8,7 @@ import { type Message, utf8Length } from "../../storage/record.ts";
 import { intersects } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
-import type { BridgeLane } from "./lane.ts";
+import type { AddressedMessage, BridgeLane } from "./lane.ts";
 
 /**
  * The maximum number of payload bytes that a bridge rule loads into memory from one channel or log.
@@ -127,10 +127,10 @@ export class OutboundRule {
   /**
    * Returns true if forwarding `message` cannot cause a loop. A message that arrived over another
    * bridge is forwarded only if the rule has `relay` set and the message has not passed through
-   * this broker before.
+   * this broker before. Nothing comes back over a webhook, so it forwards every message.
    */
   mayLeave(message: Message): boolean {
-    if (this.relays.mayLeave(message)) return true;
+    if (this.deps.settings.webhook !== undefined || this.relays.mayLeave(message)) return true;
     return this.settings.relay && !cameOver(this.deps.settings.name, message) &&
       !this.relays.returned(message.bridge);
   }
@@ -178,11 +178,13 @@ export class OutboundRule {
    * Returns `message` with its topic rewritten to the topic that it will have at the other broker.
    * If the new topic is invalid, counts the message as dropped and returns undefined.
    */
-  addressed(message: Message): Message | undefined {
+  addressed(message: Message): AddressedMessage | undefined {
+    // A receiver over HTTP reserves no topics, so even those below `$SYS` stay as they are.
+    if (this.deps.settings.webhook && this.settings.topic === undefined) return message;
     const topic = this.#mapping.map(message.topic);
     if (topic === message.topic) return message;
     if (topic !== undefined && utf8Length(topic) <= LONGEST_FIELD_BYTES) {
-      return { ...message, topic };
+      return { ...message, topic, localTopic: message.topic };
     }
     const reason = topic === undefined ? NO_TOPIC : "its rule makes a topic too long for MQTT";
     this.deps.notSent("unmappable", message.topic, reason);

@@ -34,7 +34,7 @@ export async function openSources(
   rule: OutboundRule,
   broker: Broker,
   history: RuleHistory,
-  outbox: BridgeOutbox,
+  outbox: Pick<BridgeOutbox, "lane">,
   addedAt: AddedAt,
 ): Promise<void> {
   const { routes } = broker;
@@ -68,7 +68,8 @@ export async function openSources(
   rule.copying = {
     takes: (topic) => rule.carries(topic),
     copies: (message) =>
-      routes.holder(message.topic) === undefined && rule.takes(message)
+      routes.holder(message.topic) === undefined && rule.takes(message) &&
+        rule.deps.permits(message.topic)
         ? source.copies(message)
         : undefined,
   };
@@ -85,7 +86,7 @@ async function openOrdinary(
   rule: OutboundRule,
   { spareRoom: room }: Broker,
   history: RuleHistory,
-  outbox: BridgeOutbox,
+  outbox: Pick<BridgeOutbox, "lane">,
 ): Promise<OrdinarySource> {
   const { filter, keep } = rule.settings;
   const lane = outbox.lane(filter, true);

@@ -6,6 +6,8 @@ import { templateFault, TopicMapping } from "../../topics/template.ts";
 import { at, type Findings, quoted } from "../finding.ts";
 import { parsePeer } from "../peer.ts";
 import type { Block, Settings } from "../settings.ts";
+import { isWebhookUrl } from "../webhooks.ts";
+import { checkKindOfPeer } from "./webhooks.ts";
 
 /**
  * The form of a bridge name. It is restricted because the name becomes part of store names and file
@@ -38,10 +40,14 @@ class BridgeChecks {
     this.#needs(bridge, "password_file", "user");
     this.#needs(bridge, "proxy_user", "proxy");
     this.#needs(bridge, "proxy_password_file", "proxy_user");
-    this.#peer(bridge);
+    checkKindOfPeer(bridge, this.findings);
+    const isWebhook = isWebhookUrl(bridge.text("peer"));
+    if (!isWebhook) this.#peer(bridge);
     this.#keep(bridge);
     const outbound = new Map<string, Block>();
-    for (const row of bridge.list("topics")) this.#rule(row, outbound);
+    for (const row of bridge.list("topics")) {
+      if (!isWebhook || row.text("direction") === "out") this.#rule(row, outbound, isWebhook);
+    }
   }
 
   #peer(bridge: Block): void {
@@ -73,7 +79,7 @@ class BridgeChecks {
     }
   }
 
-  #rule(row: Block, outbound: Map<string, Block>): void {
+  #rule(row: Block, outbound: Map<string, Block>, isWebhook: boolean): void {
     const direction = row.text("direction");
     const written = row.text("filter");
     const template = direction === "both" ? undefined : row.text("topic");
@@ -85,7 +91,7 @@ class BridgeChecks {
       const says = "does not go with direction both, which keeps every topic as it is; " +
         "remove it, or write one rule in and one out";
       this.#refuse(row, "topic", says);
-    } else if (direction !== undefined && template === undefined && !row.blamed) {
+    } else if (direction !== undefined && template === undefined && !row.blamed && !isWebhook) {
       const says = "is missing; write the whole topic on arrival, such as plant/$1/$#";
       this.findings.add(row.place, `${row.path}.topic`, says);
     }

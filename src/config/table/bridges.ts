@@ -2,6 +2,8 @@
 import { topicFault } from "../../topics/filter.ts";
 import { peerFault, proxyFault } from "../peer.ts";
 import { withoutPassword } from "../postgresql_url.ts";
+import { isWebhookUrl, shownWebhookUrl, signingSecretFault, webhookUrlFault } from "../webhooks.ts";
+import { clientTlsKeys } from "./client_tls.ts";
 import type { Key } from "./key.ts";
 import { count, file, filter, flag, milliseconds, seconds, size, text, word } from "./kinds.ts";
 
@@ -17,24 +19,30 @@ export const BRIDGE_KEYS = [
   {
     path: "bridges.*.peer",
     field: false,
-    kind: { of: "text", fault: peerFault },
+    kind: {
+      of: "text",
+      fault: (text: string) => isWebhookUrl(text) ? webhookUrlFault(text) : peerFault(text),
+    },
     required: true,
-    // A valid address has no password, but users may try to write one.
-    shown: (text) => peerFault(text) === undefined ? text : withoutPassword(text),
+    shown: shownPeer,
     doc: "The remote broker's address as `scheme://host:port`. The scheme is `tcp`, `tls`, " +
-      "`ws` or `wss`. With `ws` and `wss`, a URL path may follow the port.",
+      "`ws` or `wss`. With `ws` and `wss`, a URL path may follow the port. An `http://` or " +
+      "`https://` URL makes the bridge a [webhook](webhooks.md).",
   },
   {
     path: "bridges.*.client_id",
+    field: false,
     kind: text,
     required: true,
+    optionalIf: (near) => isWebhookUrl(near("peer")),
     doc: "The client id that the bridge uses at the remote broker. The remote broker finds the " +
-      "bridge's session by this id, so no other client may use it.",
+      "bridge's session by this id, so no other client may use it. A webhook has none.",
   },
   {
     path: "bridges.*.user",
     kind: text,
-    doc: "The user name that the bridge uses at the remote broker.",
+    doc: "The user name that the bridge uses at the remote broker, or that a webhook sends as " +
+      "its Basic login.",
   },
   {
     path: "bridges.*.password_file",
@@ -46,20 +54,10 @@ export const BRIDGE_KEYS = [
     kind: text,
     default: { says: "no ACL check" },
     doc: "The user that the bridge acts as when it publishes incoming messages on this broker. " +
-      "The user's permissions in `acl_file` limit the topics that the bridge may publish to.",
+      "The user's permissions in `acl_file` limit the topics that the bridge may publish to. " +
+      "A webhook sends only the topics that this user may read.",
   },
-  {
-    path: "bridges.*.ca_file",
-    kind: file,
-    default: { says: "the system's CA certificates" },
-    doc: "The CA certificates that are used to verify the remote broker's certificate.",
-  },
-  {
-    path: "bridges.*.cert_file",
-    kind: file,
-    doc: "The client certificate that the bridge presents to the remote broker.",
-  },
-  { path: "bridges.*.key_file", kind: file, doc: "The private key of `cert_file`." },
+  ...clientTlsKeys("bridges.*", "the peer"),
   {
     path: "bridges.*.alpn",
     kind: { of: "text", fault: alpnFault },
@@ -220,7 +218,8 @@ export const BRIDGE_KEYS = [
     kind: count(1, 1_000_000, "no limit"),
     default: "none",
     doc: "The maximum number of messages that the bridge publishes in one second. Set " +
-      "`max_publish_rate` below the rate limit of a cloud service.",
+      "`max_publish_rate` below the rate limit of a cloud service. For a webhook, it counts " +
+      "requests.",
   },
   {
     path: "bridges.*.publish_timeout",
@@ -229,7 +228,7 @@ export const BRIDGE_KEYS = [
     doc: "How long the bridge waits for the next acknowledgement before it reconnects and " +
       "sends its messages again. The bridge waits at most twice `keep_alive`, even if " +
       "`publish_timeout` is longer. The bridge waits longer for the acknowledgement of a " +
-      "large message.",
+      "large message. For a webhook, it is the time limit of a request.",
   },
   {
     path: "bridges.*.parked_retry_bytes",
@@ -247,6 +246,41 @@ export const BRIDGE_KEYS = [
     why: "a longer wait would stall the other broker, and no timer is shorter",
     doc: "The maximum time that the bridge delays an acknowledgement in order to send several " +
       "acknowledgements together.",
+  },
+  {
+    path: "bridges.*.format",
+    field: false,
+    kind: word("a format", "batch", "raw"),
+    default: "batch",
+    doc: "What a webhook posts. `batch` is a JSON object with a list of records. `raw` is the " +
+      "payload of one message.",
+  },
+  {
+    path: "bridges.*.batch_records",
+    field: false,
+    kind: count(1, 10_000),
+    default: "100",
+    doc: "The maximum number of records in one request of a webhook.",
+  },
+  {
+    path: "bridges.*.batch_bytes",
+    field: false,
+    kind: size("1KiB", "8MiB"),
+    default: "256KiB",
+    doc: "The maximum size of the body of a webhook's request. A larger record is sent alone.",
+  },
+  {
+    path: "bridges.*.signing_secret",
+    field: false,
+    kind: { of: "text", fault: signingSecretFault },
+    shown: (text: string) => /^\$\{env:\w+\}$/.test(text) ? text : "***",
+    doc: "The secret with which a webhook signs its requests: `whsec_` and random bytes in " +
+      "base64. Several secrets are separated by spaces, and each adds a signature.",
+  },
+  {
+    path: "bridges.*.signing_secret_file",
+    kind: file,
+    doc: "A file with one signing secret on each line, instead of `signing_secret`.",
   },
   {
     path: "bridges.*.topics",
@@ -292,6 +326,13 @@ export const BRIDGE_KEYS = [
       "other bridges.",
   },
 ] as const satisfies readonly Key[];
+
+function shownPeer(text: string): string {
+  // A mistyped scheme must not put a webhook's token into the error message.
+  if (/^\s*h\w{2,4}:?\//i.test(text)) return shownWebhookUrl(text);
+  // A valid address has no password, but users may try to write one.
+  return peerFault(text) === undefined ? text : withoutPassword(text);
+}
 
 export function notificationTopicFault(topic: string): string | undefined {
   const reserved = topic.startsWith("$") && !topic.startsWith("$SYS/");

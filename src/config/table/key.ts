@@ -170,6 +170,8 @@ export interface Key {
    * validation.
    */
   readonly required?: true | readonly string[];
+  /** Returns true if a required key may be left out. `near` gives a text as the user wrote it. */
+  readonly optionalIf?: (near: (key: string) => string | undefined) => boolean;
   /**
    * The default value as the user would write it, such as `30s`, or a rule that computes it. A key
    * that has no default and is not required may be absent.

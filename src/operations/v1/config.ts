@@ -77,6 +77,7 @@ function blockTree(block: Block, schema: SchemaNode): Tree {
   for (const [name, child] of schema.children) {
     const setting = block.settings.get(name);
     const under = block.blocks.get(name);
+    if (setting?.unused) continue;
     if (setting !== undefined) entries.push([name, asJson(setting)]);
     else if (under !== undefined) entries.push([name, blockTree(under, child)]);
     else if (block.lists.has(name)) entries.push([name, listTree(block.list(name), child)]);

@@ -1,0 +1,185 @@
+import type { Broker } from "../broker/broker.ts";
+import type { Copying } from "../broker/publishing/copies.ts";
+import { BRIDGE_NOTES, type BridgeConfiguration } from "../config/bridges.ts";
+import type { Provider } from "../storage/contract.ts";
+import { isSystem } from "../topics/filter.ts";
+import { BridgeContext } from "./context.ts";
+import { Note } from "./notes.ts";
+import { Notification } from "./notification.ts";
+import { RuleHistory } from "./outbound/history.ts";
+import type { BridgeOutbox } from "./outbound/outbox.ts";
+import { OutboundRule } from "./outbound/rule.ts";
+import { type AddedAt, openSources } from "./outbound/sources.ts";
+import type { Retry } from "./retry.ts";
+
+const TICK_MS = 1_000;
+/**
+ * How long a bridge waits for the peer's acknowledgements when the bridge stops. Stored messages
+ * that remain unacknowledged are sent again after the next start.
+ */
+const GOODBYE_MS = 1_000;
+const MOMENT_MS = 5;
+
+/**
+ * What MQTT bridges and webhooks share: the outbound rules with their positions, the counters and
+ * the state of the link. A subclass carries the messages to the peer.
+ */
+export abstract class BridgeBase {
+  readonly deps: BridgeContext;
+  readonly rules: OutboundRule[] = [];
+  abstract readonly outbox: Pick<BridgeOutbox, "lane" | "parking" | "inFlight" | "countMemory">;
+  abstract readonly retry: Retry;
+  /** The number of times that the link has come up. */
+  connections = 0;
+  /** The time at which the link last came up or went down, in ms on the monotonic clock. */
+  changedAt: number;
+  readonly #notification: Notification;
+  /** A function that unregisters the bridge from the broker's memory accounting. */
+  #uncount: (() => void) | undefined;
+
+  /**
+   * Creates a bridge from its settings, without connecting yet.
+   * @param home the storage provider (database or memory backend) that holds the broker's sessions
+   */
+  constructor(
+    settings: BridgeConfiguration,
+    protected readonly broker: Broker,
+    private readonly home: Provider,
+  ) {
+    this.deps = new BridgeContext(settings, broker.context);
+    this.changedAt = broker.context.clock.monotonic();
+    this.#notification = new Notification(this.deps, broker);
+  }
+
+  /** The protocol of the link, or undefined while the link is down. */
+  abstract get protocol(): "5" | "3.1.1" | "http" | undefined;
+
+  /** True while something that was sent may still be acknowledged. */
+  protected abstract get awaitsAnswer(): boolean;
+
+  /** Begins to reach the peer. */
+  protected abstract begin(): void;
+
+  /** Closes the link for good. */
+  protected abstract end(): Promise<void>;
+
+  /** Loads the stored state that the subclass needs before the rules are opened. */
+  protected async load(): Promise<void> {}
+
+  /** Called at each reload that leaves the bridge's settings as they are. */
+  reloaded(): void {}
+
+  /**
+   * Loads the bridge's stored state and read positions.
+   * @throws StorageFailure
+   */
+  async open(addedAt: AddedAt): Promise<void> {
+    // Restored sessions may subscribe to the topic under `$SYS`, so it must exist before them.
+    if (isSystem(this.deps.settings.notificationTopic ?? "")) this.#notification.show("0");
+    await this.home.addStores([{ channel: BRIDGE_NOTES, kind: "latest" }]);
+    await this.load();
+    await this.outbox.parking.budget.load(
+      new Note(this.home, this.deps.settings.name, "parked", "budget"),
+    );
+    const history = await RuleHistory.load(this.deps, this.broker, this.home);
+    for (const settings of this.deps.settings.rules) {
+      if (settings.direction === "in") continue;
+      const rule = new OutboundRule(settings, this.rules, this.deps, this.broker.publisher.relays);
+      this.rules.push(rule);
+      await openSources(rule, this.broker, history, this.outbox, addedAt);
+    }
+    await history.save();
+  }
+
+  /**
+   * The hooks that give newly published messages to the bridge for forwarding. They are needed for
+   * ordinary MQTT topics, because the bridge cannot read those messages from storage.
+   */
+  get copying(): Copying[] {
+    return this.rules.flatMap(({ copying }) => copying ?? []);
+  }
+
+  /**
+   * Detaches a stopped bridge from the stored messages that it forwards, and saves its read
+   * positions. A new bridge can then continue from these positions.
+   */
+  async close(): Promise<void> {
+    this.deps.stopped = true;
+    this.deps.whyDown ??= "the bridge is being reloaded";
+    for (const rule of this.rules) rule.close();
+    await this.deps.context.drain.flush("answering");
+  }
+
+  /** Continues the counters of the bridge that this bridge replaces after a reload. */
+  continueCounts({ deps: old, connections }: BridgeBase): void {
+    const { deps } = this;
+    deps.sent += old.sent;
+    deps.received += old.received;
+    deps.loopsSkipped += old.loopsSkipped;
+    deps.oversizedAlertUntil = old.oversizedAlertUntil;
+    this.connections = connections;
+    for (const kind of ["unsent", "unstored"] as const) {
+      const counts: Record<string, number> = deps[kind];
+      for (const [cause, count] of Object.entries(old[kind])) {
+        if (cause in counts) counts[cause] += count;
+      }
+    }
+  }
+
+  /**
+   * Deletes the retained message that reports whether the bridge is connected. Called when a reload
+   * removes the bridge or changes the topic of that message.
+   */
+  withdrawNotification(): void {
+    this.#notification.show("");
+  }
+
+  start(): void {
+    const tick = () => {
+      if (this.deps.stopped) return;
+      this.tick();
+      this.deps.context.timers.after(TICK_MS, tick);
+    };
+    this.#notification.show("0");
+    this.#uncount = this.outbox.countMemory();
+    tick();
+    this.begin();
+  }
+
+  /**
+   * Stops the bridge. Messages that reach storage after this call are forwarded at the broker's
+   * next start.
+   */
+  async stop(): Promise<void> {
+    const { clock } = this.deps.context;
+    const deadline = clock.monotonic() + GOODBYE_MS;
+    this.deps.stopped = true;
+    this.#uncount?.();
+    this.retry.reset();
+    while (this.awaitsAnswer && clock.monotonic() < deadline) await this.moment();
+    await this.end();
+    await this.outbox.parking.budget.save();
+  }
+
+  protected moment(): Promise<void> {
+    return new Promise((resolve) => this.deps.context.timers.after(MOMENT_MS, resolve));
+  }
+
+  protected tick(): void {
+    this.#notification.tick();
+    void this.outbox.parking.budget.save();
+    for (const { sources } of this.rules) for (const source of sources) source.tick();
+  }
+
+  /**
+   * Records that the bridge has connected or disconnected. Returns how long the previous state
+   * lasted, in milliseconds.
+   */
+  protected change(connected: boolean): number {
+    const before = this.changedAt;
+    this.deps.connected = connected;
+    this.#notification.show(connected ? "1" : "0");
+    this.changedAt = this.deps.context.clock.monotonic();
+    return Math.round(this.changedAt - before);
+  }
+}

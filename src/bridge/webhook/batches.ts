@@ -1,0 +1,191 @@
+/**
+ * Takes a webhook's messages from its lanes and groups them into requests.
+ *
+ * Only the first batch is ever sent, and it stays first until the receiver has accepted or refused
+ * it. That keeps every topic in order, however many of its records a batch has.
+ */
+import { isExpired } from "../../broker/session/delivery.ts";
+import type { WebhookConfiguration } from "../../config/webhooks.ts";
+import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import { recordSize } from "../../storage/record.ts";
+import type { BridgeContext } from "../context.ts";
+import { BRIDGE_MEMORY, BridgeLane, type Parcel } from "../outbound/lane.ts";
+import { Parking } from "../outbound/parking.ts";
+import {
+  BATCH_FRAME_BYTES,
+  batchContent,
+  encodeRecord,
+  rawContent,
+  type WebhookContent,
+} from "./record.ts";
+
+/** The estimated traffic of one request besides its body: both heads and a share of a handshake. */
+const REQUEST_BYTES = 1_024;
+/** The limit of a batch while the broker is short of memory. */
+const SMALL_BATCH_BYTES = 32 * 1024;
+/** A larger record is encoded only if there is room for `COPIES` times its size. */
+const LARGE_RECORD_BYTES = 256 * 1024;
+const COPIES = 6;
+/** After a 413, the limit of a batch grows by this factor with each accepted request. */
+const GROWTH = 1.01;
+
+interface BatchedRecord {
+  readonly lane: BridgeLane;
+  readonly parcel: Parcel;
+  /** The record as JSON, or undefined if the payload is sent as it is. */
+  readonly json: Uint8Array | undefined;
+}
+
+export class WebhookBatches {
+  readonly parking: Parking;
+  readonly #lanes: BridgeLane[] = [];
+  /** The lanes that may have messages ready, in the order in which they are served. */
+  readonly #turns = new Set<BridgeLane>();
+  /** There is more than one batch only while the parts of a refused batch are tried. */
+  #batches: BatchedRecord[][] = [];
+  #mostBytes: number;
+  #bodyBytes = 0;
+
+  /**
+   * @param wake called when a message becomes ready
+   */
+  constructor(
+    private readonly deps: BridgeContext,
+    private readonly webhook: WebhookConfiguration,
+    private readonly wake: () => void,
+  ) {
+    this.parking = new Parking(deps);
+    this.#mostBytes = webhook.batchBytes;
+  }
+
+  lane(filter: string, stored: boolean): BridgeLane {
+    const made = new BridgeLane(this.deps, this.parking, filter, stored, (lane) => {
+      this.#turns.add(lane);
+      this.wake();
+    });
+    this.#lanes.push(made);
+    return made;
+  }
+
+  /** The number of records in the request that is being sent, or that waits for its next try. */
+  get inFlight(): number {
+    return this.#batches[0]?.length ?? 0;
+  }
+
+  /** Registers the messages and bodies with the memory account, and returns how to undo that. */
+  countMemory(): () => void {
+    return memory.add({
+      name: BRIDGE_MEMORY,
+      measure: (report) => {
+        let bytes = this.#bodyBytes;
+        for (const lane of this.#lanes) bytes += lane.bytes();
+        for (const { json } of this.#batches.flat()) bytes += json?.length ?? 0;
+        report(bytes, "bridge", this.deps.settings.name);
+      },
+    });
+  }
+
+  /** Returns what to send now, or undefined if nothing waits. */
+  next(): WebhookContent | undefined {
+    // A seek, a reload of the ACL or an expiry may have withdrawn records since the last try.
+    this.#keepOnly((record) => this.#mayLeave(record));
+    const batch = this.#batches[0] ?? this.#gather();
+    this.#bodyBytes = 0;
+    if (batch.length === 0) return undefined;
+    this.#batches[0] = batch;
+    if (this.webhook.format === "raw") return rawContent(batch[0].parcel.message);
+    const content = batchContent(batch.map(({ json }) => json!));
+    memory.grew(2 * (this.#bodyBytes = content.body.length));
+    return content;
+  }
+
+  accepted(): void {
+    this.#mostBytes = Math.min(this.webhook.batchBytes, this.#mostBytes * GROWTH);
+    for (const { lane, parcel } of this.#batches.shift()!) {
+      this.deps.sent++;
+      this.parking.accepted++;
+      parcel.accepted = true;
+      lane.finish(parcel);
+    }
+  }
+
+  /** Halves the first batch. If it has only one record, that record's topic is held instead. */
+  refused(reason: string, tooLarge: boolean): void {
+    const batch = this.#batches.shift()!;
+    if (batch.length === 1) return this.#hold(batch[0], reason);
+    if (tooLarge) this.#mostBytes = Math.max(this.#bodyBytes / 2, REQUEST_BYTES);
+    const half = Math.ceil(batch.length / 2);
+    this.#batches.unshift(batch.slice(0, half), batch.slice(half));
+  }
+
+  /** Counts the messages that wait only in memory as lost. Call it when the webhook has stopped. */
+  abandon(): void {
+    for (const lane of this.#lanes.filter(({ stored }) => !stored)) {
+      const count = lane.ready.length +
+        this.#batches.flat().filter((it) => it.lane === lane).length;
+      const reason = "the webhook stopped, and the message was only in memory";
+      if (count > 0) this.deps.notSent("broadcast_refused", lane.filter, reason, count);
+    }
+  }
+
+  #hold({ lane, parcel }: Omit<BatchedRecord, "json">, reason: string): void {
+    const bytes = recordSize(parcel.message) + REQUEST_BYTES;
+    lane.refuse(parcel, { kind: "denied", reason, bytes });
+    if (!lane.stored) return;
+    // The topic's later records must not overtake this one, so they go back to their lane.
+    this.#keepOnly((later) => {
+      if (later.lane !== lane || later.parcel.message.topic !== parcel.message.topic) return true;
+      lane.resend(later.parcel);
+      return false;
+    });
+  }
+
+  #keepOnly(wanted: (record: BatchedRecord) => boolean): void {
+    this.#batches = this.#batches.map((batch) => batch.filter(wanted))
+      .filter(({ length }) => length > 0);
+  }
+
+  #gather(): BatchedRecord[] {
+    const { format, batchRecords } = this.webhook;
+    const mostBytes = Math.min(this.#mostBytes, memory.short ? SMALL_BATCH_BYTES : Infinity);
+    const batch: BatchedRecord[] = [];
+    let bytes = BATCH_FRAME_BYTES;
+    for (const lane of this.#turns) {
+      const parcel = lane.ready.peek();
+      // A record that was refused before goes alone, so that it cannot spoil another batch.
+      const alone = format === "raw" || parcel?.heldFor !== undefined;
+      const size = parcel === undefined ? 0 : recordSize(parcel.message);
+      if (batch.length > 0 && (alone || bytes + size > mostBytes)) break;
+      this.#turns.delete(lane);
+      if (parcel === undefined) continue;
+      // Adding the lane again moves it to the end, so this loop visits it again after the others.
+      this.#turns.add(lane);
+      if (parcel.finished || !this.#mayLeave({ lane, parcel })) {
+        lane.ready.shift();
+        continue;
+      }
+      if (size > LARGE_RECORD_BYTES && !memory.hasRoom(COPIES * size, COPIES * size / 2)) {
+        if (batch.length > 0) break;
+        this.#hold({ lane, parcel: lane.ready.shift()! }, NO_MEMORY);
+        continue;
+      }
+      const json = format === "raw" ? undefined : encodeRecord(parcel.message);
+      bytes += (json?.length ?? 0) + 1;
+      if (batch.length > 0 && bytes > mostBytes) break;
+      batch.push({ lane, parcel: lane.ready.shift()!, json });
+      if (alone || batch.length === batchRecords) break;
+    }
+    return batch;
+  }
+
+  /** Returns false, and finishes the record, if it must not be sent any more. */
+  #mayLeave({ lane, parcel }: Omit<BatchedRecord, "json">): boolean {
+    if (parcel.finished) return false;
+    const { deps } = this;
+    const { message } = parcel;
+    if (parcel.perishable && isExpired(message, deps.context.clock.wall())) deps.unsent.expired++;
+    else if (deps.permits(message.localTopic ?? message.topic)) return true;
+    lane.finish(parcel);
+    return false;
+  }
+}

@@ -1,0 +1,94 @@
+/** Posts to the URL of a webhook, with its login, headers and signatures. */
+import { Buffer } from "node:buffer";
+import { unescape } from "node:querystring";
+import type { WebhookConfiguration } from "../../config/webhooks.ts";
+import { toMilliseconds } from "../../platform/clock.ts";
+import { readNamedFile } from "../../platform/files.ts";
+import { HttpClient, HttpTimeout } from "../../platform/http/client.ts";
+import { errorText } from "../../platform/log.ts";
+import { openTunnel } from "../client/proxy.ts";
+import { ownCertificateFault, readSecrets, type Secrets } from "../client/secrets.ts";
+import type { BridgeContext } from "../context.ts";
+import { outcomeOf, type WebhookOutcome } from "./outcome.ts";
+import type { WebhookContent } from "./record.ts";
+import { signatureHeaders } from "./signature.ts";
+
+/** The files are read again after this time, so that a renewal needs no reload. */
+const SECRETS_MS = 60_000;
+
+export class WebhookReceiver {
+  readonly #url: URL;
+  readonly #client: HttpClient;
+  #secrets!: Secrets;
+  #readAt = -Infinity;
+
+  constructor(
+    private readonly deps: BridgeContext,
+    private readonly webhook: WebhookConfiguration,
+  ) {
+    const { settings, context: { log } } = deps;
+    const tunnel = (signal: AbortSignal) => openTunnel(settings, this.#secrets, signal);
+    this.#url = new URL(webhook.url);
+    this.#client = new HttpClient({
+      url: this.#url,
+      maxConnections: 1,
+      tls: () => this.#secrets,
+      connect: settings.proxy === undefined ? undefined : tunnel,
+      log,
+    });
+  }
+
+  /** Sends one request. The promise never rejects. */
+  async post(content: WebhookContent, timeoutMs: number): Promise<WebhookOutcome> {
+    const now = () => toMilliseconds(this.deps.context.clock.wall());
+    let outcome: WebhookOutcome;
+    try {
+      const secrets = this.#currentSecrets();
+      const headers = {
+        ...content.headers,
+        ...this.#login(secrets),
+        ...this.webhook.headers,
+        ...signatureHeaders(content, secrets.signingKeys, now()),
+      };
+      const request = { headers, body: content.body, timeoutMs, truncateAnswer: true };
+      const answer = await this.#client.request({ method: "POST", ...request });
+      outcome = outcomeOf(answer, this.webhook.format === "batch", now());
+    } catch (error) {
+      const expired = this.#secrets && ownCertificateFault(this.#secrets, now());
+      const reason = errorText(error) + (expired ? `; ${expired}` : "");
+      outcome = { kind: error instanceof HttpTimeout ? "timed out" : "failed", reason, pauseMs: 0 };
+    }
+    if (outcome.kind !== "accepted") this.forgetSecrets();
+    return outcome;
+  }
+
+  /** Makes the next request read the files again. */
+  forgetSecrets(): void {
+    this.#readAt = -Infinity;
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  /** @throws Error if a file is unusable, so that no request leaves without its signature */
+  #currentSecrets(): Secrets {
+    const now = this.deps.context.clock.monotonic();
+    if (now - this.#readAt < SECRETS_MS) return this.#secrets;
+    this.#secrets = readSecrets(this.deps.settings, readNamedFile, (file, says) => {
+      throw new Error(`${file} ${says}`);
+    });
+    this.#readAt = now;
+    return this.#secrets;
+  }
+
+  #login({ password: inFile }: Secrets): { authorization?: string } {
+    const { username, password } = this.#url;
+    const { user } = this.deps.settings;
+    if (user === undefined && username + password === "") return {};
+    const login = user === undefined
+      ? unescape(`${username}:${password}`)
+      : `${user}:${new TextDecoder().decode(inFile)}`;
+    return { authorization: `Basic ${Buffer.from(login).toString("base64")}` };
+  }
+}

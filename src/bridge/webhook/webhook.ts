@@ -1,0 +1,161 @@
+import type { Broker } from "../../broker/broker.ts";
+import type { BridgeConfiguration } from "../../config/bridges.ts";
+import type { WebhookConfiguration } from "../../config/webhooks.ts";
+import type { Provider } from "../../storage/contract.ts";
+import { BridgeBase } from "../base.ts";
+import { PublishRate } from "../outbound/publish_rate.ts";
+import { Retry } from "../retry.ts";
+import { WebhookBatches } from "./batches.ts";
+import type { WebhookOutcome } from "./outcome.ts";
+import { WebhookReceiver } from "./receiver.ts";
+import type { WebhookContent } from "./record.ts";
+
+/** After a time-out, the next try gets as long as its body needs at this speed, in addition. */
+const SLOWEST_BYTES_PER_MS = 1;
+/** A receiver that fails now and then is logged at most this often. */
+const SAID_EVERY_MS = 60_000;
+const MOST_REASONS = 8;
+
+/**
+ * A bridge that posts its records to an HTTP receiver, one request at a time. HTTP has no lasting
+ * link, so a webhook counts as connected unless its last request has failed.
+ */
+export class Webhook extends BridgeBase {
+  readonly outbox: WebhookBatches;
+  readonly retry: Retry;
+  readonly #receiver: WebhookReceiver;
+  readonly #rate: PublishRate | undefined;
+  /** The reasons of failures that have been logged since `#saidAt`. */
+  readonly #said = new Set<string>();
+  #saidAt = -Infinity;
+  #saidDown = false;
+  #started = false;
+  #planned = false;
+  #posting = false;
+  #timedOut = false;
+
+  constructor(
+    settings: BridgeConfiguration,
+    webhook: WebhookConfiguration,
+    broker: Broker,
+    home: Provider,
+  ) {
+    super(settings, broker, home);
+    const { deps, deps: { context } } = this;
+    const { localUser, name, maxPublishRate } = settings;
+    deps.perTopic = Infinity;
+    deps.unsent.denied = 0;
+    if (localUser !== undefined) {
+      const access = broker.access.client(localUser, name);
+      deps.mayRead = (topic) => access.rules.mayRead(topic, broker.routes.holder(topic)?.name);
+    }
+    this.outbox = new WebhookBatches(deps, webhook, () => this.#plan());
+    this.retry = new Retry(settings, context.timers, () => this.#plan());
+    this.#receiver = new WebhookReceiver(deps, webhook);
+    if (maxPublishRate === undefined) return;
+    this.#rate = new PublishRate(maxPublishRate, context, () => this.#plan());
+  }
+
+  override get protocol(): "http" | undefined {
+    return this.deps.connected ? "http" : undefined;
+  }
+
+  override reloaded(): void {
+    this.#receiver.forgetSecrets();
+    if (!this.deps.gone) return;
+    this.deps.gone = false;
+    this.#plan();
+  }
+
+  protected override begin(): void {
+    this.#started = true;
+    this.connections++;
+    this.change(true);
+    this.outbox.parking.wake();
+    this.#plan();
+  }
+
+  protected override get awaitsAnswer(): boolean {
+    return this.#posting;
+  }
+
+  protected override end(): Promise<void> {
+    this.#receiver.close();
+    this.outbox.abandon();
+    return Promise.resolve();
+  }
+
+  /** Sends in the next turn of the event loop, so that the records of one commit share a batch. */
+  #plan(): void {
+    if (this.#planned) return;
+    this.#planned = true;
+    setImmediate(() => {
+      this.#planned = false;
+      this.#send();
+    });
+  }
+
+  #send(): void {
+    const { deps } = this;
+    if (!this.#started || deps.stopped || deps.gone || this.#posting || this.retry.waiting) return;
+    if (this.#rate?.allows() === false) return;
+    const content = this.outbox.next();
+    // If the failed request has been withdrawn, only another record can show that the link is up.
+    const needsRecord = content === undefined && !deps.connected;
+    if (needsRecord) this.outbox.parking.wake();
+    deps.probing = needsRecord;
+    if (content !== undefined) void this.#post(content);
+  }
+
+  async #post(content: WebhookContent): Promise<void> {
+    const slowMs = this.#timedOut ? Math.ceil(content.body.length / SLOWEST_BYTES_PER_MS) : 0;
+    this.#posting = true;
+    this.#rate?.sent();
+    const outcome = await this.#receiver.post(
+      content,
+      this.deps.settings.publishTimeoutMs + slowMs,
+    );
+    this.#posting = false;
+    const { kind, reason, pauseMs } = outcome;
+    if (kind === "accepted") this.outbox.accepted();
+    if (this.deps.stopped) return;
+    if (kind === "failed" || kind === "timed out" || kind === "gone") return this.#failed(outcome);
+    if (kind !== "accepted") this.outbox.refused(reason, kind === "too large");
+    this.#timedOut = false;
+    this.retry.reset();
+    if (pauseMs > 0) this.retry.failed(pauseMs);
+    if (!this.deps.connected) this.#recovered();
+    this.#plan();
+  }
+
+  #failed({ kind, reason, pauseMs }: WebhookOutcome): void {
+    const { deps, deps: { settings, context: { clock } } } = this;
+    this.#timedOut ||= kind === "timed out";
+    if (deps.connected) this.change(false);
+    deps.whyDown = reason;
+    if (kind === "gone") {
+      deps.gone = this.#saidDown = true;
+      return deps.callOperator(reason);
+    }
+    this.retry.failed(pauseMs);
+    if (!this.#saidDown && clock.monotonic() - this.#saidAt >= SAID_EVERY_MS) {
+      this.#said.clear();
+      this.#saidAt = clock.monotonic();
+    }
+    if (this.#said.has(reason) || this.#said.size >= MOST_REASONS) return;
+    this.#said.add(reason);
+    this.#saidDown = true;
+    deps.warn("a webhook cannot deliver and keeps trying", { peer: settings.peer.text, reason });
+  }
+
+  #recovered(): void {
+    const { deps } = this;
+    const fields = { peer: deps.settings.peer.text, down_ms: this.change(true) };
+    if (this.#saidDown) deps.warn("a webhook delivers again", fields);
+    this.#saidDown = false;
+    deps.whyDown = undefined;
+    this.connections++;
+    this.outbox.parking.wake();
+    this.tick();
+  }
+}

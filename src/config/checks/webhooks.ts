@@ -1,0 +1,71 @@
+/** Checks that each key of a bridge fits its kind of peer: an MQTT broker or a webhook. */
+import type { Findings } from "../finding.ts";
+import type { Block } from "../settings.ts";
+import { isWebhookUrl } from "../webhooks.ts";
+
+const FOR_MQTT = "is for an MQTT peer, and this bridge is a webhook";
+
+/** The keys that a webhook does not take, each with what to do instead. */
+const MQTT_KEYS: Readonly<Record<string, string>> = {
+  client_id: "remove it",
+  alpn: "remove it",
+  connect_user_properties: "remove it",
+  send_retain: "remove it",
+  protocol_version: "remove it",
+  try_private: "remove it",
+  max_qos: "remove it",
+  keep_alive: "remove it",
+  connect_timeout: "write publish_timeout, which limits a whole request",
+  status_topic: "write notification_topic, which shows the state on this broker",
+  send_existing_values: "remove it, because a webhook sends changes and heals no values",
+  session_expiry: "remove it",
+  receive_maximum: "write batch_records",
+  inflight_per_topic: "write batch_records",
+  whole_window: "remove it",
+  ack_interval: "remove it",
+};
+const BATCH_KEYS = ["batch_records", "batch_bytes"];
+const WEBHOOK_KEYS = ["format", ...BATCH_KEYS, "headers", "signing_secret", "signing_secret_file"];
+
+export function checkKindOfPeer(bridge: Block, findings: Findings): void {
+  const refuse = (block: Block, key: string, says: string) => {
+    const setting = block.settings.get(key);
+    if (setting?.written) findings.add(setting.place, setting.path, says);
+  };
+  /** Refuses a written value, and keeps a default out of the printed configuration. */
+  const exclude = (block: Block, key: string, says: string) => {
+    refuse(block, key, says);
+    const setting = block.settings.get(key);
+    if (setting !== undefined) block.settings.set(key, { ...setting, unused: true });
+  };
+  const peer = bridge.text("peer");
+  if (peer === undefined) return;
+  if (!isWebhookUrl(peer)) {
+    const says = "is for a webhook; remove it, or write a peer with http:// or https://";
+    for (const key of WEBHOOK_KEYS) exclude(bridge, key, says);
+    return;
+  }
+  for (const [key, remedy] of Object.entries(MQTT_KEYS)) {
+    exclude(bridge, key, `${FOR_MQTT}; ${remedy}`);
+  }
+  for (const key of bridge.text("format") === "raw" ? BATCH_KEYS : []) {
+    exclude(bridge, key, "does nothing with format raw, which sends no batches; remove it");
+  }
+  for (const row of bridge.list("topics")) {
+    exclude(row, "relay", `${FOR_MQTT}; remove it, because a webhook always relays`);
+    if (row.text("direction") === "out") continue;
+    refuse(row, "direction", "is not out, and a webhook only sends; write out");
+  }
+  if (bridge.settings.has("signing_secret_file")) {
+    refuse(bridge, "signing_secret", "does not go with signing_secret_file; remove one");
+  }
+  const { protocol, username, password } = new URL(peer);
+  for (const key of protocol === "https:" ? [] : ["ca_file", "cert_file", "key_file"]) {
+    refuse(bridge, key, "does nothing for a peer without TLS; write https://");
+  }
+  if (username + password !== "") {
+    refuse(bridge, "user", "does not go with a login in the URL of peer; remove one");
+  } else if (bridge.text("user")?.includes(":")) {
+    refuse(bridge, "user", "holds a colon, which HTTP's Basic login cannot carry; write another");
+  }
+}
