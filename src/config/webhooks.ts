@@ -1,9 +1,10 @@
 /** The configuration of a webhook, which is a bridge whose peer is an HTTP URL. */
 import { Buffer } from "node:buffer";
+import { headerFault } from "../platform/http/headers.ts";
+import { HIDDEN, pairsIn } from "./pairs.ts";
 import type { PeerAddress } from "./peer.ts";
 import type { Block } from "./settings.ts";
 
-const HIDDEN = "***";
 const SECRET_PREFIX = "whsec_";
 const SHORTEST_SECRET_BYTES = 16;
 const MOST_SECRETS = 8;
@@ -70,13 +71,24 @@ export function signingSecretFault(text: string): string | undefined {
     `${SHORTEST_SECRET_BYTES} random bytes in base64, such as those of openssl rand -base64 32`;
 }
 
+export function webhookHeaderFault(name: string, value: string): string | undefined {
+  const isOwn = /^(webhook-(id|timestamp|signature)|saguin-(id|topic|time))$/i.test(name);
+  return isOwn ? `is ${name}, which saguin sets itself; remove it` : headerFault(name, value);
+}
+
+/** Returns the configured headers, with their names in lower case. */
+export function webhookHeaders(bridge: Block): Record<string, string> {
+  const pairs = pairsIn(bridge.texts("headers"));
+  return Object.fromEntries(pairs.map(({ name, value }) => [name.toLowerCase(), value]));
+}
+
 export function resolveWebhook(bridge: Block): WebhookConfiguration {
   return {
     url: bridge.text("peer")!,
     format: bridge.text("format") === "raw" ? "raw" : "batch",
     batchRecords: bridge.number("batch_records")!,
     batchBytes: bridge.number("batch_bytes")!,
-    headers: {},
+    headers: webhookHeaders(bridge),
     signingSecret: bridge.text("signing_secret"),
   };
 }

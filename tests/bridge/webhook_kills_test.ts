@@ -48,17 +48,24 @@ Deno.test("H3.1 10,000 records reach a receiver that fails at random, in order b
     using client = await WireClient.connected(site.port, { clientId: "publisher" });
     for (let n = from; n < from + share; n++) {
       await client.publish({ topic: topicOf[n], payload: `${n}`, qos: 1, packetId: n + 1 });
-      if (n % 500 === 499) { for (let id = n - 498; id <= n + 1; id++) await client.expectPuback(id); }
+      if (n % 500 === 499) {
+        for (let id = n - 498; id <= n + 1; id++) await client.expectPuback(id);
+      }
     }
     await until("the moment of the kill", () => arrived.size >= killAt, patient(60_000));
     await site.broker.kill();
     killAt = Infinity;
     await site.broker.startAgain();
   }
-  await until("an empty backlog", async () => {
-    const [{ lag_records }] = JSON.parse(await site.get("/v1/operations/bridges")).bridges;
-    return lag_records === 0 && arrived.size === RECORDS;
-  }, patient(60_000), 100).catch(() => assert.fail(`${RECORDS - arrived.size} did not arrive`));
+  await until(
+    "an empty backlog",
+    async () => {
+      const [{ lag_records }] = JSON.parse(await site.get("/v1/operations/bridges")).bridges;
+      return lag_records === 0 && arrived.size === RECORDS;
+    },
+    patient(60_000),
+    100,
+  ).catch(() => assert.fail(`${RECORDS - arrived.size} did not arrive`));
   assert.deepEqual(faults, []);
   for (const topic of TOPICS) {
     const numbers = [...arrived.keys()].filter((n) => topicOf[n] === topic);

@@ -24,13 +24,15 @@ Deno.test("a broker with webhooks", async (t) => {
     () => stack.use(new Receiver()),
   );
   const tunnels = [];
-  const proxy = stack.use(listening(createServer((socket) =>
-    socket.on("error", () => {}).once("data", (head) => {
-      tunnels.push(String(head).split("\r")[0]);
-      socket.write("HTTP/1.1 200 OK\r\n\r\n");
-      relay(socket, far.port);
-    })
-  )));
+  const proxy = stack.use(
+    listening(createServer((socket) =>
+      socket.on("error", () => {}).once("data", (head) => {
+        tunnels.push(String(head).split("\r")[0]);
+        socket.write("HTTP/1.1 200 OK\r\n\r\n");
+        relay(socket, far.port);
+      })
+    )),
+  );
   const [first, second] = [newSecret(), newSecret()];
   const bridges = {
     batch: batch.webhook(["batch/#", "state/batch/#"], {
@@ -81,13 +83,18 @@ Deno.test("a broker with webhooks", async (t) => {
     correlationData: Uint8Array.of(255),
     payloadFormat: 0,
     messageExpiry: 3_600,
-    userProperties: [["Host", "elsewhere"], ["Host", "é\""]],
+    userProperties: [["Host", "elsewhere"], ["Host", 'é"']],
   };
 
   await t.step("H3.2 a batch carries the whole message, and is the same after a kill", async () => {
     batch.answer = () => 500;
     const before = Date.now();
-    await publish(site, { topic: "batch/é", payload: Uint8Array.of(0, 255), retain: true, properties });
+    await publish(site, {
+      topic: "batch/é",
+      payload: Uint8Array.of(0, 255),
+      retain: true,
+      properties,
+    });
     await until("two tries", () => batch.posts.length > 1);
     await site.broker.kill();
     batch.answer = () => 202;
@@ -114,7 +121,12 @@ Deno.test("a broker with webhooks", async (t) => {
     const { url, headers } = batch.posts.at(-1);
     assert.deepEqual(
       [url, headers.authorization, headers["x-key"], headers["content-type"]],
-      [`/${SECRET}?key=${SECRET}`, `Basic ${btoa(`north:p@${SECRET}`)}`, SECRET, "application/json"],
+      [
+        `/${SECRET}?key=${SECRET}`,
+        `Basic ${btoa(`north:p@${SECRET}`)}`,
+        SECRET,
+        "application/json",
+      ],
     );
   });
 
@@ -167,7 +179,10 @@ Deno.test("a broker with webhooks", async (t) => {
     await publish(site, "log/failing/a=0");
     await until("every status", () => failing.posts.length > statuses.length);
     const lines = numbered(6, (n) => `failing/a=${n}`);
-    await publish(site, ...lines.map((_, n) => ({ topic: "failing/a", payload: `${n}`, qos: n % 2 })));
+    await publish(
+      site,
+      ...lines.map((_, n) => ({ topic: "failing/a", payload: `${n}`, qos: n % 2 })),
+    );
     const down = await report("failing", ({ lag_records }) => lag_records === 7);
     assert.deepEqual([down.state, down.held, down.last_drop], ["down", false, null]);
     assert.match(await site.get("/metrics"), /saguin_bridge_connected\{bridge="failing"\} 0/);
@@ -176,14 +191,17 @@ Deno.test("a broker with webhooks", async (t) => {
     assert.deepEqual(far.posts, []);
   });
 
-  await t.step("H3.5 a request that gets no answer is repeated, also without a buffer", async () => {
-    slow.answer = () => slow.posts.length === 1 ? undefined : 500;
-    await publish(site, "slow/a=1");
-    await site.said(/bridge=slow .*did not answer within 1000 ms/);
-    await publish(site, "slow/a=2");
-    slow.answer = () => 200;
-    assert.deepEqual(await slow.upTo("slow/a=2"), ["slow/a=1", "slow/a=2"]);
-  });
+  await t.step(
+    "H3.5 a request that gets no answer is repeated, also without a buffer",
+    async () => {
+      slow.answer = () => slow.posts.length === 1 ? undefined : 500;
+      await publish(site, "slow/a=1");
+      await site.said(/bridge=slow .*did not answer within 1000 ms/);
+      await publish(site, "slow/a=2");
+      slow.answer = () => 200;
+      assert.deepEqual(await slow.upTo("slow/a=2"), ["slow/a=1", "slow/a=2"]);
+    },
+  );
 
   await t.step("H3.6 Retry-After delays the next try, and 410 stops until a reload", async () => {
     failing.posts.length = 0;
@@ -245,33 +263,38 @@ Deno.test("a broker with webhooks", async (t) => {
     assert.ok(refused >= 1 && refused <= 4, `${refused} requests were too large`);
   });
 
-  await t.step("H3.9 the ACL of local_user bounds what leaves, also what waits at a reload", async () => {
-    const round = (n) =>
-      ["log/", "state/", ""].flatMap((kind) =>
-        ["a", "b", "c"].map((name) => `${kind}guarded/${name}=${n}`)
-      );
-    const only = (n, ...names) => [0, 1, 2].flatMap((at) => names.map((it) => `${at}/${it}=${n}`));
-    const settled = (denied) => report("guarded", (it) => it.lag_records === 0 && it.unsent.denied >= denied);
-    await publish(site, ...round(1));
-    await settled(3);
-    assert.deepEqual((await guarded.upTo(...only(1, "a", "b"))).sort(), only(1, "a", "b"));
-    guarded.accepted.length = 0;
-    guarded.answer = () => 503;
-    await publish(site, ...round(2));
-    await report("guarded", ({ state }) => state === "down");
-    await site.reload(plan("b"));
-    // The request that was on its way during the reload is still refused.
-    const count = guarded.posts.length;
-    guarded.answer = () => guarded.posts.length > count + 1 ? 200 : 503;
-    await guarded.upTo(...only(2, "b"));
-    await settled(0);
-    assert.deepEqual((await guarded.upTo()).sort(), only(2, "b"));
-    await settled(9);
-  });
+  await t.step(
+    "H3.9 the ACL of local_user bounds what leaves, also what waits at a reload",
+    async () => {
+      const round = (n) =>
+        ["log/", "state/", ""].flatMap((kind) =>
+          ["a", "b", "c"].map((name) => `${kind}guarded/${name}=${n}`)
+        );
+      const only = (n, ...names) =>
+        [0, 1, 2].flatMap((at) => names.map((it) => `${at}/${it}=${n}`));
+      const settled = (denied) =>
+        report("guarded", (it) => it.lag_records === 0 && it.unsent.denied >= denied);
+      await publish(site, ...round(1));
+      await settled(3);
+      assert.deepEqual((await guarded.upTo(...only(1, "a", "b"))).sort(), only(1, "a", "b"));
+      guarded.accepted.length = 0;
+      guarded.answer = () => 503;
+      await publish(site, ...round(2));
+      await report("guarded", ({ state }) => state === "down");
+      await site.reload(plan("b"));
+      // The request that was on its way during the reload is still refused.
+      const count = guarded.posts.length;
+      guarded.answer = () => guarded.posts.length > count + 1 ? 200 : 503;
+      await guarded.upTo(...only(2, "b"));
+      await settled(0);
+      assert.deepEqual((await guarded.upTo()).sort(), only(2, "b"));
+      await settled(9);
+    },
+  );
 
   await t.step("H3.7 a webhook uses its proxy, and a reload gives it another URL", async () => {
     await publish(site, "far/a=1");
-    await far.upTo("far/a=1");
+    await report("far", ({ sent }) => sent === 1);
     assert.deepEqual(tunnels, ["CONNECT receiver.invalid:80 HTTP/1.1"]);
     far.answer = ({ url }) => url === "/new" ? 200 : 404;
     await publish(site, "far/a=2");
@@ -282,9 +305,16 @@ Deno.test("a broker with webhooks", async (t) => {
 
   await t.step("H3.10 no log line, report or metric shows a secret", async () => {
     const paths = ["/metrics", "/v1/operations/bridges", "/v1/operations/config"];
-    for (const shown of [site.broker.lines.join("\n"), ...await Promise.all(paths.map((it) => site.get(it)))]) {
+    for (
+      const shown of [
+        site.broker.lines.join("\n"),
+        ...await Promise.all(paths.map((it) => site.get(it))),
+      ]
+    ) {
       assert.match(shown, /http:\/\/127.0.0.1:\d+\/\*\*\*/);
-      for (const secret of [SECRET, first.slice(6), second.slice(6)]) assert.ok(!shown.includes(secret));
+      for (const secret of [SECRET, first.slice(6), second.slice(6)]) {
+        assert.ok(!shown.includes(secret));
+      }
     }
     assert.equal((await site.broker.stop()).code, 0);
   });
@@ -297,10 +327,14 @@ Deno.test("H3.6 Retry-After is read in seconds and as a date, up to an hour", ()
     return outcomeOf({ status: 503, headers, body: new Uint8Array() }, true, now).pauseMs;
   };
   const dates = ["Thu, 06 Nov 2031 08:49:37 GMT", "Thursday, 06-Nov-31 08:49:37 GMT"];
-  for (const text of ["30", ...dates, "Thu Nov  6 08:49:37 2031"]) assert.equal(pause(text), 30_000, text);
+  for (const text of ["30", ...dates, "Thu Nov  6 08:49:37 2031"]) {
+    assert.equal(pause(text), 30_000, text);
+  }
   assert.equal(pause(dates[0], "Thu, 06 Nov 2031 08:49:35 GMT"), 2_000);
   assert.equal(pause("9".repeat(400)), 3_600_000);
-  for (const text of ["", "-5", "soon", "Mon, 01 Jan 2001 00:00:00 GMT"]) assert.equal(pause(text), 0, text);
+  for (const text of ["", "-5", "soon", "Mon, 01 Jan 2001 00:00:00 GMT"]) {
+    assert.equal(pause(text), 0, text);
+  }
 });
 
 Deno.test("H3.11 a webhook posts only to a verified receiver, whatever the environment says", async () => {

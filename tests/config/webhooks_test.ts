@@ -29,7 +29,10 @@ Deno.test("H3.10 what a webhook cannot honour is one finding, which shows no sec
     [{ peer: "https://u:hush/hush@receiver.example" }, "is no URL"],
     [{ peer: "https://receiver.example/hush#a" }, "holds a space"],
     [{ peer: "https://receiver.example/***" }, "hidden by --output"],
-    [{ peer: "htps://receiver.example/hush", client_id: "c", topics: mqtt.topics }, "unknown scheme"],
+    [
+      { peer: "htps://receiver.example/hush", client_id: "c", topics: mqtt.topics },
+      "unknown scheme",
+    ],
     [{ peer: "https://u:hush@receiver.example", user: "u" }, "a login in the URL"],
     [{ user: "a:b" }, "holds a colon"],
     [{ signing_secret: "hush" }, "write whsec_"],

@@ -41,7 +41,9 @@ class BridgeChecks {
     this.#needs(bridge, "proxy_user", "proxy");
     this.#needs(bridge, "proxy_password_file", "proxy_user");
     checkKindOfPeer(bridge, this.findings);
-    const isWebhook = isWebhookUrl(bridge.text("peer"));
+    // Only a webhook may lack a client id, which tells the kind even if the peer is invalid.
+    const isWebhook = isWebhookUrl(bridge.text("peer")) ||
+      !bridge.settings.has("client_id") && !bridge.refused("client_id");
     if (!isWebhook) this.#peer(bridge);
     this.#keep(bridge);
     const outbound = new Map<string, Block>();

@@ -1,7 +1,7 @@
 /** Checks that each key of a bridge fits its kind of peer: an MQTT broker or a webhook. */
 import type { Findings } from "../finding.ts";
 import type { Block } from "../settings.ts";
-import { isWebhookUrl } from "../webhooks.ts";
+import { isWebhookUrl, webhookHeaders } from "../webhooks.ts";
 
 const FOR_MQTT = "is for an MQTT peer, and this bridge is a webhook";
 
@@ -62,6 +62,10 @@ export function checkKindOfPeer(bridge: Block, findings: Findings): void {
   const { protocol, username, password } = new URL(peer);
   for (const key of protocol === "https:" ? [] : ["ca_file", "cert_file", "key_file"]) {
     refuse(bridge, key, "does nothing for a peer without TLS; write https://");
+  }
+  const hasLogin = username + password !== "" || bridge.settings.has("user");
+  if (hasLogin && "authorization" in webhookHeaders(bridge)) {
+    refuse(bridge, "headers", "has Authorization, which would replace the login; remove one");
   }
   if (username + password !== "") {
     refuse(bridge, "user", "does not go with a login in the URL of peer; remove one");

@@ -2,7 +2,13 @@
 import { topicFault } from "../../topics/filter.ts";
 import { peerFault, proxyFault } from "../peer.ts";
 import { withoutPassword } from "../postgresql_url.ts";
-import { isWebhookUrl, shownWebhookUrl, signingSecretFault, webhookUrlFault } from "../webhooks.ts";
+import {
+  isWebhookUrl,
+  shownWebhookUrl,
+  signingSecretFault,
+  webhookHeaderFault,
+  webhookUrlFault,
+} from "../webhooks.ts";
 import { clientTlsKeys } from "./client_tls.ts";
 import type { Key } from "./key.ts";
 import { count, file, filter, flag, milliseconds, seconds, size, text, word } from "./kinds.ts";
@@ -268,6 +274,13 @@ export const BRIDGE_KEYS = [
     kind: size("1KiB", "8MiB"),
     default: "256KiB",
     doc: "The maximum size of the body of a webhook's request. A larger record is sent alone.",
+  },
+  {
+    path: "bridges.*.headers",
+    field: false,
+    kind: { of: "pairs", fault: webhookHeaderFault },
+    doc: "Further headers of a webhook's requests, such as `Authorization`. Their values are " +
+      "never printed.",
   },
   {
     path: "bridges.*.signing_secret",

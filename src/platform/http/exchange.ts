@@ -72,6 +72,8 @@ export function exchange(
         settle(new Error(`the server's answer is not valid HTTP: ${error.message}`));
       } else settle(answer === undefined ? new ClosedBeforeAnswer(error) : error);
     });
+    // A tunnel through a proxy is handed over paused.
+    sent.on("socket", () => socket.resume());
     sent.on("upgrade", () => settle(new Error("the server switched to another protocol")));
     sent.on("response", (response) => {
       answer = response;
