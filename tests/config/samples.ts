@@ -6,6 +6,11 @@ import type { Block, Setting, Settings } from "../../src/config/settings.ts";
 /** A document as nested maps; texts are YAML as written. */
 interface Tree extends Map<string, Tree | readonly Tree[] | string> {}
 
+const WEBHOOK = {
+  peer: "https://receiver.example",
+  topics: '[{direction: out, filter: "sample/#"}]',
+};
+
 /** Keys that a rule ties to the one under test, which are then written with it. */
 const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "broker.storage.providers.*.publish_commit_interval": { publish_commit_max_records: "2" },
@@ -21,6 +26,18 @@ const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "bridges.*.cert_file": { key_file: "/x" },
   "bridges.*.key_file": { cert_file: "/x" },
 };
+for (
+  const key of [
+    "format",
+    "batch_records",
+    "batch_bytes",
+    "headers",
+    "signing_secret",
+    "signing_secret_file",
+  ]
+) {
+  Object.assign(BESIDE, { [`bridges.*.${key}`]: WEBHOOK });
+}
 for (
   const listener of [
     "broker.mqtt.listen.tcp",
@@ -54,6 +71,7 @@ function sample(key: Key): string {
   switch (kind.of) {
     case "text":
       if (key.path.endsWith(".url")) return "postgresql://user@db.example/plant";
+      if (key.path.endsWith(".signing_secret")) return `whsec_${"A".repeat(32)}`;
       if (key.path.endsWith(".proxy")) return "http://proxy.example:3128";
       return key.path.endsWith(".peer") ? "tls://peer.example:8883" : "sample";
     case "word":
@@ -131,6 +149,7 @@ export function documentWith(
     tree.set(last, text);
     if (last === "direction" && ["in", "out"].includes(text)) tree.set("topic", "sample/$#");
     for (const [name, value] of Object.entries(beside)) tree.set(name, value);
+    if (beside === WEBHOOK) tree.delete("client_id");
   }
   if (/^broker\.share\.(max_attempts|dead_letter_channel)$/.test(key.path)) {
     root.set("channels", "{failed: {type: append}, narrow: {type: append, filter: a/+}}");
