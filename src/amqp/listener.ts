@@ -12,6 +12,7 @@ import { Listener, type Renewal } from "../listeners/listener.ts";
 import type { Amqp } from "./amqp.ts";
 import { AmqpConnection } from "./connection/connection.ts";
 import type { Access } from "./connection/login.ts";
+import { userOf } from "./owner.ts";
 
 /** One AMQP listener and its connections. It uses TLS if its configuration has a `tls` section. */
 export class AmqpListener {
@@ -24,6 +25,8 @@ export class AmqpListener {
    * function returns why the login is no longer valid, or undefined if it still is.
    */
   readonly #lapses = new WeakMap<AmqpConnection, () => string | undefined>();
+  /** The connections of each user, so that a change of one user does not visit all connections. */
+  readonly #byUser = new Map<string, Set<AmqpConnection>>();
   /** The time at which each open connection's login expires, if it does. */
   readonly #expiries = new Map<AmqpConnection, number>();
   #expiring: ExpiryWatch<AmqpConnection> | undefined;
@@ -107,11 +110,14 @@ export class AmqpListener {
         carried.link.close();
         return;
       }
+      let user: string | undefined;
       let lapsed: (() => string | undefined) | undefined;
       const login: Access["login"] = async (credentials, gone) => {
         const outcome = await this.access.login({ ...credentials, address: carried.address }, gone);
         if (!outcome.admitted || gone()) return outcome;
         lapsed = outcome.lapsed;
+        user ??= userOf(outcome.user);
+        this.#byUser.set(user, (this.#byUser.get(user) ?? new Set()).add(connection));
         if (outcome.expiresAt === undefined) this.#expiries.delete(connection);
         else this.#expiries.set(connection, outcome.expiresAt);
         this.#expiring!.add(connection);
@@ -130,6 +136,7 @@ export class AmqpListener {
       );
       this.#connections.add(connection);
       await connection.run();
+      if (user !== undefined) this.#unlist(user, connection);
       this.#connections.delete(connection);
       this.#expiries.delete(connection);
     } finally {
@@ -137,13 +144,22 @@ export class AmqpListener {
     }
   }
 
+  #unlist(user: string, connection: AmqpConnection): void {
+    const connections = this.#byUser.get(user)!;
+    connections.delete(connection);
+    if (connections.size === 0) this.#byUser.delete(user);
+  }
+
   /**
    * Closes the connections whose login is no longer valid after the credentials were reloaded.
    * Returns the number of closed connections.
+   * @param user checks only the connections of this user
    */
-  endLapsed(): number {
+  endLapsed(user?: string): number {
     let ended = 0;
-    for (const connection of this.#connections) {
+    for (
+      const connection of user === undefined ? this.#connections : this.#byUser.get(user) ?? []
+    ) {
       const why = this.#lapses.get(connection)?.();
       if (why === undefined) continue;
       this.#lapses.delete(connection);

@@ -2,7 +2,14 @@
  * Checks passwords off the event loop, a few at a time and in arrival order. Hashing a burst of
  * logins all at once would stall the loop and delay publishers.
  */
-import { isPassword, NEW_ITERATIONS, type ReadableHash, readHash } from "./hash.ts";
+import {
+  hashPassword,
+  isPassword,
+  NEW_ITERATIONS,
+  type ReadableHash,
+  readHash,
+  writeHash,
+} from "./hash.ts";
 import type { PasswordFile } from "./password_file.ts";
 
 /** The maximum number of hashes that are computed at the same time. */
@@ -48,9 +55,14 @@ interface Check {
   readonly reject: (error: unknown) => void;
 }
 
+/** A new password that waits to be hashed. */
+interface NewPassword extends Pick<Check, "password" | "reject"> {
+  readonly hashed: (text: string) => void;
+}
+
 /** The queue of password checks. All listeners of the process share one instance. */
 export class PasswordChecker {
-  readonly #waiting: Check[] = [];
+  readonly #waiting: (Check | NewPassword)[] = [];
   #waitingBytes = 0;
   #atWork = 0;
 
@@ -99,6 +111,19 @@ export class PasswordChecker {
     });
   }
 
+  /**
+   * Hashes a new password, in turn with the checks. Resolves to the hash as a password file holds
+   * it, or to undefined if the queue is full.
+   */
+  hash(password: Uint8Array): Promise<string | undefined> {
+    if (!this.#hasRoom(password.length)) return Promise.resolve(undefined);
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ password: password.slice(), hashed: resolve, reject });
+      this.#waitingBytes += password.length;
+      this.#next();
+    });
+  }
+
   #hasRoom(bytes: number): boolean {
     return this.#waiting.length < this.#most.checks &&
       this.#waitingBytes + bytes <= this.#most.bytes;
@@ -109,14 +134,15 @@ export class PasswordChecker {
       const check = this.#waiting.shift();
       if (check === undefined) return;
       this.#waitingBytes -= check.password.length;
-      if (check.gone()) check.resolve("gone");
+      if ("gone" in check && check.gone()) check.resolve("gone");
       else void this.#work(check);
     }
   }
 
-  async #work(check: Check): Promise<void> {
+  async #work(check: Check | NewPassword): Promise<void> {
     this.#atWork++;
     try {
+      if ("hashed" in check) return check.hashed(writeHash(await hashPassword(check.password)));
       const right = await this.isRight(check.hash, check.password);
       check.resolve(check.known ? right ? "right" : "wrong" : "unknown");
     } catch (error) {

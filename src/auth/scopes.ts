@@ -31,6 +31,9 @@ export const ACTION_NAMES = [
  */
 export const MESSAGES = "/v1/operations/messages";
 
+/** The path prefix of the HTTP routes that list and change the run-time users. */
+export const USERS = "/v1/users";
+
 /**
  * The HTTP paths that an operator may use only if the password file lists exactly that path for the
  * operator. A parent path is not enough, so that a password file written for an older release
@@ -40,6 +43,7 @@ export const EXPLICIT_SCOPES: readonly string[] = [
   MESSAGES,
   `${ACTIONS}/publish`,
   `${ACTIONS}/delete-retained`,
+  USERS,
 ];
 
 export type ActionName = typeof ACTION_NAMES[number];
@@ -68,6 +72,7 @@ export const SCOPED_ROUTES: readonly string[] = [
   "/v1/operations/users",
   "/api",
   ACTIONS,
+  USERS,
 ];
 
 /**

@@ -57,6 +57,11 @@ export type SourceAnswer =
 
 export interface LoginSource {
   check(attempt: LoginAttempt): Promise<SourceAnswer>;
+  /**
+   * Takes as long as `check` does for a wrong password. It is called for a name that nobody knows,
+   * unless the listener has a password file that does the same.
+   */
+  pretendToCheck?(attempt: LoginAttempt): Promise<void>;
   /** Returns true if the name belongs to this source, so that no later source may admit it. */
   knows?(user: string): boolean;
   /**
@@ -94,4 +99,9 @@ export interface SourceHost {
    * connections. New rights hold when it returns, and lapsed logins have ended when it resolves.
    */
   changed(): Promise<void>;
+  /**
+   * Does what `changed` does, but looks only at the logins with this name.
+   * @param rights false if the answer of `rightsOf` is as before, so that cached rules stay valid
+   */
+  userChanged(user: string, rights: boolean): Promise<void>;
 }

@@ -41,10 +41,14 @@ export class LoginSources {
     return this.#open.get(name);
   }
 
-  /** Asks the named sources in order. Returns undefined if none of them knows the name. */
+  /**
+   * Asks the named sources in order. Returns undefined if none of them knows the name.
+   * @param hasFile true if the listener has a password file
+   */
   async ask(
     names: readonly LoginSourceName[],
     attempt: LoginAttempt,
+    hasFile = false,
   ): Promise<Identification | undefined> {
     for (const name of names) {
       if (attempt.user === "" && name !== "jwt") continue;
@@ -63,6 +67,8 @@ export class LoginSources {
           return { refused: "unavailable", cause: answer.cause };
       }
     }
+    if (hasFile || attempt.user === "") return undefined;
+    for (const name of names) await this.#open.get(name)!.pretendToCheck?.(attempt);
     return undefined;
   }
 

@@ -202,9 +202,9 @@ export class Broker {
       ({ access }, channel) => access?.rules.verbs(channel.name) ?? VERBS[channel.kind],
       ({ access }) => access?.rules.mayDisconnect ?? true,
     );
-    access.onReplaced(() => {
+    access.onReplaced((user) => {
       broadcast.forget();
-      for (const session of this.sessions.values()) session.permissionsChanged();
+      for (const session of this.sessions.registry.ofUser(user)) session.permissionsChanged();
     });
     this.#sweeps = new Sweeps(context, configuration, this.#channels, retained);
   }
@@ -632,5 +632,6 @@ export function providersInUse(configuration: Configuration): Set<string> {
     configuration.retained.storage,
     ...configuration.amqp === undefined ? [] : [configuration.amqp.storage],
     ...configuration.ingest === undefined ? [] : [configuration.ingest.storage],
+    ...configuration.auth?.users === undefined ? [] : [configuration.auth.users.storage],
   ]);
 }

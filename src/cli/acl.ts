@@ -7,6 +7,7 @@ import {
   explain,
   explanationBody,
   type GrantRow,
+  type RunTimeUser,
   type WithheldRow,
 } from "../auth/acl/explain.ts";
 import { readAcl } from "../auth/acl/read.ts";
@@ -16,6 +17,7 @@ import { loadConfiguration } from "../config/load.ts";
 import { writeSize } from "../config/units.ts";
 import { type LoadOptions, reason } from "../config/walk.ts";
 import { type Input, LineTooLong } from "./input.ts";
+import { errorText } from "../platform/log.ts";
 import { visibleJson } from "../platform/visible.ts";
 import { atOnce } from "../platform/steps.ts";
 
@@ -70,11 +72,25 @@ export async function aclCommand(command: AclCommand, on: AclStreams): Promise<n
     return REFUSED;
   }
   const acl = atOnce(Acl.compile(document, configuration));
-  if (command.user === undefined) return await answerLines(acl, command.json, on);
+  let runTime: ReadonlyMap<string, RunTimeUser> | undefined;
+  if (configuration.auth?.users !== undefined) {
+    try {
+      const { inspectUsers } = await import("../auth/users/inspect.ts");
+      runTime = await inspectUsers(configuration, on.options.readFile);
+    } catch (error) {
+      on.stderr(`saguin: the run-time users cannot be read: ${plain(errorText(error))}\n`);
+      return REFUSED;
+    }
+  }
+  const explainAt = (there: Acl, user: string, clientId: string | undefined) =>
+    explain(there, user, clientId, runTime?.get(user));
+  if (command.user === undefined) {
+    return await answerLines((...who) => explainAt(acl, ...who), command.json, on);
+  }
   const { user, clientId } = command;
-  const explanation = explain(acl, user, clientId);
+  const explanation = explainAt(acl, user, clientId);
   const others = [...document.listeners.keys()]
-    .map((name) => [name, explain(acl.at(name), user, clientId)] as const);
+    .map((name) => [name, explainAt(acl.at(name), user, clientId)] as const);
   if (command.json) {
     const listeners = others.length === 0
       ? undefined
@@ -101,13 +117,17 @@ function readSubject(line: string): readonly [user: string, clientId: string | u
   return at < 0 ? [line, undefined] : [line.slice(0, at), line.slice(at + 1)];
 }
 
-async function answerLines(acl: Acl, json: boolean, on: AclStreams): Promise<number> {
+async function answerLines(
+  explained: (user: string, clientId: string | undefined) => AclExplanation,
+  json: boolean,
+  on: AclStreams,
+): Promise<number> {
   if (!json) on.stdout("# user\trole\tkind\tsubject\tverbs\trate\tbytes\n");
   try {
     for await (const line of on.input.lines()) {
       const trimmed = line.trim();
       if (trimmed === "" || (trimmed.startsWith("#") && trimmed !== "#")) continue;
-      answerLine(acl, ...readSubject(trimmed), json, on);
+      answerLine(explained(...readSubject(trimmed)), json, on);
     }
   } catch (error) {
     if (!(error instanceof LineTooLong)) throw error;
@@ -117,14 +137,8 @@ async function answerLines(acl: Acl, json: boolean, on: AclStreams): Promise<num
   return DONE;
 }
 
-function answerLine(
-  acl: Acl,
-  user: string,
-  clientId: string | undefined,
-  json: boolean,
-  on: AclStreams,
-): void {
-  const explanation = explain(acl, user, clientId);
+function answerLine(explanation: AclExplanation, json: boolean, on: AclStreams): void {
+  const { user } = explanation;
   on.stdout(json ? jsonLines(explanation) : tabLines(explanation));
   const unresolved = explanation.withheld.filter(({ because }) => because === "no client id");
   if (unresolved.length === 0) return;
@@ -170,11 +184,12 @@ function jsonLines({ user, grants, rates }: AclExplanation): string {
 // ------------------------------------------------------------------------------------ one user
 
 function readable(explanation: AclExplanation): string {
-  const { user, clientId, file, entry, shadowed, grants } = explanation;
+  const { user, clientId, file, entry, shadowed, grants, runTime } = explanation;
   const named = clientId === undefined ? "" : `, client id ${quoted(clientId)}`;
   const lines = [`user ${quoted(user)}${named}, by ${plain(file)}`];
-  if (entry === undefined) lines.push("no pattern matches, so nothing is granted");
-  else lines.push(`entry in force: ${entryText(entry)}`);
+  if (runTime !== undefined) lines.push(runTimeText(runTime));
+  if (entry !== undefined) lines.push(`entry in force: ${entryText(entry)}`);
+  else if (!runTime?.roles.length) lines.push("no pattern matches, so nothing is granted");
   for (const other of shadowed) {
     lines.push(`  matches too and contributes nothing: ${entryText(other)}`);
   }
@@ -201,6 +216,14 @@ function readable(explanation: AclExplanation): string {
     );
   }
   return lines.map((line) => `${plain(line)}\n`).join("");
+}
+
+function runTimeText({ roles, disabled, clientId }: RunTimeUser): string {
+  const own = roles.length === 0
+    ? "no roles of its own"
+    : `roles ${roles.join(", ")}, in place of those of any entry`;
+  const pinned = clientId === undefined ? "" : `; only client id ${quoted(clientId)}`;
+  return `run-time user${disabled ? " (disabled)" : ""}: ${own}${pinned}`;
 }
 
 function entryText({ pattern, place, roles }: UserEntry): string {

@@ -1,5 +1,6 @@
 /** Resolves `broker.auth`, and decides which login sources a listener asks. */
 import { type LoginBackEndConfiguration, resolveLoginBackEnd } from "./login_back_end.ts";
+import { type Fields, fieldsOf } from "./fields.ts";
 import type { Block } from "./settings.ts";
 import { LOGIN_SOURCES, type LoginSourceName } from "./table/auth.ts";
 
@@ -7,6 +8,7 @@ import { LOGIN_SOURCES, type LoginSourceName } from "./table/auth.ts";
 export interface AuthConfiguration {
   /** The configured sources, in the order in which they are asked. There is at least one. */
   readonly sources: readonly LoginSourceName[];
+  readonly users: Fields<"broker.auth.users"> | undefined;
   readonly http?: LoginBackEndConfiguration;
 }
 
@@ -14,8 +16,10 @@ export function resolveAuth(broker: Block): AuthConfiguration | undefined {
   const sources = configuredSources(broker);
   if (sources.length === 0) return undefined;
   const http = broker.block("auth").blocks.get("http");
+  const users = broker.block("auth").blocks.get("users");
   return {
     sources,
+    users: users && fieldsOf(users, "broker.auth.users"),
     ...http && { http: resolveLoginBackEnd(http) },
   };
 }

@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer";
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
-import { ACTIONS, EXPLICIT_SCOPES, scopeCovers, scopesReach } from "../auth/scopes.ts";
+import { ACTIONS, EXPLICIT_SCOPES, scopeCovers, scopesReach, USERS } from "../auth/scopes.ts";
 import { type RequestHead, single } from "../listeners/request_head.ts";
 import { carriesToken, LINK_USER } from "./start_link.ts";
 
@@ -64,6 +64,15 @@ const LINK_CALLER: Caller = {
 };
 
 /**
+ * The user of the login link on a listener that has a password file. There, only the file can allow
+ * changes of users, because a user outlasts the token and anybody who reads the log has the token.
+ */
+const LINK_CALLER_BESIDE_OPERATORS: Caller = {
+  name: LINK_USER,
+  scopes: LINK_CALLER.scopes!.filter((scope) => scope !== USERS),
+};
+
+/**
  * A client can authenticate with a TLS client certificate or through a proxy, without having an
  * entry in the password file. Such a client may request only this HTTP path.
  */
@@ -92,7 +101,8 @@ export async function decide(
   token?: string,
 ): Promise<AccessDecision> {
   if (token !== undefined && carriesToken(single(head, "authorization"), token)) {
-    return { served: true, operator: LINK_USER, caller: LINK_CALLER };
+    const caller = operators === undefined ? LINK_CALLER : LINK_CALLER_BESIDE_OPERATORS;
+    return { served: true, operator: LINK_USER, caller };
   }
   if (operators !== undefined && head.fields.has("authorization")) {
     return await byPassword(head, path, operators, checker);

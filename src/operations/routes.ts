@@ -1,5 +1,6 @@
 /** Builds the table of HTTP routes for monitoring and administering a running broker. */
 import type { Credentials } from "../auth/credentials.ts";
+import type { UserSource } from "../auth/users/source.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
@@ -47,6 +48,11 @@ export interface RouteDependencies extends DashboardDependencies {
    * `/metrics` lists them after the core metrics.
    */
   readonly extensions?: () => readonly Family<Scrape>[];
+  /** The run-time users and their routes, which exist only if such users are configured. */
+  readonly users?: {
+    readonly source: UserSource;
+    routes(gate: Actions): [string, HttpRoute][];
+  };
   /** The routes below `/api`, which exist only if AMQP is configured. */
   readonly api?: readonly ApiRoute[];
   /**
@@ -111,7 +117,7 @@ export function routesOf(
     }],
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
     ...deps.api ? [["/api/", apiRoute(deps.api, actions, clock, unguarded)] as const] : [],
-    listing("acl", ({ query }) => acl(credentials().acl, query)),
+    listing("acl", ({ query }) => acl(credentials().acl, query, deps.users?.source)),
     listing(
       "bridges",
       ({ query }) =>
@@ -143,6 +149,7 @@ export function routesOf(
       [name, answer],
     ) => listing(name, answer)),
     ...actionRoutes(dashboard, actions),
+    ...deps.users?.routes(actions) ?? [],
   ]);
 }
 

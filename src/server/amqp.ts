@@ -154,8 +154,11 @@ export class AmqpService {
   }
 
   serve(context: Context, admission: Admission): void {
-    this.identities.onReview(() => {
-      const connections = this.#listeners.reduce((sum, listener) => sum + listener.endLapsed(), 0);
+    this.identities.onReview((user) => {
+      const connections = this.#listeners.reduce(
+        (sum, listener) => sum + listener.endLapsed(user),
+        0,
+      );
       if (connections === 0) return;
       context.log.warn("ended AMQP connections whose rights were taken away", { connections });
     });

@@ -42,7 +42,7 @@ export class Identities {
   readonly checker = new PasswordChecker();
   readonly access: AccessControl;
   readonly sources = new LoginSources((user) => this.#inPasswordFile(user));
-  readonly #reviews: (() => void | Promise<void>)[] = [];
+  readonly #reviews: ((user?: string) => void | Promise<void>)[] = [];
   #credentials: Credentials;
   /**
    * The credentials that were loaded at startup. The broker compares them with the current
@@ -74,7 +74,7 @@ export class Identities {
    */
   async join(broker: Broker): Promise<void> {
     const { configuration, checker } = this;
-    this.onReview(() => broker.withdrawals.review());
+    this.onReview((user) => broker.withdrawals.review(user));
     for (const name of configuration.auth?.sources ?? []) {
       const source = await openLoginSource(name, {
         broker,
@@ -85,6 +85,10 @@ export class Identities {
           this.access.refresh();
           return this.#review();
         },
+        userChanged: (user, rights) => {
+          if (rights) this.access.refresh(user);
+          return this.#review(user);
+        },
       });
       this.sources.add(name, source);
     }
@@ -92,14 +96,15 @@ export class Identities {
 
   /**
    * Registers a function that ends the connections whose logins have lapsed. It runs after a reload,
-   * and whenever a login source reports a change.
+   * and whenever a login source reports a change. It gets a user name if only the logins of that
+   * name can be affected.
    */
-  onReview(review: () => void | Promise<void>): void {
+  onReview(review: (user?: string) => void | Promise<void>): void {
     this.#reviews.push(review);
   }
 
-  async #review(): Promise<void> {
-    await Promise.all(this.#reviews.map((review) => review()));
+  async #review(user?: string): Promise<void> {
+    await Promise.all(this.#reviews.map((review) => review(user)));
   }
 
   #inPasswordFile(user: string): boolean {
@@ -145,7 +150,7 @@ export class Identities {
             listener,
             protocol,
             gone,
-          })),
+          }, access.passwords !== undefined)),
     );
     if ("refused" in who || who.source !== undefined || provedName(claimed, access) !== undefined) {
       return who;

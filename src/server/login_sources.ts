@@ -5,6 +5,7 @@ type OpenSource = (host: SourceHost) => Promise<LoginSource>;
 
 const OPENERS: { readonly [Name in LoginSourceName]?: OpenSource } = {
   // The users that operators manage at run time.
+  users: async (host) => (await import("../auth/users/source.ts")).openUsers(host),
 
   // Tokens.
 

@@ -3,6 +3,7 @@
  * and the management API.
  */
 import { PasswordChecker } from "../auth/password_checker.ts";
+import type { UserSource } from "../auth/users/source.ts";
 import type { OperationsConfiguration } from "../config/configuration.ts";
 import type { Listener } from "../listeners/listener.ts";
 import { OperationsListener, type OperationsListenerOptions } from "../operations/listener.ts";
@@ -23,6 +24,7 @@ export class OperationsService {
    */
   readonly #checker = new PasswordChecker();
   #dashboard: Dashboard | undefined;
+  #users: RouteDependencies["users"];
   /**
    * The access token in the dashboard link that is printed at startup. `serve` creates it, if the
    * settings allow such a link.
@@ -61,6 +63,14 @@ export class OperationsService {
     return this.#listeners.map((listener) => listener.address);
   }
 
+  /** Loads the routes of the run-time users, if there are any. The login sources must be open. */
+  async join(): Promise<void> {
+    const source = this.identities.sources.get("users") as UserSource | undefined;
+    if (source === undefined) return;
+    const { userRoutes } = await import("../operations/v1/run_time_users.ts");
+    this.#users = { source, routes: (gate) => userRoutes(source, gate, this.on.clock) };
+  }
+
   /** Starts serving all HTTP routes. The broker must be running. */
   serve(given: Omit<RouteDependencies, "credentials">): void {
     const deps = { ...given, token: this.token = tokenFor(given.settings()) };
@@ -69,7 +79,7 @@ export class OperationsService {
     const dashboard = this.#dashboard = new Dashboard(deps);
     dashboard.history.start();
     const routes = routesOf(
-      { ...deps, credentials },
+      { ...deps, credentials, users: this.#users },
       this.configuration.minScrapeIntervalMs,
       dashboard,
     );

@@ -182,6 +182,7 @@ export async function startBroker(
       identities.access,
       async (made) => {
         await identities.join(made);
+        await operations?.join();
         await bridges?.join(made);
         await ingest?.join(made, providers);
         await amqp?.join(made, providers);

@@ -48,7 +48,7 @@ export function noteRow(
  * Parses the JSON payload of a note, a small value that the broker stored for its own use. Returns
  * undefined if the payload is not valid JSON.
  */
-export function noted({ payload }: Message): unknown {
+export function noted({ payload }: Pick<Message, "payload">): unknown {
   try {
     return JSON.parse(new TextDecoder().decode(payload));
   } catch {

@@ -30,7 +30,7 @@ export class AccessControl {
   readonly hasSources: boolean;
   /** Adds a back end's decisions about topics to the rules of the ACL file. Its source sets it. */
   withQuestions: ((file: ClientRules, user: string, clientId: string) => ClientRules) | undefined;
-  readonly #onReplaced: (() => void)[] = [];
+  readonly #onReplaced: ((user?: string) => void)[] = [];
 
   /**
    * @param acl the compiled ACL file, or undefined if no `acl_file` is configured. In that case,
@@ -94,17 +94,20 @@ export class AccessControl {
     this.refresh();
   }
 
-  /** Makes every client's permissions follow a change, such as new roles of a run-time user. */
-  refresh(): void {
+  /**
+   * Makes every client's permissions follow a change, such as new roles of a run-time user.
+   * @param user the only user whose permissions have changed, if there is only one
+   */
+  refresh(user?: string): void {
     this.#version++;
-    for (const heard of this.#onReplaced) heard();
+    for (const heard of this.#onReplaced) heard(user);
   }
 
   /**
    * Registers a callback that runs after every reload of the ACL file. For example, a delivery that
    * stopped for lack of permission can use it to try again.
    */
-  onReplaced(heard: () => void): void {
+  onReplaced(heard: (user?: string) => void): void {
     this.#onReplaced.push(heard);
   }
 

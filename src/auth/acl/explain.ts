@@ -3,6 +3,7 @@
  * HTTP route `/v1/operations/acl`.
  */
 import type { PublishRates } from "../publish_rates.ts";
+import type { UserRecord } from "../users/user.ts";
 import type { Acl } from "./acl.ts";
 import { amqpHosts, amqpNames, amqpRuleWithheld } from "./amqp_rules.ts";
 import type { Feature, Rule, TopicRule, UserEntry, Verb } from "./document.ts";
@@ -39,9 +40,13 @@ export interface WithheldRow extends GrantRow {
   readonly because: WithheldValue;
 }
 
+export type RunTimeUser = Pick<UserRecord, "roles" | "disabled" | "clientId">;
+
 export interface AclExplanation {
   readonly user: string;
   readonly clientId: string | undefined;
+  /** The run-time user of this name, if there is one. */
+  readonly runTime: RunTimeUser | undefined;
   /** Path of the ACL file. */
   readonly file: string;
   /** The `users:` entry that applies. It is undefined if no pattern matches the user. */
@@ -64,12 +69,19 @@ export interface AclExplanation {
   readonly usesClientId: boolean;
 }
 
-export function explain(acl: Acl, user: string, clientId: string | undefined): AclExplanation {
+/** @param runTime the run-time user of this name, whose roles replace those of the entry */
+export function explain(
+  acl: Acl,
+  user: string,
+  clientId: string | undefined,
+  runTime?: RunTimeUser,
+): AclExplanation {
   const [entry, ...shadowed] = acl.matching(user);
   const subject = { user, clientId };
   const grants: GrantRow[] = [];
   const held: WithheldRow[] = [];
-  for (const { name, rules } of entry?.roles ?? []) {
+  const roles = runTime?.roles.length ? acl.rolesNamed(runTime.roles) : entry?.roles;
+  for (const { name, rules } of roles ?? []) {
     for (const rule of rules) {
       const because = whyWithheld(rule, subject);
       if (because === undefined) grants.push(...rows(name, rule, subject));
@@ -81,13 +93,16 @@ export function explain(acl: Acl, user: string, clientId: string | undefined): A
   return {
     user,
     clientId,
+    runTime,
     file: acl.document.file,
     entry,
     shadowed,
     patterns: acl.document.entries.map(({ pattern }) => pattern.text),
     grants,
     withheld: held,
-    clientIdAllowed: clientId === undefined ? undefined : acl.admits(user, clientId),
+    clientIdAllowed: clientId === undefined
+      ? undefined
+      : acl.admits(user, clientId) && (runTime?.clientId ?? clientId) === clientId,
     rates: acl.rates(entry),
     usesClientId: fileUsesClientId(acl),
   };
@@ -151,7 +166,7 @@ function named(rule: Rule, filter: string): string {
 
 /** Returns the JSON that `/v1/operations/acl` and `--acl --json` show for one user. */
 export function explanationBody(explanation: AclExplanation) {
-  const { user, file, entry, shadowed, patterns, grants, clientIdAllowed } = explanation;
+  const { user, file, entry, shadowed, patterns, grants, clientIdAllowed, runTime } = explanation;
   const matched = entry === undefined ? [] : [entry, ...shadowed];
   return {
     user,
@@ -162,6 +177,13 @@ export function explanationBody(explanation: AclExplanation) {
     grants,
     grants_withheld: explanation.withheld.map(({ because: _, ...asWritten }) => asWritten),
     client_id_allowed: clientIdAllowed ?? null,
+    ...runTime && {
+      run_time_user: {
+        roles: runTime.roles,
+        disabled: runTime.disabled,
+        client_id: runTime.clientId ?? null,
+      },
+    },
   };
 }
 

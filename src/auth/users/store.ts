@@ -37,13 +37,13 @@ export class UserStore {
   async *all(): AsyncGenerator<StoredUser> {
     const scan = this.values.scan("#", 0, false);
     for (let page; (page = await scan.next(USERS_PER_BATCH)).length > 0;) {
-      for (const { message } of page) yield this.#parse(message);
+      for (const { message } of page) yield parseUser(message, this.provider.name);
     }
   }
 
   async get(name: string): Promise<StoredUser | undefined> {
     const record = await this.values.get(topicOf(name));
-    return record && this.#parse(record.message);
+    return record && parseUser(record.message, this.provider.name);
   }
 
   /**
@@ -68,15 +68,16 @@ export class UserStore {
     if (record !== undefined) await this.values.removeMany([{ topic, offset: record.offset }]);
     await this.provider.flush?.();
   }
+}
 
-  #parse(message: Message): StoredUser {
-    const user = noted(message);
-    if (isUser(user) && userFault(user) === undefined) return user;
-    throw new Error(
-      `storage provider ${this.provider.name} holds a damaged user in ${USER_NOTES}, under ` +
-        `${message.topic}; restore a backup`,
-    );
-  }
+/** @throws Error if the stored value is not a user */
+export function parseUser(value: Pick<Message, "topic" | "payload">, provider: string): StoredUser {
+  const user = noted(value);
+  if (isUser(user) && userFault(user) === undefined) return user;
+  throw new Error(
+    `storage provider ${provider} holds a damaged user in ${USER_NOTES}, under ${value.topic}; ` +
+      "restore a backup",
+  );
 }
 
 function isUser(value: unknown): value is StoredUser {

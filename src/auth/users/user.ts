@@ -1,5 +1,6 @@
 /** The record of a user who is managed at run time, and the limits on its fields. */
 import { Buffer } from "node:buffer";
+import type { LoginRights } from "../source.ts";
 import { readHash } from "../hash.ts";
 import { hasControlCharacter } from "../password_lines.ts";
 
@@ -33,6 +34,11 @@ export const MOST_ROLES = 256;
 export function withNewId(user: UserRecord): StoredUser {
   const id = Buffer.from(crypto.getRandomValues(new Uint8Array(9))).toString("base64url");
   return { ...user, id };
+}
+
+/** Returns the user's own rights, or undefined if the ACL file's entry for the name decides. */
+export function rightsOfUser({ roles }: UserRecord): LoginRights | undefined {
+  return roles.length === 0 ? undefined : { roles };
 }
 
 /** Returns why a record cannot be stored, as a sentence that shows no part of the hash. */

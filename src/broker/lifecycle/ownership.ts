@@ -41,6 +41,9 @@ export function rightTo(
   user: string,
   control: AccessControl,
 ): "resume" | "replace" | "none" {
+  // A run-time user who is added under the name of a removed one is somebody else.
+  const last = held?.lifetime.login;
+  if (last?.source === "users" && control.lapse(last) === USER_REMOVED) return "replace";
   if (held === undefined || held.user === "" || held.user === user) return "resume";
   if (control.acl?.shares(held.clientId)) return "resume";
   if (!held.durable && held.link === undefined) return "replace";

@@ -2,6 +2,7 @@ import type { Context } from "../context.ts";
 import { openLiveQueue } from "../broadcast/live_queue.ts";
 import { KeyedLocks } from "../../platform/keyed_locks.ts";
 import { Session } from "../session/session.ts";
+import { SessionsByUser } from "./sessions_by_user.ts";
 
 /**
  * Holds all sessions, connected or offline, by client id. A lock for each client id serializes the
@@ -10,6 +11,8 @@ import { Session } from "../session/session.ts";
 export class SessionRegistry {
   readonly #held = new Map<string, Session>();
   readonly #locks = new KeyedLocks();
+  /** It is built at its first use, so a broker whose users never change at run time has none. */
+  #byUser: SessionsByUser | undefined;
 
   constructor(private readonly context: Context) {}
 
@@ -19,6 +22,19 @@ export class SessionRegistry {
 
   values(): IterableIterator<Session> {
     return this.#held.values();
+  }
+
+  /** Returns the sessions of one user, or all sessions if `user` is undefined. */
+  ofUser(user: string | undefined): Iterable<Session> {
+    if (user === undefined) return this.values();
+    return (this.#byUser ??= new SessionsByUser(this.values())).get(user);
+  }
+
+  /** Notes that a client has logged in to a session, which may have given it another user. */
+  loggedIn(session: Session): void {
+    if (this.#byUser !== undefined && this.#held.get(session.clientId) === session) {
+      this.#byUser.add(session);
+    }
   }
 
   get size(): number {
@@ -38,9 +54,11 @@ export class SessionRegistry {
 
   add(session: Session): void {
     this.#held.set(session.clientId, session);
+    this.#byUser?.add(session);
   }
 
   release(session: Session): void {
+    this.#byUser?.delete(session);
     if (this.#held.get(session.clientId) === session) this.#held.delete(session.clientId);
   }
 

@@ -43,9 +43,10 @@ export class Withdrawals {
    * Checks every session against the current users and ACL, and revokes what is no longer allowed.
    * It runs at startup and after the users or the ACL are reloaded. Resolves when the resulting
    * storage writes have finished.
+   * @param user checks only the sessions of this user
    */
-  review(): Promise<void> {
-    return this.#review([...this.sessions.values()]);
+  review(user?: string): Promise<void> {
+    return this.#review([...this.sessions.registry.ofUser(user)]);
   }
 
   async #review(sessions: readonly Session[]): Promise<void> {
@@ -59,6 +60,7 @@ export class Withdrawals {
    * check is needed because the ACL file may have been reloaded since the session was last checked.
    */
   connected(session: Session): void {
+    this.sessions.registry.loggedIn(session);
     const ended = new WithdrawalCounts();
     this.#check(session, ended);
     this.#expiring.add(session);

@@ -4,10 +4,12 @@ import type { Findings } from "../finding.ts";
 import { checkLoginBackEnd } from "../login_back_end.ts";
 import type { Block, Settings } from "../settings.ts";
 import { listenersOf, provesName } from "./listeners.ts";
+import { checkUsers } from "./users.ts";
 
 export function checkAuth(settings: Settings, findings: Findings): void {
   const broker = settings.blocks.get("broker");
   if (broker === undefined) return;
+  checkUsers(settings, findings);
   const backEnd = broker.blocks.get("auth")?.blocks.get("http");
   if (backEnd !== undefined) checkLoginBackEnd(backEnd, findings);
   for (const service of ["mqtt", "amqp", "http"]) {

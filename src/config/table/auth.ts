@@ -2,6 +2,7 @@
 import type { Key } from "./key.ts";
 import { LOGIN_BACK_END_KEYS } from "./login_back_end.ts";
 import { optionalBlock } from "./kinds.ts";
+import { USER_KEYS } from "./users.ts";
 
 /** The login sources, in the order in which they are asked. Each has a block in `broker.auth`. */
 export const LOGIN_SOURCES = ["users", "jwt", "http"] as const;
@@ -31,5 +32,6 @@ export const AUTH_KEYS = [
     doc: "The sources of logins beside password files. With any of them, `allow_anonymous` " +
       "defaults to false on every listener.",
   },
+  ...USER_KEYS,
   ...LOGIN_BACK_END_KEYS,
 ] as const satisfies readonly Key[];

@@ -5,7 +5,7 @@
  * For example, a user who may read `sessions` may also read `sessions/list` here. The routes under
  * `messages/` are an exception: the password file must grant exactly the path `MESSAGES`.
  */
-import { ACTION_NAMES, ACTIONS, MESSAGES, scopesReach } from "../../auth/scopes.ts";
+import { ACTION_NAMES, ACTIONS, MESSAGES, scopesReach, USERS } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Caller } from "../access.ts";
 import type { Actions } from "../actions.ts";
@@ -49,6 +49,10 @@ export function pageAnswers(
       "topics and their values need broker.operations.actions: true and a password",
     );
   };
+  const usersFor = (caller: Caller | undefined) => {
+    if (caller === undefined || !scopesReach(caller.scopes, USERS)) return "none";
+    return gate.isOnFor(caller.name) ? "change" : "read";
+  };
   const tableNames = () => ingest?.()?.store.tables.map(({ name }) => name) ?? [];
   return {
     ...lists(dashboard),
@@ -81,6 +85,7 @@ export function pageAnswers(
         amqp: amqp !== undefined,
         bridges: bridges?.() !== undefined,
         tables: ingest?.() !== undefined,
+        users: configuration.auth?.users && usersFor(caller),
         link: dashboard.deps.token !== undefined,
         config_file: configuration.file !== NO_FILE,
         now_ms: toMilliseconds(clock.wall()),

@@ -1,20 +1,24 @@
 import type { Acl } from "../../auth/acl/acl.ts";
 import { EVERYTHING_ALLOWED_BODY, explain, explanationBody } from "../../auth/acl/explain.ts";
+import type { UserSource } from "../../auth/users/source.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../../listeners/http/message.ts";
 
 /**
  * Answers `acl?user=&client_id=&listener=` with a user's permissions, and the line of the ACL file
  * that grants each permission.
  */
-export function acl(inForce: Acl | undefined, query: URLSearchParams): HttpResponse {
+export function acl(
+  inForce: Acl | undefined,
+  query: URLSearchParams,
+  users?: UserSource,
+): HttpResponse {
   const user = query.get("user");
   if (user === null) {
     return textResponse(400, "write ?user=<name>, and &client_id=<id> if needed\n");
   }
   if (inForce === undefined) return jsonResponse(200, EVERYTHING_ALLOWED_BODY);
   const clientId = query.get("client_id") ?? undefined;
-  return jsonResponse(
-    200,
-    explanationBody(explain(inForce.at(query.get("listener") ?? undefined), user, clientId)),
-  );
+  const there = inForce.at(query.get("listener") ?? undefined);
+  const runTime = users?.isShadowed(user) ? undefined : users?.directory.get(user);
+  return jsonResponse(200, explanationBody(explain(there, user, clientId, runTime)));
 }

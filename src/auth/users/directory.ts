@@ -1,0 +1,227 @@
+/**
+ * Holds the run-time users in memory and changes them. A change is checked, written to the disk,
+ * and only then made in memory, so no login ever sees a change that a power cut could undo.
+ */
+import type { Clock } from "../../platform/clock.ts";
+import { KeyedLocks } from "../../platform/keyed_locks.ts";
+import { errorText, type Log } from "../../platform/log.ts";
+import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import { retryLater } from "../../platform/retry.ts";
+import type { Timers } from "../../platform/timers.ts";
+import type { UserStore } from "./store.ts";
+import { type StoredUser, userFault, type UserRecord, withNewId } from "./user.ts";
+
+/** The name under which the users are counted in the memory account. */
+const HOLDER = "users";
+
+/** The memory of one user's objects and map entry, apart from the characters of its texts. */
+const BYTES_PER_USER = 320;
+
+/** The fields that a change sets. The others keep their values. */
+export type UserChange = Partial<Omit<UserRecord, "name">>;
+
+/** A change that is not allowed. Nothing was written. */
+export class UserRefused extends Error {
+  constructor(readonly kind: "invalid" | "missing" | "taken" | "full", reason: string) {
+    super(reason);
+  }
+}
+
+export interface UserDirectoryOptions {
+  readonly maxUsers: number;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+  inPasswordFile(name: string): boolean;
+  /** Returns the roles of the ACL file by name, or undefined if there is no ACL file. */
+  roles(): ReadonlyMap<string, unknown> | undefined;
+  /**
+   * Applies a change of a user to its sessions and connections.
+   * @param before the user before the change, or undefined for a new one
+   */
+  changed(name: string, before: StoredUser | undefined): Promise<void>;
+}
+
+export class UserDirectory {
+  readonly #users = new Map<string, StoredUser>();
+  readonly #locks = new KeyedLocks();
+  /** The number of new users that are being written. They count against the limit. */
+  #adding = 0;
+  #bytes = 0;
+  /** The names whose failed change may still be in storage. */
+  readonly unrestored = new Set<string>();
+  /** The number of changes since the start that were stored, and that storage failed to keep. */
+  readonly changes = { stored: 0, failed: 0 };
+
+  private constructor(
+    private readonly store: UserStore,
+    private readonly options: UserDirectoryOptions,
+  ) {}
+
+  /** @throws Error if the users cannot be read */
+  static async load(store: UserStore, options: UserDirectoryOptions): Promise<UserDirectory> {
+    const directory = new UserDirectory(store, options);
+    for await (const user of store.all()) directory.#remember(user.name, user);
+    memory.add({ name: HOLDER, measure: (report) => report(directory.#bytes, "broker", HOLDER) });
+    return directory;
+  }
+
+  get size(): number {
+    return this.#users.size;
+  }
+
+  get(name: string): StoredUser | undefined {
+    return this.#users.get(name);
+  }
+
+  values(): MapIterator<StoredUser> {
+    return this.#users.values();
+  }
+
+  /** Returns those of `roles` that the ACL file does not define. */
+  unknownRoles(roles: readonly string[]): string[] {
+    const known = this.options.roles();
+    return roles.filter((role) => known?.has(role) !== true);
+  }
+
+  /** @throws UserRefused or StorageFailure, and then nothing has changed */
+  add(record: UserRecord): Promise<StoredUser> {
+    const { name } = record;
+    const { maxUsers } = this.options;
+    return this.#inTurn(name, async () => {
+      const user = withNewId(record);
+      this.#check(user, undefined);
+      if (this.#users.has(name)) throw new UserRefused("taken", "this user exists already");
+      if (this.options.inPasswordFile(name)) {
+        throw new UserRefused("taken", "a password file has this name; change the user there");
+      }
+      if (this.#users.size + this.#adding >= maxUsers) {
+        const says = `there are ${maxUsers} users already; raise broker.auth.users.max_users`;
+        throw new UserRefused("full", says);
+      }
+      this.#adding++;
+      await this.#write(name, user).finally(() => this.#adding--);
+      return user;
+    });
+  }
+
+  /** @throws UserRefused or StorageFailure, and then nothing has changed */
+  change(name: string, change: UserChange): Promise<StoredUser> {
+    return this.#inTurn(name, async () => {
+      const before = this.#existing(name);
+      const user = { ...before, ...change };
+      this.#check(user, before);
+      await this.#write(name, user);
+      return user;
+    });
+  }
+
+  /** @throws UserRefused or StorageFailure, and then nothing has changed */
+  remove(name: string): Promise<void> {
+    return this.#inTurn(name, async () => {
+      this.#existing(name);
+      await this.#write(name, undefined);
+    });
+  }
+
+  async #inTurn<T>(name: string, work: () => Promise<T>): Promise<T> {
+    const release = await this.#locks.acquire(name);
+    try {
+      return await work();
+    } finally {
+      release();
+    }
+  }
+
+  #existing(name: string): StoredUser {
+    const user = this.#users.get(name);
+    if (user !== undefined) return user;
+    const more = this.options.inPasswordFile(name) ? "; the name is in a password file" : "";
+    throw new UserRefused("missing", `there is no such user${more}`);
+  }
+
+  #check(user: StoredUser, before: StoredUser | undefined): void {
+    const fault = userFault(user);
+    if (fault !== undefined) throw new UserRefused("invalid", fault);
+    // A role that a reload has removed must not stand in the way of disabling its user.
+    const unknown = this.unknownRoles(user.roles).find((role) => !before?.roles.includes(role));
+    if (unknown !== undefined) {
+      throw new UserRefused(
+        "invalid",
+        this.options.roles() === undefined
+          ? "roles need an ACL file; set broker.mqtt.acl_file, or give the user no roles"
+          : `the ACL file has no role ${JSON.stringify(unknown)}; add it there and reload`,
+      );
+    }
+    // A new password or fewer roles must work however short memory is.
+    const growth = bytesOf(user) - bytesOf(before);
+    if (growth >= BYTES_PER_USER && !memory.admits(HOLDER, growth, "broker", HOLDER)) {
+      throw new UserRefused("full", NO_MEMORY);
+    }
+  }
+
+  async #write(name: string, user: StoredUser | undefined): Promise<void> {
+    try {
+      await this.#store(name, user);
+    } catch (error) {
+      this.changes.failed++;
+      this.options.log.error("cannot store a change of a user; nothing was changed", {
+        name,
+        error: errorText(error),
+      });
+      await this.#restore(name);
+      throw error;
+    }
+    this.changes.stored++;
+    this.unrestored.delete(name);
+    const before = this.#users.get(name);
+    this.#remember(name, user);
+    await this.options.changed(name, before);
+  }
+
+  #store(name: string, user: StoredUser | undefined): Promise<void> {
+    return user === undefined
+      ? this.store.remove(name)
+      : this.store.put([user], this.options.clock.wall());
+  }
+
+  /**
+   * Makes storage agree with memory after a failed write. A write whose flush failed has been
+   * committed, and would otherwise take effect at the next start. Call it in the user's turn.
+   */
+  async #restore(name: string): Promise<void> {
+    const user = this.#users.get(name);
+    try {
+      const stored = await this.store.get(name);
+      if (JSON.stringify(stored) !== JSON.stringify(user)) await this.#store(name, user);
+      this.unrestored.delete(name);
+    } catch (error) {
+      if (!this.unrestored.has(name)) {
+        this.options.log.error("cannot undo a failed change of a user yet; trying again", {
+          name,
+          error: errorText(error),
+        });
+      }
+      this.unrestored.add(name);
+      retryLater(this.options.timers, () =>
+        void this.#inTurn(name, async () => {
+          if (this.unrestored.has(name)) await this.#restore(name);
+        }));
+    }
+  }
+
+  #remember(name: string, user: StoredUser | undefined): void {
+    this.#bytes += bytesOf(user) - bytesOf(this.#users.get(name));
+    if (user === undefined) this.#users.delete(name);
+    else this.#users.set(name, user);
+  }
+}
+
+function bytesOf(user: StoredUser | undefined): number {
+  if (user === undefined) return 0;
+  const { name, hash = "", clientId = "", roles } = user;
+  return roles.reduce(
+    (sum, role) => sum + 24 + role.length,
+    BYTES_PER_USER + name.length + hash.length + clientId.length,
+  );
+}
