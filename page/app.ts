@@ -26,12 +26,14 @@ import { tablesView } from "./views/tables.ts";
 import { overviewView, remedyOf, storageView } from "./views/overview.ts";
 import { queuesView } from "./views/queues.ts";
 import { topicsView } from "./views/topics.ts";
+import { usersView } from "./views/users.ts";
 
 const VIEWS = new Map<string, () => Content>(Object.entries({
   overview: overviewView,
   topics: topicsView,
   tables: tablesView,
   clients: clientsView,
+  users: usersView,
   refused: refusedView,
   channels: channelsView,
   readers: readersView,
@@ -47,6 +49,7 @@ const GONE_AFTER_MS = 8_000;
 function tab(name: string, current: string, problems: readonly Problem[] = []): Content {
   const worst = problems.find((problem) => remedyOf(problem)[0] === name);
   return (name !== "bridges" || state.me?.bridges) && (name !== "exchanges" || state.me?.amqp) &&
+    (name !== "users" || state.me?.users) &&
     h(
       "a",
       { href: `#${name}`, "aria-current": name === current && "page" },
@@ -73,7 +76,7 @@ function header(view: string, status: Status | undefined): Content {
     status && `saguin ${status.version}`,
     status && !gone && `up ${duration(status.uptime_ms / 1_000)}`,
     me?.name !== "link:start" && me?.name,
-    me?.actions.length === 0 && "read-only",
+    me?.actions.length === 0 && me.users !== "change" && "read-only",
   ];
   return h(
     "header",

@@ -144,7 +144,7 @@ function askFirst(action: Action): void {
   change({ dialog });
 }
 
-function failureText({ status, done, message }: RouteError): string {
+export function failureText({ status, done, message }: RouteError): string {
   if (status === undefined || status >= 500 && done === undefined) {
     return `${message}. The action may have been done or may still be running. Check before you repeat it.`;
   }
@@ -155,7 +155,7 @@ function failureText({ status, done, message }: RouteError): string {
 
 let noticeTimer: ReturnType<typeof setTimeout> | undefined;
 
-function notify(notice: string): void {
+export function notify(notice: string): void {
   clearTimeout(noticeTimer);
   noticeTimer = setTimeout(() => change({ notice: undefined }), NOTICE_MS);
   change({ notice });

@@ -16,6 +16,8 @@ export interface Me {
   readonly amqp: boolean;
   readonly bridges: boolean;
   readonly tables: boolean;
+  /** What the operator may do with run-time users. It is absent if they are not configured. */
+  readonly users?: "none" | "read" | "change";
   /** True if the broker printed a link with a token at its start. */
   readonly link: boolean;
   readonly config_file: boolean;

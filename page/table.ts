@@ -37,6 +37,8 @@ export interface List<Row> {
   readonly link?: (row: Row) => Content;
   /** Draws the buttons of a row. */
   readonly actions?: (row: Row) => Content;
+  /** Returns true if the rows have buttons. By default they do if the operator has any action. */
+  readonly changeable?: () => boolean;
   /** Draws the buttons for all rows. `rows` are the rows of the shown page. */
   readonly all?: (total: number, rows: readonly Row[]) => Content;
   /** Draws buttons that the list always has. */
@@ -230,7 +232,8 @@ export function shownColumns<Row>({ columns }: List<Row>): Column<Row>[] {
 }
 
 function hasButtons<Row>(list: List<Row>): boolean {
-  return !phone.matches && list.actions !== undefined && state.me.actions.length > 0;
+  return !phone.matches && list.actions !== undefined &&
+    (list.changeable?.() ?? state.me.actions.length > 0);
 }
 
 function table<Row>(list: List<Row>, rows: readonly Row[], sort = ""): Content {

@@ -22,6 +22,7 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     no_consumer: ["queues", name ? { amqp: name } : { "amqp.sort": "-ready" }],
     missed: ["queues", { "amqp.sort": "-missed" }],
     suspended_binding: ["queues", { "suspended.filter": name }],
+    users: ["users"],
     certificate: ["refused"],
     slow: ["clients"],
     dropped: ["clients", { "clients.sort": "-waiting" }],
