@@ -430,7 +430,8 @@ export class LatestView implements DeliverySource {
       return "blocked";
     }
     if (!session.mayRead(message.topic, this.channel.name)) {
-      this.#refuse(record.offset, qos);
+      // No reload announces that a back end has changed its mind, so the value is not kept owed.
+      if (session.access?.rules.asked === undefined) this.#refuse(record.offset, qos);
       return "skipped";
     }
     const bytes = recordSize(message);
