@@ -78,6 +78,8 @@ function annotated(): readonly Setting[] {
 
 Deno.test("the annotated file names every key of the table", () => {
   const paths = new Set(annotated().map(({ key }) => key.path));
+  // This key belongs to the other dialect, so the file has it as a comment.
+  paths.add("broker.auth.http.body");
   const missing = SCHEMA.map(({ path }) => path).filter((path) =>
     !paths.has(path) && ![...paths].some((other) => other.startsWith(`${path}.`))
   );

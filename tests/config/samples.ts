@@ -19,6 +19,9 @@ const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "broker.share.dead_letter_channel": { max_attempts: "1" },
   "channels.*.retry.backoff": { backoff_base: "1s" },
   "channels.*.retry.backoff_base": { backoff: "linear" },
+  "broker.auth.http.body": { dialect: "emqx" },
+  "broker.auth.http.cert_file": { key_file: "/x" },
+  "broker.auth.http.key_file": { cert_file: "/x" },
   "bridges.*.password_file": { user: "u" },
   "bridges.*.topics.topic": { direction: "in", filter: "sample" },
   "bridges.*.proxy_user": { proxy: "http://proxy.example:3128" },
@@ -70,6 +73,7 @@ function sample(key: Key): string {
   if (key.path === "ingest.routes.rollups.values") return "[number]";
   switch (kind.of) {
     case "text":
+      if (/^broker\.auth\.http\..*url$/.test(key.path)) return "https://logins.example/user";
       if (key.path.endsWith(".url")) return "postgresql://user@db.example/plant";
       if (key.path.endsWith(".signing_secret")) return `whsec_${"A".repeat(32)}`;
       if (key.path.endsWith(".proxy")) return "http://proxy.example:3128";
@@ -97,7 +101,7 @@ function sample(key: Key): string {
     case "texts":
       return '["https://a.example"]';
     case "pairs":
-      return '{sample: "***"}';
+      return '{accept: text/plain}';
     case "columns":
       return "{sample: TEXT}";
     case "levels":
