@@ -33,7 +33,8 @@ interface UserForm {
   readonly consequence: string;
   readonly danger?: boolean;
   readonly fields?: () => Content;
-  readonly body: () => object;
+  /** Returns the body of the request, or undefined if there is nothing to change. */
+  readonly body: () => object | undefined;
   readonly done: () => string;
 }
 
@@ -68,13 +69,15 @@ function openForm(form: UserForm): void {
     );
   async function send(event: Event) {
     event.preventDefault();
+    const body = form.body();
+    if (body === undefined) return closeDialog();
     busy = true;
     state.draw();
     try {
       await ask(`${ROUTE}/${form.verb}`, {
         method: "POST",
         headers: { "Content-Type": "application/json" },
-        body: JSON.stringify(form.body()),
+        body: JSON.stringify(body),
       });
       if (state.dialog === dialog) state.dialog = undefined;
       notify(form.done());
@@ -204,7 +207,7 @@ function changeForm(user: UserRow): UserForm {
         ...values.client_id !== (user.client_id ?? "") && { client_id: values.client_id || null },
         ...JSON.stringify([...roles]) !== JSON.stringify(user.roles) && { roles: [...roles] },
       };
-      return { name: user.name, ...edited };
+      return Object.keys(edited).length === 0 ? undefined : { name: user.name, ...edited };
     },
     done: () => `${user.name} was changed.`,
   };

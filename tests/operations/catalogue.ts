@@ -128,6 +128,12 @@ export const CERTIFICATE_CATALOGUE: readonly Metric[] = [
   ["saguin_certificate_expiry_timestamp_seconds", "gauge", "listener"],
 ];
 
+/** What follows where `broker.auth.users` is set. */
+export const USER_CATALOGUE: readonly Metric[] = [
+  ["saguin_users", "gauge"],
+  ["saguin_user_changes_total", "counter", "outcome"],
+];
+
 /** Families that print nothing until their event has happened. */
 export const ON_EVENT: readonly string[] = [
   "saguin_provider_estimated_memory_bytes",

@@ -1,0 +1,68 @@
+/** The page's view of the run-time users, in Chromium. Screenshots stay below run/operations. */
+import assert from "node:assert/strict";
+import { PASSWORD, Site } from "../auth/users/site.ts";
+import { Browser } from "./browser.ts";
+
+const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const MAC = "AA:BB:CC:00:11:22";
+const MARKUP = "<img src=x onerror=alert(1)>";
+
+Deno.test("G3.12 the page adds, changes, disables and removes a user", async () => {
+  await using site = await Site.open();
+  await using browser = Browser.start();
+  await site.add(MARKUP, "guest");
+  await site.add("gateway".repeat(20));
+  Deno.mkdirSync(SHOTS, { recursive: true });
+  const open = (user: string, width: number) =>
+    browser.open({ url: `${site.url}/#users`, user, password: PASSWORD, width, height: 700 });
+  const press = (label: string) =>
+    browser.click(`tr:has-text('${MAC}') button:text-is('${label}')`);
+  const confirm = async (outcome: string) => {
+    await browser.click("#confirm");
+    await browser.until("#notice", outcome);
+  };
+
+  await open("admin", 1280);
+  await browser.click("button:text-is('Add user')");
+  await browser.fill("[name=name]", "hub");
+  await browser.fill("[name=password]", PASSWORD);
+  await browser.click("[name=roles][value=sensor]");
+  await browser.press("Enter");
+  await browser.until("dialog .failure", "Not done: a password file has this name");
+  await browser.screenshot(`${SHOTS}users-add.png`);
+  await browser.fill("[name=name]", MAC);
+  await confirm("was added");
+  await browser.until("tr", `${MAC}.*enabled.*sensor`);
+  await browser.screenshot(`${SHOTS}users-1280.png`);
+  using device = await site.connected(MAC);
+
+  await press("Change");
+  await browser.fill("[name=password]", "another");
+  await browser.click("[name=roles][value=panel]");
+  await confirm("was changed");
+  await device.expectClose(0x87);
+  assert.equal(await site.code(MAC, { password: "another" }), 0);
+  await browser.until("tr", `${MAC}.*sensor, panel`);
+  await press(MAC);
+  await browser.until("#grants", "sensor.*write.*panel.*read");
+  await browser.screenshot(`${SHOTS}users-details.png`);
+  await browser.click("dialog button:text-is('Disable')");
+  await confirm("was disabled");
+  assert.equal(await site.code(MAC, { password: "another" }), 0x86);
+  await press("Enable");
+  await confirm("was enabled");
+  await press("Remove");
+  await confirm("was removed");
+  assert.deepEqual(await site.names("filter=AA:BB"), []);
+
+  await open("admin", 390);
+  await browser.until("main", "<img src=x");
+  await browser.screenshot(`${SHOTS}users-390.png`);
+  assert.deepEqual(
+    await browser.evaluate("[document.documentElement.scrollWidth, document.images.length]"),
+    [390, 0],
+  );
+
+  await open("everything", 1280);
+  await browser.until("#users-scope", "--passwd scope");
+});

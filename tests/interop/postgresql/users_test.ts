@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { Site } from "../../auth/users/site.ts";
+import { runToEnd } from "../../support/broker_process.ts";
+import { until } from "../../support/wait.ts";
+import { health } from "./support/plant.ts";
+import { PASSWORD, serverOfFile } from "./support/server.ts";
+import { findingsIn } from "./support/subject.ts";
+
+const server = await serverOfFile();
+
+Deno.test("G3.10 users move into PostgreSQL, and a standby takes over with the latest ones", async () => {
+  await using old = await Site.open();
+  for (const name of ["AA:BB:CC:00:11:22", "removed", "disabled"]) await old.add(name, "sensor");
+  await old.broker.stop();
+  const schema = server.schema();
+  const passwordFile = `${old.broker.directory}/password`;
+  Deno.writeTextFileSync(passwordFile, PASSWORD);
+  const moved = await runToEnd([
+    ...["--sqlite-to-postgresql", old.broker.database, server.url.replace(`:${PASSWORD}`, "")],
+    ...["--schema", schema, "--password-file", passwordFile],
+  ]);
+  assert.equal(moved.code, 0, moved.stderr);
+
+  const options = { url: server.url, providerKeys: `schema: ${schema}`, broker: "standby: true" };
+  const serves = async (site: Site) => await health(site) === "200 ok";
+  await using one = await Site.open(options, serves);
+  await using two = await Site.open(options, async (site) => await health(site) === "503 standby");
+  await one.add("Zoë 100%/\\", "panel");
+  await one.post("remove", "removed");
+  await one.post("disable", "disabled");
+  const { rows } = (await one.ask("/v1/users")).body;
+  const explained = await runToEnd(["--acl", two.broker.configurationPath, "Zoë 100%/\\"]);
+  assert.match(explained.stdout, /panel +topic/, explained.stderr);
+  await one.broker.kill();
+  await until("the standby to serve", () => serves(two), 60_000);
+  assert.deepEqual((await two.ask("/v1/users")).body.rows, rows);
+  const names = ["AA:BB:CC:00:11:22", "Zoë 100%/\\", "removed", "disabled"];
+  assert.deepEqual(await Promise.all(names.map((name) => two.code(name))), [0, 0, 0x86, 0x86]);
+  await two.broker.stop();
+  assert.deepEqual(await findingsIn(server, schema), []);
+});
