@@ -9,6 +9,7 @@ import { memory } from "../platform/memory/account.ts";
 import { topicFault } from "../topics/filter.ts";
 import { base64Bytes, propertiesOf } from "./properties.ts";
 import {
+  askAboutPublish,
   type HttpPublishOutcome,
   publishFor,
   sizeRefusal,
@@ -199,12 +200,15 @@ async function publishAll(call: HttpCall, messages: readonly EmqxMessage[]): Pro
     request.progress();
   }
   const answers: Promise<EmqxAnswer>[] = [];
-  // The messages behind one that was over the rate are refused too, so that none overtakes it.
-  let overRate: TimedRefusal | undefined;
+  // The messages behind one that can be tried again are refused too, so that none overtakes it.
+  let later: TimedRefusal | undefined;
   for (const { publish, clientId } of messages) {
-    const outcome = publishFor(broker, callers.get(clientId)!, publish, overRate);
+    const caller = callers.get(clientId)!;
+    const unanswered = later ?? await askAboutPublish(broker, caller, publish);
+    later ??= unanswered;
+    const outcome = publishFor(broker, caller, publish, later);
     answers.push(outcome.then((outcome) => {
-      if (outcome.kind === "refused" && outcome.refusal.waitMs) overRate = outcome.refusal;
+      if (outcome.kind === "refused" && outcome.refusal.waitMs) later = outcome.refusal;
       return answerOf(broker, outcome);
     }));
     await untilStorageAccepts(broker);

@@ -29,7 +29,7 @@ export interface HttpIdentities {
     gone: () => boolean,
   ): Promise<Identification>;
   lapse(protocol: "http", listener: string, who: Identity): Lapse | undefined;
-  onReview(review: () => void): void;
+  onReview(review: (user?: string) => void): void;
 }
 
 /** The listener on which a request arrived, and the connection that brought it. */
@@ -70,10 +70,14 @@ export class HttpLogins {
       (watcher) => this.#watchers.has(watcher) ? watcher.expiresAt : undefined,
       (watchers) => this.#endLapsed(watchers),
     );
-    identities.onReview(() => {
+    identities.onReview((user) => {
+      const watchers = [...this.#watchers];
+      if (user !== undefined) {
+        return this.#endLapsed(watchers.filter(({ caller }) => caller.user === user));
+      }
       this.#cache.clear();
       this.#checking.clear();
-      this.#endLapsed([...this.#watchers]);
+      this.#endLapsed(watchers);
     });
   }
 

@@ -4,7 +4,7 @@ import { HttpError, type HttpRequest, jsonResponse } from "../listeners/http/mes
 import { single } from "../listeners/request_head.ts";
 import type { QoS } from "../storage/record.ts";
 import { base64Bytes, propertiesOf } from "./properties.ts";
-import { publishFor, tooLarge, untilStorageAccepts } from "./publishing.ts";
+import { askAboutPublish, publishFor, tooLarge, untilStorageAccepts } from "./publishing.ts";
 import type { ApplicationRoute } from "./route.ts";
 import { NO_MATCHING_SUBSCRIBERS, RequestRefused } from "./statuses.ts";
 
@@ -31,8 +31,9 @@ export const PUBLISH_ROUTE: ApplicationRoute = {
     const unread = "status" in body;
     if (unread && body.status !== 413) throw new HttpError(body.status, body.reason);
     const publish = { ...settings, topic, payload: unread ? new Uint8Array() : body };
+    const refusal = unread ? tooLarge(broker) : await askAboutPublish(broker, caller, publish);
     const [outcome] = await Promise.all([
-      publishFor(broker, caller, publish, unread ? tooLarge(broker) : undefined),
+      publishFor(broker, caller, publish, refusal),
       untilStorageAccepts(broker),
     ]);
     if (outcome.kind === "refused") throw new RequestRefused(outcome.refusal);

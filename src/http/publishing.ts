@@ -6,7 +6,7 @@ import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { rateRefusal } from "../broker/refusals/refusing.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
 import { type Offset, utf8Length } from "../storage/record.ts";
-import { lapseRefusal } from "./rights.ts";
+import { askBackEnd, lapseRefusal } from "./rights.ts";
 import type { HttpCaller } from "./route.ts";
 import type { TimedRefusal } from "./statuses.ts";
 
@@ -57,6 +57,18 @@ export function publishFor(
   if (refusal !== undefined) publisher.refuse(request, name, callback, 0, refusal);
   else publisher.publish(request, name, callback, 0, caller.rules);
   return promise;
+}
+
+/** Asks the caller's login back end about a publish. Give the result to `publishFor` at once. */
+export async function askAboutPublish(
+  { routes }: Broker,
+  caller: HttpCaller,
+  { topic, payload }: PublishRequest,
+): Promise<Refusal | undefined> {
+  const { kind } = routes.route(topic);
+  if (kind === "refused" || kind === "control") return undefined;
+  const channel = routes.holder(topic)?.name;
+  return await askBackEnd(caller, { access: "write", topic, channel, empty: payload.length === 0 });
 }
 
 /** Waits while the provider of the last publish has more writes than it should queue. */

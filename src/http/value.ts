@@ -10,7 +10,7 @@ import { memory, NO_MEMORY } from "../platform/memory/account.ts";
 import type { StoredRecord } from "../storage/record.ts";
 import { isSystem, topicFault } from "../topics/filter.ts";
 import { recordJson } from "./records/record_json.ts";
-import { lapseRefusal } from "./rights.ts";
+import { askBackEnd, lapseRefusal } from "./rights.ts";
 import type { ApplicationRoute, HttpCaller } from "./route.ts";
 import { RequestRefused } from "./statuses.ts";
 
@@ -58,15 +58,18 @@ function nameRefusal({ routes }: Broker, topic: string): Refusal | undefined {
 }
 
 /** A caller may read the value if an MQTT client could subscribe to the topic and receive it. */
-// deno-lint-ignore require-await
 async function readRefusal(
   { routes }: Broker,
   caller: HttpCaller,
   topic: string,
 ): Promise<Refusal | undefined> {
   const channel = routes.holder(topic);
-  const lapse = lapseRefusal(caller);
-  if (lapse !== undefined) return lapse;
+  const refusal = await askBackEnd(
+    caller,
+    { access: "subscribe", topic },
+    { access: "read", topic, channel: channel?.name },
+  ) ?? lapseRefusal(caller);
+  if (refusal !== undefined) return refusal;
   const { rules } = caller;
   const code = Reason.NotAuthorized;
   if (!rules.maySubscribe(topic) || !rules.mayRead(topic, channel?.name)) {

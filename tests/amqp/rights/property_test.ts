@@ -1,5 +1,5 @@
 /**
- * Draws an ACL file and what its users do over both protocols, and plays that twice against the executable:
+ * Draws an ACL file and what its users do over all protocols, and plays that twice against the executable:
  * with all the grants, and with some removed. The second play may achieve nothing that the first did not,
  * and in neither does a message get where the file forbids it.
  *
@@ -135,6 +135,13 @@ const WRITERS: Record<string, Writer> = {
   "MQTT at QoS 2": {
     send: ({ site, user }, topic, payload) => site.publish(user, { topic, payload, qos: 2 }),
   },
+  "HTTP": {
+    send: ({ site, user }, topic, body) => site.overHttp(user, `/v1/topics/${topic}`, body),
+  },
+  "HTTP as with EMQX": {
+    send: ({ site, user }, topic, payload) =>
+      site.overHttp(user, "/api/v5/publish", JSON.stringify({ topic, payload, qos: 1 })),
+  },
   "amq.topic": {
     send: (part, topic, body) => toExchange({ ...part, name: "amq.topic" }, topic, body),
   },
@@ -161,6 +168,9 @@ const WRITERS: Record<string, Writer> = {
   "dead letter": deadLetters(false),
   "dead letter with a fixed key": deadLetters(true),
 };
+
+/** Returns true for a writer that names MQTT topics, and not routing keys. */
+const sendsTopics = (by: string) => /^(MQTT|HTTP)/.test(by);
 
 const user = fc.constantFrom(...USERS);
 /** Up to `most` grants on topics and two on names. There are fewer of those, and every route needs them. */
@@ -257,7 +267,7 @@ type Drawn<Role extends "readers" | "writers"> = Scenario[Role][number];
 
 function assertPermitted(rules: Rules, reader: Drawn<"readers">, writer: Drawn<"writers">): void {
   const { route, fixesKey } = WRITERS[writer.by];
-  const byMqtt = writer.by.startsWith("MQTT");
+  const byMqtt = sendsTopics(writer.by);
   const topicOfKey = writer.topic.replaceAll(".", "/");
   const topic = byMqtt ? writer.topic : topicOfKey;
   // That writer has a second key, by which the reader may have got the message.
@@ -405,7 +415,7 @@ Deno.test("A90 nothing passes between virtual hosts, and a rule counts only in i
         readers.push([host, () => site.drain(user, "all")]);
       }
       const subscribed = await READERS.subscription({ site, user: "root", name: "" }, "#");
-      const origins = writers.map(({ host, by }) => by.startsWith("MQTT") ? "/" : host);
+      const origins = writers.map(({ host, by }) => sendsTopics(by) ? "/" : host);
       for (const [i, { by, topic }] of writers.entries()) {
         const [user, name] = [rootIn(origins[i]), `${id}-${i}`];
         await WRITERS[by].send({ site, user, name }, topic, `${id} ${i}`);

@@ -1,10 +1,11 @@
-/** The executable with MQTT, AMQP, the management API and an ACL file, used by several users at once. */
+/** The executable with MQTT, AMQP, HTTP, the management API and an ACL file, used by several users at once. */
 import assert from "node:assert/strict";
 import { cheapHash } from "../../auth/cheap_hash.ts";
 import type { WrittenRule } from "../../auth/acl/oracle.ts";
 import { type BrokerOptions, BrokerProcess } from "../../support/broker_process.ts";
 import { configuration, SECRET, write } from "../../support/guarded.ts";
-import { basic } from "../../support/http.ts";
+import { askAt } from "../../http/gateway.ts";
+import { basic, type RawAnswer } from "../../support/http.ts";
 import { Metrics } from "../../support/metrics.ts";
 import type { ConnectOptions, PublishOptions } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
@@ -39,10 +40,11 @@ export class Site implements AsyncDisposable {
     readonly broker: BrokerProcess,
     private readonly amqpPort: number,
     private readonly httpPort: number,
+    private readonly applicationPort: number,
   ) {}
 
   static async start(rules: Rules, config: BrokerOptions = {}): Promise<Site> {
-    const [amqpPort, httpPort] = [freePort(), freePort()];
+    const [amqpPort, httpPort, applicationPort] = [freePort(), freePort(), freePort()];
     const files = { users: Object.keys(rules), acl: aclText(rules, {}) };
     const broker = await BrokerProcess.start((place) => {
       write(place, files);
@@ -52,13 +54,13 @@ export class Site implements AsyncDisposable {
       return configuration(place, files, {
         provider: "sqlite",
         channels: undefined,
-        broker: `amqp: {${listen(amqpPort)}}\n` +
+        broker: `amqp: {${listen(amqpPort)}}\nhttp: {${listen(applicationPort)}}\n` +
           `operations: {${listen(httpPort)}, password_file: ${operators}, actions: true}`,
         ...config,
       });
     });
     await broker.line(/listening for AMQP/);
-    return new Site(broker, amqpPort, httpPort);
+    return new Site(broker, amqpPort, httpPort, applicationPort);
   }
 
   /** Puts another ACL file in force. `keys` are its further top-level keys. */
@@ -143,6 +145,12 @@ export class Site implements AsyncDisposable {
       await client.expectPubcomp(1);
     }
     return reasonCode < 0x80;
+  }
+
+  /** Sends a request to the listener for applications. It is a POST if it has a body. */
+  async overHttp(user: string, target: string, body?: string): Promise<RawAnswer> {
+    const method = body === undefined ? "GET" : "POST";
+    return await askAt(this.applicationPort, method, target, { user, body });
   }
 
   /** Publishes as an operator through the management API, and returns the status. */

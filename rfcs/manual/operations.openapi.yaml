@@ -1,0 +1,2120 @@
+openapi: "3.1.0"
+info:
+  title: "saguin: operations"
+  version: "1"
+  description: The routes of broker.operations. Callers log in as operators. The manual explains the fields of the answers.
+  license: {name: MIT, identifier: MIT}
+servers: [{url: "http://127.0.0.1:9883"}]
+security: [{password: []}, {link: []}, {certificate: []}, {}]
+tags:
+  - {name: monitoring}
+  - {name: actions, description: They need broker.operations.actions.}
+  - {name: users, description: "They exist with broker.auth.users, and need the scope /v1/users."}
+  - {name: amqp, description: A part of RabbitMQ's management API. It exists with broker.amqp.}
+paths:
+  /:
+    get:
+      tags: [monitoring]
+      summary: Get the web page.
+      responses:
+        "200": {description: The answer., content: {text/html: {}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /health:
+    get:
+      tags: [monitoring]
+      summary: Ask whether the broker serves clients.
+      security: []
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json: {schema: {type: object, required: [status], properties: {status: {type: string}}}}
+        "503":
+          description: "The broker stands by, or is not well."
+          content:
+            application/json: {schema: {type: object, required: [status], properties: {status: {type: string}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /metrics:
+    get:
+      tags: [monitoring]
+      summary: Get the metrics in the text format of Prometheus.
+      responses:
+        "200": {description: The answer., content: {text/plain: {}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/acl:
+    get:
+      tags: [monitoring]
+      summary: Explain the rights of a user.
+      parameters:
+        - {name: user, in: query, required: true, schema: {type: string}}
+        - {name: client_id, in: query, schema: {type: string}}
+        - {name: listener, in: query, schema: {type: string}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [acl_file]
+                properties: {acl_file: {type: [string, "null"]}, everything_allowed: {type: boolean}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/bridges:
+    get:
+      tags: [monitoring]
+      summary: "List the bridges, or the parked topics of one."
+      parameters:
+        - {name: parked, in: query, description: The bridge whose parked topics are listed., schema: {type: string}}
+        - {name: from, in: query, description: How many parked topics to skip., schema: {type: integer}}
+      responses:
+        "200":
+          description: The answer.
+          content: {application/json: {schema: {type: object, properties: {bridges: {type: array, items: {}}}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/config:
+    get:
+      tags: [monitoring]
+      summary: Get the configuration without its secrets.
+      parameters: [{name: section, in: query, schema: {type: string}}]
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  broker: {type: object}
+                  channels: {type: object}
+                  bridges: {type: object}
+                  ingest: {type: object}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/consumers:
+    get:
+      tags: [monitoring]
+      summary: List the readers of each channel and their positions.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema: {type: object, required: [channels], properties: {channels: {type: array, items: {}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/groups:
+    get:
+      tags: [monitoring]
+      summary: List the consumer groups with their members and lag.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [groups, total, returned]
+                properties: {groups: {type: array, items: {}}, total: {type: number}, returned: {type: number}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/memory:
+    get:
+      tags: [monitoring]
+      summary: Get the memory limit and what holds the memory.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state, limit_bytes, resident_bytes, heap_bytes, heap_limit_bytes, holders, owners]
+                properties:
+                  state: {type: string}
+                  limit_bytes: {type: number}
+                  resident_bytes: {type: number}
+                  heap_bytes: {type: number}
+                  heap_limit_bytes: {type: number}
+                  holders: {type: array, items: {}}
+                  owners: {type: array, items: {}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview:
+    get:
+      tags: [monitoring]
+      summary: Get the metrics as one object.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required:
+                  - broker
+                  - sessions
+                  - totals
+                  - wills_waiting
+                  - retained_messages
+                  - channels
+                  - channels_total
+                  - returned
+                  - providers
+                properties:
+                  broker: {type: object}
+                  sessions: {type: object}
+                  totals: {type: object}
+                  wills_waiting: {type: number}
+                  retained_messages: {type: number}
+                  channels: {type: array, items: {}}
+                  channels_total: {type: number}
+                  returned: {type: number}
+                  providers: {type: array, items: {}}
+                  amqp: {type: object}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/status:
+    get:
+      tags: [monitoring]
+      summary: "Get the counters, the gauges and what needs attention."
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id, version, uptime_ms, problems, counters, gauges, took_ms]
+                properties:
+                  id: {type: string}
+                  version: {type: string}
+                  uptime_ms: {type: number}
+                  problems: {type: array, items: {}}
+                  counters: {type: object}
+                  gauges: {type: object}
+                  memory: {type: object}
+                  took_ms: {type: number}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/history:
+    get:
+      tags: [monitoring]
+      summary: Get the recorded figures of the last day.
+      parameters:
+        - {name: hours, in: query, schema: {type: integer, minimum: 1, maximum: 24}}
+        - {name: series, in: query, description: "Kinds of series, separated by commas.", schema: {type: string}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [step_ms, times, series]
+                properties: {step_ms: {type: number}, times: {type: array, items: {}}, series: {type: object}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/position-lost:
+    get:
+      tags: [monitoring]
+      summary: List the readers that missed records through retention.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [readers, returned, tracked, beyond]
+                properties:
+                  readers: {type: array, items: {}}
+                  returned: {type: number}
+                  tracked: {type: number}
+                  beyond: {type: number}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/refused:
+    get:
+      tags: [monitoring]
+      summary: List refused connections and publishes.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [clients, returned, tracked, beyond, publishes, recent]
+                properties:
+                  clients: {type: array, items: {}}
+                  returned: {type: number}
+                  tracked: {type: number}
+                  beyond: {type: number}
+                  publishes: {type: object}
+                  recent: {type: array, items: {}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/sessions:
+    get:
+      tags: [monitoring]
+      summary: List the MQTT sessions.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [sessions, total, connected, offline, returned]
+                properties:
+                  sessions: {type: array, items: {}}
+                  total: {type: number}
+                  connected: {type: number}
+                  offline: {type: number}
+                  returned: {type: number}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/sessions/client:
+    get:
+      tags: [monitoring]
+      summary: Get the details of one session.
+      parameters: [{name: client_id, in: query, required: true, schema: {type: string}}]
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [connection, subscriptions, filters]
+                properties: {connection: {}, subscriptions: {type: number}, filters: {type: array, items: {}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/sessions/traces:
+    get:
+      tags: [monitoring]
+      summary: Get the running packet traces and their packets.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [traces, packets]
+                properties: {traces: {type: array, items: {}}, packets: {type: array, items: {}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/users:
+    get:
+      tags: [monitoring]
+      summary: List the user names of the password files.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [users, anonymous_allowed, listeners]
+                properties:
+                  users: {type: array, items: {}}
+                  anonymous_allowed: {type: boolean}
+                  listeners: {type: object}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/me:
+    get:
+      tags: [monitoring]
+      summary: Get what the caller may see and do.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required:
+                  - name
+                  - actions_on
+                  - actions
+                  - payloads
+                  - messages
+                  - amqp
+                  - bridges
+                  - tables
+                  - link
+                  - config_file
+                  - now_ms
+                properties:
+                  name: {type: [string, "null"]}
+                  actions_on: {type: boolean}
+                  actions: {type: array, items: {}}
+                  payloads: {type: boolean}
+                  messages: {type: boolean}
+                  amqp: {type: boolean}
+                  bridges: {type: boolean}
+                  tables: {type: boolean}
+                  link: {type: boolean}
+                  config_file: {type: boolean}
+                  now_ms: {type: number}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/messages/last:
+    get:
+      tags: [monitoring]
+      summary: Get the last message of a topic.
+      parameters: [{name: topic, in: query, required: true, schema: {type: string}}]
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required:
+                  - topic
+                  - channel
+                  - channel_type
+                  - publishable
+                  - has_retained
+                  - messages
+                  - message
+                  - numbers
+                  - first_to_plot
+                  - took_ms
+                properties:
+                  topic: {type: string}
+                  channel: {type: [string, "null"]}
+                  channel_type: {type: [string, "null"]}
+                  publishable: {type: boolean}
+                  has_retained: {type: boolean}
+                  messages: {type: number}
+                  message: {}
+                  numbers: {type: array, items: {}}
+                  first_to_plot: {type: [string, "null"]}
+                  took_ms: {type: number}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/messages/records:
+    get:
+      tags: [monitoring]
+      summary: List the newest records of a topic.
+      parameters:
+        - {name: topic, in: query, required: true, schema: {type: string}}
+        - {name: from, in: query, description: The start of the time range., schema: {type: string}}
+        - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 200}}
+        - {name: before, in: query, description: The next of the previous answer., schema: {type: integer}}
+        - {name: offset, in: query, description: "One record, with its whole payload.", schema: {type: integer}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rows]
+                properties: {rows: {type: array, items: {}}, next: {type: [number, "null"]}, took_ms: {type: number}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/messages/series:
+    get:
+      tags: [monitoring]
+      summary: Get the points of one number in a topic's records.
+      parameters:
+        - {name: topic, in: query, required: true, schema: {type: string}}
+        - {name: from, in: query, description: The start of the time range., schema: {type: string}}
+        - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
+        - {name: field, in: query, schema: {type: string}}
+        - {name: points, in: query, schema: {type: integer}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [field, fields, records, count, thinned, complete, times, values, took_ms]
+                properties:
+                  field: {type: [string, "null"]}
+                  fields: {type: array, items: {}}
+                  records: {type: number}
+                  count: {type: number}
+                  thinned: {type: boolean}
+                  complete: {type: boolean}
+                  times: {type: array, items: {}}
+                  values: {type: array, items: {}}
+                  took_ms: {type: number}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/messages/suggestion:
+    get:
+      tags: [monitoring]
+      summary: Suggest an ingest route for a topic.
+      parameters: [{name: topic, in: query, required: true, schema: {type: string}}]
+      responses:
+        "200": {description: The answer., content: {application/json: {schema: {type: object}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/messages/csv:
+    get:
+      tags: [monitoring]
+      summary: Export the records of a topic.
+      parameters:
+        - {name: topic, in: query, required: true, schema: {type: string}}
+        - {name: from, in: query, description: The start of the time range., schema: {type: string}}
+        - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
+      responses:
+        "200": {description: The answer., content: {text/csv: {}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/queues/{name}":
+    get:
+      tags: [monitoring]
+      summary: "Get the unresolved jobs of a queue, or a list of its jobs or dead letters."
+      parameters:
+        - {$ref: "#/components/parameters/path_name"}
+        - {name: list, in: query, schema: {type: string, enum: [jobs, dead-letters]}}
+        - {name: id, in: query, schema: {type: integer}}
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - type: object
+                    required: [channel, unresolved, returned, records]
+                    properties:
+                      channel: {type: string}
+                      unresolved: {type: number}
+                      returned: {type: number}
+                      records: {type: array, items: {}}
+                  - {$ref: "#/components/schemas/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/channels:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the append and latest channels.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/queues:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the queue channels.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/amqp-queues:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the AMQP queues.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/amqp-suspended-bindings:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the bindings whose users have lost their rights.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/groups:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the consumer groups.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/bridges:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the bridges.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/providers:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the storage providers.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/memory:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the parts of the broker that hold memory.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/memory/owners:
+    get:
+      tags: [monitoring]
+      summary: "Get a page of the clients, queues and others that hold memory."
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/sessions/list:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the MQTT sessions.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/sessions/amqp:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the AMQP connections.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/consumers/list:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the readers of channels.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/position-lost/list:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the readers that missed records.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/refused/list:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the recent refusals.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/ingest:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the ingest tables.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/topics:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the topics that the broker has seen.
+      parameters:
+        - {name: below, in: query, description: The topic whose next level is listed., schema: {type: string}}
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/amqp-messages:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the messages of an AMQP queue.
+      parameters:
+        - {name: queue, in: query, required: true, schema: {type: string}}
+        - {name: id, in: query, schema: {type: integer}}
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/ingest/{table}":
+    get:
+      tags: [monitoring]
+      summary: Get the rows of an ingest table.
+      parameters:
+        - {$ref: "#/components/parameters/path_table"}
+        - {name: topic, in: query, schema: {type: string}}
+        - {name: from, in: query, description: The start of the time range., schema: {type: string}}
+        - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
+        - {name: before, in: query, description: The next of the previous answer., schema: {type: string}}
+        - name: columns
+          in: query
+          description: "Conditions such as <column>=, <column>.gte= and <column>.lt=."
+          schema: {type: object, additionalProperties: {type: string}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [table, rows, returned, next]
+                properties: {table: {type: string}, rows: {type: array, items: {}}, returned: {type: number}, next: {}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [monitoring]
+      summary: Delete rows of an ingest table.
+      parameters:
+        - {$ref: "#/components/parameters/path_table"}
+        - {name: topic, in: query, schema: {type: string}}
+        - name: columns
+          in: query
+          description: "Conditions such as <column>=, <column>.gte= and <column>.lt=."
+          schema: {type: object, additionalProperties: {type: string}}
+      responses:
+        "200":
+          description: The deletion is done.
+          content: {application/json: {schema: {type: object, required: [done], properties: {done: {type: boolean}}}}}
+        "202":
+          description: The deletion goes on.
+          content: {application/json: {schema: {type: object, required: [done], properties: {done: {type: boolean}}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/ingest/{table}/last":
+    get:
+      tags: [monitoring]
+      summary: Get the last values of an ingest table.
+      parameters:
+        - {$ref: "#/components/parameters/path_table"}
+        - {name: by, in: query, description: The columns to group by., schema: {type: string}}
+        - {name: values, in: query, description: The columns to return., schema: {type: string}}
+        - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
+        - {name: from, in: query, description: The start of the time range., schema: {type: string}}
+        - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
+        - {name: time_zone, in: query, schema: {type: string}}
+        - {name: topic, in: query, description: A topic filter., schema: {type: string}}
+        - {name: format, in: query, schema: {type: string, enum: [json, csv]}}
+        - name: columns
+          in: query
+          description: "Conditions such as <column>=, <column>.gte= and <column>.lt=."
+          schema: {type: object, additionalProperties: {type: string}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [table, source, rows, returned]
+                properties:
+                  table: {type: string}
+                  source: {type: string}
+                  rows: {type: array, items: {}}
+                  returned: {type: number}
+                  notes: {type: array, items: {}}
+            text/csv: {}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/ingest/{table}/series":
+    get:
+      tags: [monitoring]
+      summary: Get a time series or aggregates of an ingest table.
+      parameters:
+        - {$ref: "#/components/parameters/path_table"}
+        - {name: by, in: query, description: The columns to group by., schema: {type: string}}
+        - {name: values, in: query, description: The columns to return., schema: {type: string}}
+        - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
+        - {name: from, in: query, description: The start of the time range., schema: {type: string}}
+        - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
+        - {name: time_zone, in: query, schema: {type: string}}
+        - {name: topic, in: query, description: A topic filter., schema: {type: string}}
+        - {name: format, in: query, schema: {type: string, enum: [json, csv]}}
+        - name: columns
+          in: query
+          description: "Conditions such as <column>=, <column>.gte= and <column>.lt=."
+          schema: {type: object, additionalProperties: {type: string}}
+        - {name: every, in: query, description: The length of a bucket., schema: {type: string}}
+        - {name: figures, in: query, description: The aggregates to compute., schema: {type: string}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [table, source, rows, returned]
+                properties:
+                  table: {type: string}
+                  source: {type: string}
+                  rows: {type: array, items: {}}
+                  returned: {type: number}
+                  notes: {type: array, items: {}}
+            text/csv: {}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/ingest/{table}/misfits":
+    get:
+      tags: [monitoring]
+      summary: List the values that did not fit their columns.
+      parameters: [{$ref: "#/components/parameters/path_table"}]
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [table, rows, misfits]
+                properties: {table: {type: string}, rows: {type: number}, misfits: {type: array, items: {}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/data:
+    delete:
+      tags: [monitoring]
+      summary: "Delete the rows, records and values of a topic filter."
+      parameters: [{name: topic, in: query, required: true, schema: {type: string}}]
+      responses:
+        "200":
+          description: The deletion is done.
+          content: {application/json: {schema: {type: object, required: [done], properties: {done: {type: boolean}}}}}
+        "202":
+          description: The deletion goes on.
+          content: {application/json: {schema: {type: object, required: [done], properties: {done: {type: boolean}}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/trace:
+    post:
+      tags: [actions]
+      summary: Start a packet trace of a client or a topic.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties: {client: {type: string}, topic: {type: string}, seconds: {type: number}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/stop-trace:
+    post:
+      tags: [actions]
+      summary: Stop a packet trace.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {type: object, properties: {client: {type: string}, topic: {type: string}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/publish:
+    post:
+      tags: [actions]
+      summary: Publish a message with all rights.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic]
+              properties:
+                topic: {type: string}
+                payload: {type: string}
+                qos: {type: number}
+                retain: {type: boolean}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/delete-retained:
+    post:
+      tags: [actions]
+      summary: Delete a retained value.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [topic], properties: {topic: {type: string}}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/disconnect:
+    post:
+      tags: [actions]
+      summary: Disconnect an MQTT client.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {type: object, required: [client_id], properties: {client_id: {type: string}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/forget-session:
+    post:
+      tags: [actions]
+      summary: Delete a session.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {type: object, required: [client_id], properties: {client_id: {type: string}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/forget-reader:
+    post:
+      tags: [actions]
+      summary: Delete a reader's position in a channel.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [channel, reader]
+              properties: {channel: {type: string}, reader: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/purge-jobs:
+    post:
+      tags: [actions]
+      summary: Delete jobs of a queue.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue]
+              properties: {queue: {type: string}, id: {type: number}, all: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/retry-dead-letters:
+    post:
+      tags: [actions]
+      summary: Put dead letters back into their queue.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue]
+              properties: {queue: {type: string}, id: {type: number}, all: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/purge-dead-letters:
+    post:
+      tags: [actions]
+      summary: Delete dead letters of a queue.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue]
+              properties: {queue: {type: string}, id: {type: number}, all: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/disconnect-amqp:
+    post:
+      tags: [actions]
+      summary: Close an AMQP connection.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {type: object, required: [connection], properties: {connection: {type: string}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/retry-amqp:
+    post:
+      tags: [actions]
+      summary: Send dead-lettered AMQP messages back.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue]
+              properties: {queue: {type: string}, id: {type: number}, all: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/purge-amqp:
+    post:
+      tags: [actions]
+      summary: Delete messages of an AMQP queue.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue]
+              properties: {queue: {type: string}, id: {type: number}, all: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/seek-bridge:
+    post:
+      tags: [actions]
+      summary: Move the position of a bridge.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [bridge, to]
+              properties: {bridge: {type: string}, to: {}, filter: {type: string}, channel: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/retry-parked:
+    post:
+      tags: [actions]
+      summary: Try the parked topics of a bridge again.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [bridge], properties: {bridge: {type: string}, topic: {type: string}}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/skip-parked:
+    post:
+      tags: [actions]
+      summary: Skip parked messages of a bridge.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [bridge, topic]
+              properties: {bridge: {type: string}, topic: {type: string}, all: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/users:
+    get:
+      tags: [users]
+      summary: Get a page of the run-time users.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - {$ref: "#/components/schemas/List"}
+                  - type: object
+                    required: [max_users]
+                    properties:
+                      rows: {type: array, items: {$ref: "#/components/schemas/User"}}
+                      acl_roles: {type: [array, "null"]}
+                      max_users: {type: integer}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/users/user:
+    get:
+      tags: [users]
+      summary: Get one run-time user.
+      parameters: [{name: name, in: query, required: true, schema: {type: string}}]
+      responses:
+        "200": {description: The user., content: {application/json: {schema: {$ref: "#/components/schemas/User"}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/users/add:
+    post:
+      tags: [users]
+      summary: Add a user.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name, password]
+              properties:
+                name: {type: string}
+                password: {type: string}
+                roles: {type: array, items: {type: string}}
+                disabled: {type: boolean}
+                client_id: {type: [string, "null"]}
+              additionalProperties: false
+      responses:
+        "201": {description: The user., content: {application/json: {schema: {$ref: "#/components/schemas/User"}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/users/change:
+    post:
+      tags: [users]
+      summary: Change a user.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name]
+              properties:
+                name: {type: string}
+                password: {type: string}
+                roles: {type: array, items: {type: string}}
+                disabled: {type: boolean}
+                client_id: {type: [string, "null"]}
+              additionalProperties: false
+      responses:
+        "200": {description: The user., content: {application/json: {schema: {$ref: "#/components/schemas/User"}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/users/disable:
+    post:
+      tags: [users]
+      summary: Disable a user.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [name], properties: {name: {type: string}}, additionalProperties: false}
+      responses:
+        "200": {description: The user., content: {application/json: {schema: {$ref: "#/components/schemas/User"}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/users/enable:
+    post:
+      tags: [users]
+      summary: Enable a user.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [name], properties: {name: {type: string}}, additionalProperties: false}
+      responses:
+        "200": {description: The user., content: {application/json: {schema: {$ref: "#/components/schemas/User"}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/users/remove:
+    post:
+      tags: [users]
+      summary: Remove a user.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [name], properties: {name: {type: string}}, additionalProperties: false}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [name, removed]
+                properties: {name: {type: string}, removed: {type: boolean}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/overview:
+    get:
+      tags: [amqp]
+      summary: Get an overview of AMQP.
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/nodes:
+    get:
+      tags: [amqp]
+      summary: List the nodes.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/aliveness-test/{vhost}":
+    get:
+      tags: [amqp]
+      summary: Ask whether publishers are blocked.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/healthchecks/node:
+    get:
+      tags: [amqp]
+      summary: Ask whether publishers are blocked.
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/health/checks/alarms:
+    get:
+      tags: [amqp]
+      summary: Ask whether publishers are blocked.
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/health/checks/local-alarms:
+    get:
+      tags: [amqp]
+      summary: Ask whether publishers are blocked.
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/health/checks/virtual-hosts:
+    get:
+      tags: [amqp]
+      summary: Ask whether publishers are blocked.
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/connections:
+    get:
+      tags: [amqp]
+      summary: List the connections.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/vhosts/{vhost}/connections":
+    get:
+      tags: [amqp]
+      summary: List the connections of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/channels:
+    get:
+      tags: [amqp]
+      summary: List the channels.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/vhosts/{vhost}/channels":
+    get:
+      tags: [amqp]
+      summary: List the channels of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/consumers:
+    get:
+      tags: [amqp]
+      summary: List the consumers.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/consumers/{vhost}":
+    get:
+      tags: [amqp]
+      summary: List the consumers of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/channels/{name}":
+    get:
+      tags: [amqp]
+      summary: Get a channel.
+      parameters: [{$ref: "#/components/parameters/path_name"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/connections/{name}":
+    get:
+      tags: [amqp]
+      summary: Get a connection.
+      parameters: [{$ref: "#/components/parameters/path_name"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Close a connection.
+      parameters: [{$ref: "#/components/parameters/path_name"}]
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/definitions:
+    get:
+      tags: [amqp]
+      summary: Export the definitions.
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    post:
+      tags: [amqp]
+      summary: Import the definitions.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/definitions/{vhost}":
+    get:
+      tags: [amqp]
+      summary: Export the definitions of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    post:
+      tags: [amqp]
+      summary: Import the definitions of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/parameters:
+    get:
+      tags: [amqp]
+      summary: List the parameters.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/global-parameters:
+    get:
+      tags: [amqp]
+      summary: List the global parameters.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/vhosts:
+    get:
+      tags: [amqp]
+      summary: List the virtual hosts.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/vhosts/{vhost}":
+    get:
+      tags: [amqp]
+      summary: Get a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    put:
+      tags: [amqp]
+      summary: Create or set a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}]
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/vhost-limits:
+    get:
+      tags: [amqp]
+      summary: List the limits.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/vhost-limits/{vhost}":
+    get:
+      tags: [amqp]
+      summary: List the limits of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/vhost-limits/{vhost}/{name}":
+    put:
+      tags: [amqp]
+      summary: Create or set a limit of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete a limit of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/policies:
+    get:
+      tags: [amqp]
+      summary: List the policies.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/policies/{vhost}":
+    get:
+      tags: [amqp]
+      summary: List the policies of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/policies/{vhost}/{name}":
+    get:
+      tags: [amqp]
+      summary: Get a policy.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    put:
+      tags: [amqp]
+      summary: Create or set a policy.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete a policy.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/operator-policies:
+    get:
+      tags: [amqp]
+      summary: List the operator policies.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/operator-policies/{vhost}":
+    get:
+      tags: [amqp]
+      summary: List the operator policies of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/operator-policies/{vhost}/{name}":
+    get:
+      tags: [amqp]
+      summary: Get an operator policy.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    put:
+      tags: [amqp]
+      summary: Create or set an operator policy.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete an operator policy.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/permissions:
+    get:
+      tags: [amqp]
+      summary: List the permissions.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/vhosts/{vhost}/permissions":
+    get:
+      tags: [amqp]
+      summary: List the permissions of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/permissions/{vhost}/{user}":
+    get:
+      tags: [amqp]
+      summary: Get a user's permissions in a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_user"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    put:
+      tags: [amqp]
+      summary: Create or set a user's permissions in a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_user"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete a user's permissions in a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_user"}]
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/topic-permissions:
+    get:
+      tags: [amqp]
+      summary: List the topic permissions.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/vhosts/{vhost}/topic-permissions":
+    get:
+      tags: [amqp]
+      summary: List the topic permissions of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/topic-permissions/{vhost}/{user}/{exchange}":
+    delete:
+      tags: [amqp]
+      summary: Delete a topic permission.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_user"}
+        - {$ref: "#/components/parameters/path_exchange"}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/users:
+    get:
+      tags: [amqp]
+      summary: List the stored users.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/users/{name}":
+    get:
+      tags: [amqp]
+      summary: Get a stored user.
+      parameters: [{$ref: "#/components/parameters/path_name"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    put:
+      tags: [amqp]
+      summary: Create or set a stored user.
+      parameters: [{$ref: "#/components/parameters/path_name"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete a stored user.
+      parameters: [{$ref: "#/components/parameters/path_name"}]
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/users/{name}/permissions":
+    get:
+      tags: [amqp]
+      summary: List the permissions of a stored user.
+      parameters: [{$ref: "#/components/parameters/path_name"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/queues:
+    get:
+      tags: [amqp]
+      summary: List the queues.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/queues/{vhost}":
+    get:
+      tags: [amqp]
+      summary: List the queues of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/queues/{vhost}/{name}":
+    get:
+      tags: [amqp]
+      summary: Get a queue.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    put:
+      tags: [amqp]
+      summary: Create or set a queue.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete a queue.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_name"}
+        - {name: if-empty, in: query, schema: {type: boolean}}
+        - {name: if-unused, in: query, schema: {type: boolean}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/queues/{vhost}/{name}/bindings":
+    get:
+      tags: [amqp]
+      summary: List the bindings of a queue.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_name"}
+        - {$ref: "#/components/parameters/apiList"}
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/queues/{vhost}/{name}/contents":
+    delete:
+      tags: [amqp]
+      summary: Purge a queue.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/queues/{vhost}/{name}/get":
+    post:
+      tags: [amqp]
+      summary: Get messages from a queue.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "200": {description: The messages., content: {application/json: {schema: {type: array, items: {type: object}}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/exchanges:
+    get:
+      tags: [amqp]
+      summary: List the exchanges.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/exchanges/{vhost}":
+    get:
+      tags: [amqp]
+      summary: List the exchanges of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/exchanges/{vhost}/{name}":
+    get:
+      tags: [amqp]
+      summary: Get an exchange.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    put:
+      tags: [amqp]
+      summary: Create or set an exchange.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete an exchange.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_name"}
+        - {name: if-unused, in: query, schema: {type: boolean}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/exchanges/{vhost}/{name}/bindings/source":
+    get:
+      tags: [amqp]
+      summary: List the bindings from an exchange.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_name"}
+        - {$ref: "#/components/parameters/apiList"}
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/exchanges/{vhost}/{name}/bindings/destination":
+    get:
+      tags: [amqp]
+      summary: List the bindings to an exchange.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_name"}
+        - {$ref: "#/components/parameters/apiList"}
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/exchanges/{vhost}/{name}/publish":
+    post:
+      tags: [amqp]
+      summary: Publish to an exchange.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/path_name"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json: {schema: {type: object, required: [routed], properties: {routed: {type: boolean}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /api/bindings:
+    get:
+      tags: [amqp]
+      summary: List the bindings.
+      parameters: [{$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/bindings/{vhost}":
+    get:
+      tags: [amqp]
+      summary: List the bindings of a virtual host.
+      parameters: [{$ref: "#/components/parameters/path_vhost"}, {$ref: "#/components/parameters/apiList"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/bindings/{vhost}/e/{source}/q/{destination}":
+    get:
+      tags: [amqp]
+      summary: List the bindings between a source and a destination.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_source"}
+        - {$ref: "#/components/parameters/path_destination"}
+        - {$ref: "#/components/parameters/apiList"}
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    post:
+      tags: [amqp]
+      summary: Create a binding.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_source"}
+        - {$ref: "#/components/parameters/path_destination"}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/bindings/{vhost}/e/{source}/q/{destination}/{key}":
+    get:
+      tags: [amqp]
+      summary: Get a binding.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_source"}
+        - {$ref: "#/components/parameters/path_destination"}
+        - {$ref: "#/components/parameters/path_key"}
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete a binding.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_source"}
+        - {$ref: "#/components/parameters/path_destination"}
+        - {$ref: "#/components/parameters/path_key"}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/bindings/{vhost}/e/{source}/e/{destination}":
+    get:
+      tags: [amqp]
+      summary: List the bindings between a source and a destination.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_source"}
+        - {$ref: "#/components/parameters/path_destination"}
+        - {$ref: "#/components/parameters/apiList"}
+      responses:
+        "200": {$ref: "#/components/responses/ApiList"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    post:
+      tags: [amqp]
+      summary: Create a binding.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_source"}
+        - {$ref: "#/components/parameters/path_destination"}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, description: The fields are RabbitMQ's.}}}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/bindings/{vhost}/e/{source}/e/{destination}/{key}":
+    get:
+      tags: [amqp]
+      summary: Get a binding.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_source"}
+        - {$ref: "#/components/parameters/path_destination"}
+        - {$ref: "#/components/parameters/path_key"}
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    delete:
+      tags: [amqp]
+      summary: Delete a binding.
+      parameters:
+        - {$ref: "#/components/parameters/path_vhost"}
+        - {$ref: "#/components/parameters/path_source"}
+        - {$ref: "#/components/parameters/path_destination"}
+        - {$ref: "#/components/parameters/path_key"}
+      responses:
+        "2XX": {$ref: "#/components/responses/ApiDone"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+components:
+  securitySchemes:
+    password: {type: http, scheme: basic}
+    link: {type: http, scheme: bearer, description: The token of the link that the broker prints at its start.}
+    certificate: {type: mutualTLS}
+  parameters:
+    path_name: {name: name, in: path, required: true, schema: {type: string}}
+    path_table: {name: table, in: path, required: true, schema: {type: string}}
+    path_vhost: {name: vhost, in: path, required: true, schema: {type: string}}
+    path_user: {name: user, in: path, required: true, schema: {type: string}}
+    path_exchange: {name: exchange, in: path, required: true, schema: {type: string}}
+    path_source: {name: source, in: path, required: true, schema: {type: string}}
+    path_destination: {name: destination, in: path, required: true, schema: {type: string}}
+    path_key: {name: key, in: path, required: true, schema: {type: string}}
+    filter: {name: filter, in: query, description: Words that a row must contain., schema: {type: string}}
+    sort:
+      name: sort
+      in: query
+      description: A field of the rows. A - in front reverses the order.
+      schema: {type: string}
+    page: {name: page, in: query, schema: {type: integer, minimum: 1, default: 1}}
+    page_size: {name: page_size, in: query, schema: {type: integer, minimum: 1, maximum: 500, default: 100}}
+    apiList:
+      name: list
+      in: query
+      schema:
+        type: object
+        properties:
+          name: {type: string}
+          sort: {type: string}
+          sort_reverse: {type: boolean}
+          columns: {type: string}
+          page: {type: integer}
+          page_size: {type: integer}
+  responses:
+    Refused:
+      description: The request is refused or has failed.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [reason]
+            properties: {reason: {type: string}, error: {type: string}, done: {type: number}}
+        text/plain: {}
+    List:
+      description: One page of the list.
+      content: {application/json: {schema: {$ref: "#/components/schemas/List"}}}
+    Done:
+      description: "How many things were changed. With 202, the action goes on."
+      content:
+        application/json:
+          schema: {type: object, required: [done], properties: {done: {type: number}, running: {type: boolean}}}
+    ApiObject: {description: An object with RabbitMQ's fields., content: {application/json: {schema: {type: object}}}}
+    ApiList:
+      description: "Objects with RabbitMQ's fields. With page, one page of them."
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {type: object}}
+              - type: object
+                required: [items, item_count, filtered_count, total_count, page, page_size, page_count]
+                properties:
+                  items: {type: array, items: {}}
+                  item_count: {type: number}
+                  filtered_count: {type: number}
+                  total_count: {type: number}
+                  page: {type: number}
+                  page_size: {type: number}
+                  page_count: {type: number}
+    ApiDone: {description: The change is stored.}
+  schemas:
+    List:
+      type: object
+      required: [rows, total, matched, page, page_size, took_ms]
+      properties:
+        rows: {type: array, items: {}}
+        total: {type: number}
+        matched: {type: number}
+        page: {type: number}
+        page_size: {type: number}
+        took_ms: {type: number}
+    User:
+      type: object
+      required: [name, state, disabled, has_password, roles, unknown_roles, client_id]
+      properties:
+        name: {type: string}
+        state: {type: string, enum: [enabled, disabled, shadowed]}
+        disabled: {type: boolean}
+        has_password: {type: boolean}
+        roles: {type: array, items: {type: string}}
+        unknown_roles: {type: array, items: {type: string}}
+        client_id: {type: [string, "null"]}
