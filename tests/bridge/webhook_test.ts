@@ -1,16 +1,18 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { createServer } from "node:net";
+import { createServer as createTlsServer } from "node:tls";
 import { Webhook } from "standardwebhooks";
 import { outcomeOf } from "../../src/bridge/webhook/outcome.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
+import { Certified } from "../support/certificates.ts";
 import { SECRET } from "../support/guarded.ts";
 import { checkHttpsCases } from "../support/https_cases.ts";
 import { write } from "../support/tls_listeners.ts";
 import { until } from "../support/wait.ts";
 import { listening, relay } from "./peers.ts";
 import { Receiver } from "./receiver.ts";
-import { numbered, publish, Site } from "./sites.ts";
+import { numbered, publish, rule, Site, to } from "./sites.ts";
 
 const newSecret = () => `whsec_${randomBytes(32).toString("base64")}`;
 const verify = (secret, { body, headers }) =>
@@ -19,8 +21,8 @@ const verify = (secret, { body, headers }) =>
 Deno.test("a broker with webhooks", async (t) => {
   await using stack = new AsyncDisposableStack();
   const place = temporaryPlace();
-  const [batch, raw, failing, picky, small, far, guarded, slow] = Array.from(
-    { length: 8 },
+  const [batch, raw, failing, picky, small, far, guarded, slow, secure] = Array.from(
+    { length: 9 },
     () => stack.use(new Receiver()),
   );
   const tunnels = [];
@@ -33,6 +35,29 @@ Deno.test("a broker with webhooks", async (t) => {
       })
     )),
   );
+  // This receiver refuses by the head alone. Its answer is lost in a reset if the body has arrived.
+  const abrupt = stack.use(
+    listening(createServer((socket) =>
+      socket.on("error", () => {}).once("data", (bytes) => {
+        if (!String(bytes).endsWith("\r\n\r\n")) socket.destroy();
+        else socket.end("HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n");
+      })
+    )),
+  );
+  const root = Certified.authority("root");
+  const [own, theirs] = ["gateway", "localhost"].map((it) =>
+    root.issue({ commonName: it, dns: [it] })
+  );
+  const names = [];
+  const front = stack.use(listening(
+    createTlsServer(
+      { cert: theirs.cert, key: theirs.key, ca: root.cert, requestCert: true },
+      (socket) => {
+        names.push(socket.getPeerCertificate().subject?.CN);
+        relay(socket, secure.port);
+      },
+    ),
+  ));
   const [first, second] = [newSecret(), newSecret()];
   const bridges = {
     batch: batch.webhook(["batch/#", "state/batch/#"], {
@@ -58,6 +83,13 @@ Deno.test("a broker with webhooks", async (t) => {
       topics: ["log/guarded/#", "state/guarded/#", "guarded/#"].map((filter, at) => (
         { direction: "out", filter, topic: `${at}/$#` }
       )),
+    }),
+    abrupt: slow.webhook(["log/abrupt"], { peer: `http://127.0.0.1:${abrupt.port}` }),
+    secure: secure.webhook(["secure/#"], {
+      peer: `https://localhost:${front.port}`,
+      ca_file: write(place, "ca", root.cert),
+      cert_file: write(place, "cert", own.cert),
+      key_file: write(place, "key", own.key),
     }),
     slow: slow.webhook(["slow/#"], { publish_timeout: "1s", keep: "none" }),
   };
@@ -301,6 +333,24 @@ Deno.test("a broker with webhooks", async (t) => {
     bridges.far.peer = "http://receiver.invalid/new";
     await site.reload(plan("b"));
     assert.deepEqual(await far.upTo("far/a=2"), ["far/a=1", "far/a=2"]);
+  });
+
+  await t.step(
+    "H3.8 a 413 is heard from a receiver that hangs up without reading the body",
+    async () => {
+      await publish(site, { topic: "log/abrupt", payload: new Uint8Array(30_000) });
+      await site.said(/rule is held.* bridge=abrupt .*413/);
+    },
+  );
+
+  await t.step("H3.7 what came over a bridge goes on, with a client certificate", async () => {
+    await using other = await Site.start({ provider: "memory" });
+    bridges.up = to(other, [rule("in", "secure/#")]);
+    await site.reload(plan("b"));
+    await site.bridge();
+    await publish(other, "secure/a=1");
+    await secure.upTo("secure/a=1");
+    assert.deepEqual(names, ["gateway"]);
   });
 
   await t.step("H3.10 no log line, report or metric shows a secret", async () => {

@@ -104,6 +104,14 @@ Deno.test("the deadline covers the body of the answer", async () => {
   await assert.rejects(it.client.request({ ...GET, timeoutMs: 100 }), HttpTimeout);
 });
 
+Deno.test("a body that waits behind its head arrives, and no earlier answer is a success", async () => {
+  const post = { ...GET, method: "POST", body: "POST body" };
+  await using it = await pair((socket) => it.heads.at(-1).endsWith("body") && socket.write(OK));
+  assert.equal((await it.client.request({ ...post, bodyAfterMs: 20 })).status, 200);
+  await using hasty = await pair((socket) => socket.write(OK));
+  await assert.rejects(hasty.client.request({ ...post, bodyAfterMs: 60_000 }), /before it had/);
+});
+
 Deno.test("nothing can add a header or change the host", async () => {
   await using it = await pair((socket) => socket.write(OK));
   for (

@@ -15,12 +15,16 @@ import { signatureHeaders } from "./signature.ts";
 
 /** The files are read again after this time, so that a renewal needs no reload. */
 const SECRETS_MS = 60_000;
+/** After a request without an answer, a larger body waits for `BODY_AFTER_MS` behind its head. */
+const SMALL_BODY_BYTES = 16 * 1024;
+const BODY_AFTER_MS = 2_000;
 
 export class WebhookReceiver {
   readonly #url: URL;
   readonly #client: HttpClient;
   #secrets!: Secrets;
   #readAt = -Infinity;
+  #wasCutOff = false;
 
   constructor(
     private readonly deps: BridgeContext,
@@ -41,6 +45,8 @@ export class WebhookReceiver {
   /** Sends one request. The promise never rejects. */
   async post(content: WebhookContent, timeoutMs: number): Promise<WebhookOutcome> {
     const now = () => toMilliseconds(this.deps.context.clock.wall());
+    const pauses = this.#wasCutOff;
+    this.#wasCutOff = false;
     let outcome: WebhookOutcome;
     try {
       const secrets = this.#currentSecrets();
@@ -50,10 +56,21 @@ export class WebhookReceiver {
         ...this.webhook.headers,
         ...signatureHeaders(content, secrets.signingKeys, now()),
       };
-      const request = { headers, body: content.body, timeoutMs, truncateAnswer: true };
-      const answer = await this.#client.request({ method: "POST", ...request });
+      const { body } = content;
+      // The receiver may have answered 413 and hung up, which only a pause lets this side hear.
+      const bodyAfterMs = pauses && body.length > SMALL_BODY_BYTES ? BODY_AFTER_MS : 0;
+      const answer = await this.#client.request({
+        method: "POST",
+        headers,
+        body,
+        bodyAfterMs,
+        timeoutMs: timeoutMs + bodyAfterMs,
+        truncateAnswer: true,
+      });
       outcome = outcomeOf(answer, this.webhook.format === "batch", now());
     } catch (error) {
+      // Every other try has no pause, because some receivers hang up on a client that is silent.
+      this.#wasCutOff = !pauses;
       const expired = this.#secrets && ownCertificateFault(this.#secrets, now());
       const reason = errorText(error) + (expired ? `; ${expired}` : "");
       outcome = { kind: error instanceof HttpTimeout ? "timed out" : "failed", reason, pauseMs: 0 };

@@ -41,6 +41,11 @@ export interface OutgoingRequest {
   readonly maxAnswerBytes?: number;
   /** Returns the beginning of a longer body. By default such an answer is an error. */
   readonly truncateAnswer?: boolean;
+  /**
+   * How long to wait between the head and the body. A server that refuses the head and hangs up
+   * resets the connection if the body has arrived, and the reset destroys its answer.
+   */
+  readonly bodyAfterMs?: number;
   readonly signal?: AbortSignal;
 }
 
@@ -84,6 +89,7 @@ export class HttpClient {
       path,
       headers: { host: url.host, "user-agent": "saguin", ...lowerCased(headers) },
       body: request.body,
+      bodyAfterMs: request.bodyAfterMs ?? 0,
       maxAnswerBytes: request.maxAnswerBytes ?? DEFAULT_ANSWER_BYTES,
       truncateAnswer: request.truncateAnswer ?? false,
     };

@@ -18,6 +18,7 @@ interface CheckedRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string | undefined;
+  readonly bodyAfterMs: number;
   readonly maxAnswerBytes: number;
   readonly truncateAnswer: boolean;
 }
@@ -32,17 +33,19 @@ export class ClosedBeforeAnswer extends Error {
 /** Closes the connection unless it is returned as reusable. */
 export function exchange(
   socket: Socket,
-  { method, path, headers, body, maxAnswerBytes, truncateAnswer }: CheckedRequest,
+  { method, path, headers, body, bodyAfterMs, maxAnswerBytes, truncateAnswer }: CheckedRequest,
   signal: AbortSignal,
 ): Promise<UsedConnection<HttpAnswer>> {
   return new Promise((resolve, reject) => {
     let answer: IncomingMessage | undefined;
     let isSettled = false;
+    let pause: ReturnType<typeof setTimeout> | undefined;
     const chunks: Uint8Array[] = [];
     let length = 0;
     const settle = (error: unknown, reusable?: Socket) => {
       if (isSettled) return;
       isSettled = true;
+      clearTimeout(pause);
       signal.removeEventListener("abort", abort);
       socket.off("free", free);
       if (reusable === undefined) socket.destroy();
@@ -77,6 +80,10 @@ export function exchange(
     sent.on("upgrade", () => settle(new Error("the server switched to another protocol")));
     sent.on("response", (response) => {
       answer = response;
+      // An answer to the head alone says nothing about the body, so it must not count as a success.
+      if (!sent.writableEnded && response.statusCode! < 300) {
+        settle(new Error("the server answered before it had the body"));
+      }
       response.on("error", () => settle(new Error("the server's answer breaks off")));
       response.on("data", (chunk: Uint8Array) => {
         chunks.push(chunk);
@@ -87,6 +94,9 @@ export function exchange(
       // `free` follows in this turn or never: a server may answer without reading the whole request.
       response.on("end", () => setImmediate(() => settle(undefined)));
     });
-    sent.end(body);
+    if (body !== undefined && bodyAfterMs > 0) {
+      sent.setHeader("content-length", Buffer.byteLength(body)).flushHeaders();
+      pause = setTimeout(() => sent.end(body), bodyAfterMs);
+    } else sent.end(body);
   });
 }
