@@ -4,7 +4,7 @@ import type { Feature, Verb } from "../acl/document.ts";
 import type { WholeLevels } from "../acl/key_patterns.ts";
 import { sharedInner } from "../../broker/share/shares.ts";
 import { QUEUE_FORM } from "../../topics/queue_filter.ts";
-import type { Asker, TopicAnswers } from "./topic_answers.ts";
+import type { AskedAbout, TopicAnswers } from "./topic_answers.ts";
 
 /** The most questions that one client has open for a SUBSCRIBE, or for messages that are not due. */
 const MOST_AHEAD = 16;
@@ -30,7 +30,7 @@ export class AskedRules implements ClientRules, AskedRights {
   /** @param file what the ACL file grants to the user, which is nothing if there is no such file */
   constructor(
     private readonly file: ClientRules,
-    private readonly asker: Asker,
+    private readonly asker: AskedAbout,
     private readonly answers: TopicAnswers,
   ) {}
 

@@ -17,7 +17,7 @@ const GRACE_MS = 2_000;
 const PAUSE_MS = 1_000;
 
 /** Who a question is about. The client id is empty for a caller that has none. */
-export interface Asker {
+export interface AskedAbout {
   readonly user: string;
   readonly clientId: string;
 }
@@ -34,20 +34,20 @@ export class TopicAnswers {
     this.cache = new AnswerCache(context.clock);
   }
 
-  knows(asker: Asker, access: TopicAccess, topic: string): boolean {
+  knows(asker: AskedAbout, access: TopicAccess, topic: string): boolean {
     const known = this.cache.get(keyOf(asker, access, topic)) !== undefined;
     if (known) this.hits++;
     return known;
   }
 
   /** Returns true only if the back end has said yes. */
-  allows(asker: Asker, access: TopicAccess, topic: string): boolean {
+  allows(asker: AskedAbout, access: TopicAccess, topic: string): boolean {
     const key = keyOf(asker, access, topic);
     return this.cache.get(key, GRACE_MS) ?? this.#held.get(key)?.allowed ?? false;
   }
 
   /** Resolves to the answer, or to undefined if the back end has failed. It never rejects. */
-  ask(asker: Asker, access: TopicAccess, topic: string): Promise<boolean | undefined> {
+  ask(asker: AskedAbout, access: TopicAccess, topic: string): Promise<boolean | undefined> {
     const key = keyOf(asker, access, topic);
     let asking = this.#asking.get(key);
     if (asking === undefined) {
@@ -57,7 +57,7 @@ export class TopicAnswers {
     return asking;
   }
 
-  async #send(key: string, asker: Asker, access: TopicAccess, topic: string) {
+  async #send(key: string, asker: AskedAbout, access: TopicAccess, topic: string) {
     const backEnd = this.backEnd();
     const { configuration, acl } = backEnd;
     // A reload has removed the address, and is about to end the logins that relied on it.
@@ -85,7 +85,11 @@ export class TopicAnswers {
    * Gets an answer and keeps it known until the result is called. Resolves to undefined if the back
    * end has failed.
    */
-  async hold(asker: Asker, access: TopicAccess, topic: string): Promise<(() => void) | undefined> {
+  async hold(
+    asker: AskedAbout,
+    access: TopicAccess,
+    topic: string,
+  ): Promise<(() => void) | undefined> {
     const key = keyOf(asker, access, topic);
     const allowed = this.knows(asker, access, topic)
       ? this.allows(asker, access, topic)
@@ -104,6 +108,6 @@ export class TopicAnswers {
 }
 
 /** These questions hold no secret. The lengths keep one field from passing for a part of another. */
-function keyOf({ user, clientId }: Asker, access: TopicAccess, topic: string): string {
+function keyOf({ user, clientId }: AskedAbout, access: TopicAccess, topic: string): string {
   return [ACC[access], user.length, clientId.length, user, clientId, topic].join(" ");
 }
