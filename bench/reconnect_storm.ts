@@ -5,8 +5,13 @@
  * came later than promised.
  *
  *     deno run -A bench/reconnect_storm.ts --sessions 10000 --providers sqlite
+ *
+ * With `--back-end MS`, it compares storms through a login back end that takes so long instead.
+ *
+ *     deno run -A bench/reconnect_storm.ts --back-end 50
  */
 import { parseArgs } from "node:util";
+import { compareBackEnds } from "./support/back_end_storm.ts";
 import { saguin } from "./support/brokers.ts";
 import { table, whole } from "./support/measure.ts";
 import { runStorm, STORM_CHANNELS, type StormResult } from "./support/storm.ts";
@@ -22,6 +27,7 @@ const { values } = parseArgs({
     rate: { type: "string", default: "2000" },
     before: { type: "string" },
     providers: { type: "string", default: "sqlite,memory" },
+    "back-end": { type: "string" },
     smoke: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
@@ -29,9 +35,13 @@ const { values } = parseArgs({
 if (values.help) {
   console.log(
     "bench/reconnect_storm.ts [--sessions 10000] [--publishers 10] [--rate 2000 publishes a second] " +
-      "[--before 5 seconds] [--providers sqlite,memory] [--smoke]",
+      "[--before 5 seconds] [--providers sqlite,memory] [--back-end 50 ms] [--smoke]",
   );
   Deno.exit(0);
+}
+if (values["back-end"] !== undefined) {
+  const devices = Number(values.sessions ?? (values.smoke ? 100 : 10_000));
+  Deno.exit(await compareBackEnds(devices, Number(values["back-end"])) ? 0 : 1);
 }
 const sessions = Number(values.sessions ?? (values.smoke ? 500 : 10_000));
 const beforeMs = Number(values.before ?? (values.smoke ? 0.5 : 5)) * 1_000;

@@ -15,12 +15,12 @@ export interface ConnectWish {
   readonly expiry?: number;
   /** Deliveries out at a time; MQTT 5 only. */
   readonly receiveMaximum?: number;
+  readonly login?: { readonly user: string; readonly password: string };
 }
 
 export function connectPacket(wish: ConnectWish): Uint8Array<ArrayBuffer> {
-  const { level, clientId, expiry = 0, receiveMaximum } = wish;
-  const id = encoder.encode(clientId);
-  const flags = expiry === 0 ? 0x02 : 0;
+  const { level, clientId, expiry = 0, receiveMaximum, login } = wish;
+  const flags = (expiry === 0 ? 0x02 : 0) | (login ? 0xc0 : 0);
   const body = [0, 4, 0x4d, 0x51, 0x54, 0x54, level, flags, 0, 0];
   if (level === 5) {
     const properties = expiry === 0 ? [] : [0x11, ...fourBytes(expiry)];
@@ -29,7 +29,10 @@ export function connectPacket(wish: ConnectWish): Uint8Array<ArrayBuffer> {
     }
     body.push(properties.length, ...properties);
   }
-  body.push(id.length >> 8, id.length & 0xff, ...id);
+  for (const text of login ? [clientId, login.user, login.password] : [clientId]) {
+    const bytes = encoder.encode(text);
+    body.push(bytes.length >> 8, bytes.length & 0xff, ...bytes);
+  }
   return Uint8Array.from([0x10, ...remainingLength(body.length), ...body]);
 }
 
