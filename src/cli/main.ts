@@ -34,6 +34,7 @@ import { missingFolders } from "../server/folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 import { parseDefinitions } from "../amqp/definitions/document.ts";
+import { readJwtFiles } from "../auth/jwt/keys.ts";
 import { bindingWarnings } from "../auth/acl/binding_warnings.ts";
 
 export interface Dependencies {
@@ -211,6 +212,14 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
   const { bridges, files } = loading.configuration;
   const backEnd = loading.configuration.auth?.http;
   if (backEnd) readClientTls(backEnd, readFile, (file, says) => files.refuse(file, says, findings));
+  const jwt = loading.configuration.auth?.jwt;
+  if (jwt !== undefined) {
+    readJwtFiles(jwt, readFile, (file, says) => {
+      if (file !== undefined) return files.refuse(file, says, findings);
+      const { place, path } = loading.settings.at("broker.auth.jwt.secret")!;
+      findings.add(place, path, says);
+    });
+  }
   for (const bridge of bridges) {
     readSecrets(bridge, readFile, (file, says) => files.refuse(file, says, findings));
   }

@@ -9,6 +9,7 @@ export interface AuthConfiguration {
   /** The configured sources, in the order in which they are asked. There is at least one. */
   readonly sources: readonly LoginSourceName[];
   readonly users: Fields<"broker.auth.users"> | undefined;
+  readonly jwt?: Fields<"broker.auth.jwt">;
   readonly http?: LoginBackEndConfiguration;
 }
 
@@ -16,10 +17,12 @@ export function resolveAuth(broker: Block): AuthConfiguration | undefined {
   const sources = configuredSources(broker);
   if (sources.length === 0) return undefined;
   const http = broker.block("auth").blocks.get("http");
+  const jwt = broker.block("auth").blocks.get("jwt");
   const users = broker.block("auth").blocks.get("users");
   return {
     sources,
     users: users && fieldsOf(users, "broker.auth.users"),
+    ...jwt && { jwt: fieldsOf(jwt, "broker.auth.jwt") },
     ...http && { http: resolveLoginBackEnd(http) },
   };
 }

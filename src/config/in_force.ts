@@ -69,7 +69,7 @@ export function settingsInForce(
   const [http, writtenHttp] = [broker.blocks.get("http"), written.blocks.get("http")];
   if (http && writtenHttp) take(http, writtenHttp, ["allowed_origins", "allowed_hosts"]);
   takeFirstPasswordFiles(broker, written);
-  takeLoginBackEnd(broker, written);
+  takeLoginSources(broker, written);
   takeChannels(next, running.configuration, now, room);
   takeIngest(next, running.configuration, now, room);
   next.lists.set("bridges", [...now.settings.list("bridges")]);
@@ -142,11 +142,13 @@ function takeFirstPasswordFiles(broker: Block, written: Block): void {
   }
 }
 
-/** Applies all settings of the login back end. Adding or removing its block needs a restart. */
-function takeLoginBackEnd(broker: Block, written: Block): void {
+/** Applies all settings of tokens and of the back end. Adding or removing either needs a restart. */
+function takeLoginSources(broker: Block, written: Block): void {
   const auth = broker.blocks.get("auth");
-  const now = written.blocks.get("auth")?.blocks.get("http");
-  if (now !== undefined && auth?.blocks.has("http")) auth.blocks.set("http", copyOf(now));
+  for (const name of ["jwt", "http"]) {
+    const now = written.blocks.get("auth")?.blocks.get(name);
+    if (now !== undefined && auth?.blocks.has(name)) auth.blocks.set(name, copyOf(now));
+  }
 }
 
 function isFirstPasswordFile(running: Block, written: Block): boolean {

@@ -8,6 +8,7 @@ const OPENERS: { readonly [Name in LoginSourceName]?: OpenSource } = {
   users: async (host) => (await import("../auth/users/source.ts")).openUsers(host),
 
   // Tokens.
+  jwt: async (host) => (await import("../auth/jwt/source.ts")).openJwt(host),
 
   // The HTTP back end.
   http: async (host) => new (await import("../auth/http/source.ts")).BackEndSource(host),

@@ -15,6 +15,9 @@ export const OPERATIONS_NOTES = "$saguin/operations";
 /** The name of the internal store for the users who are managed at run time. */
 export const USER_NOTES = "$saguin/users";
 
+/** The name of the internal store for the fetched keys that verify tokens. */
+export const TOKEN_KEY_NOTES = "$saguin/token-keys";
+
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
 /** Builds a retained message that originates in the broker and has `text` as its payload. */

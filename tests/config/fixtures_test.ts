@@ -80,6 +80,10 @@ Deno.test("the annotated file names every key of the table", () => {
   const paths = new Set(annotated().map(({ key }) => key.path));
   // This key belongs to the other dialect, so the file has it as a comment.
   paths.add("broker.auth.http.body");
+  // These are the alternatives to `jwks_url`, so the file has them as comments too.
+  for (const key of ["jwks_file", "public_key_file", "secret_file", "secret", "secret_encoding"]) {
+    paths.add(`broker.auth.jwt.${key}`);
+  }
   const missing = SCHEMA.map(({ path }) => path).filter((path) =>
     !paths.has(path) && ![...paths].some((other) => other.startsWith(`${path}.`))
   );

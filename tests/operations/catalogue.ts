@@ -134,6 +134,13 @@ export const USER_CATALOGUE: readonly Metric[] = [
   ["saguin_user_changes_total", "counter", "outcome"],
 ];
 
+/** What follows where `broker.auth.jwt` is configured. */
+export const TOKEN_CATALOGUE: readonly Metric[] = [
+  ["saguin_token_logins_total", "counter", "answer"],
+  ["saguin_token_key_fetches_total", "counter", "outcome"],
+  ["saguin_token_keys", "gauge"],
+];
+
 /** Families that print nothing until their event has happened. */
 export const ON_EVENT: readonly string[] = [
   "saguin_provider_estimated_memory_bytes",

@@ -3,6 +3,7 @@ import { configuredSources, sourcesAt } from "../auth.ts";
 import type { Findings } from "../finding.ts";
 import { checkLoginBackEnd } from "../login_back_end.ts";
 import type { Block, Settings } from "../settings.ts";
+import { checkJwt } from "./jwt.ts";
 import { listenersOf, provesName } from "./listeners.ts";
 import { checkUsers } from "./users.ts";
 
@@ -10,6 +11,7 @@ export function checkAuth(settings: Settings, findings: Findings): void {
   const broker = settings.blocks.get("broker");
   if (broker === undefined) return;
   checkUsers(settings, findings);
+  checkJwt(broker, findings);
   const backEnd = broker.blocks.get("auth")?.blocks.get("http");
   if (backEnd !== undefined) checkLoginBackEnd(backEnd, findings);
   for (const service of ["mqtt", "amqp", "http"]) {

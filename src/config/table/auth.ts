@@ -1,4 +1,5 @@
 /** The configuration keys of the login sources: the places beside password files that know users. */
+import { JWT_KEYS } from "./jwt.ts";
 import type { Key } from "./key.ts";
 import { LOGIN_BACK_END_KEYS } from "./login_back_end.ts";
 import { optionalBlock } from "./kinds.ts";
@@ -33,5 +34,6 @@ export const AUTH_KEYS = [
       "defaults to false on every listener.",
   },
   ...USER_KEYS,
+  ...JWT_KEYS,
   ...LOGIN_BACK_END_KEYS,
 ] as const satisfies readonly Key[];

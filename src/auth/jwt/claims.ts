@@ -1,0 +1,133 @@
+/** Turns the claims of a token whose signature is good into a login, or into a refusal. */
+import { ANY_VALUE } from "../../config/table/jwt.ts";
+import { readTopicRules } from "../acl/login_topics.ts";
+import type { LoginAttempt, LoginRights, SourceAnswer } from "../source.ts";
+import type { JwtConfiguration } from "./keys.ts";
+
+/** A clock that shows an earlier time has not been set, because this code did not exist yet. */
+export const EARLIEST_TRUE_TIME = Date.UTC(2026, 0, 1);
+
+/**
+ * The least leeway before `nbf`. Issuers write the current time there, so without it a clock that is
+ * a moment behind would refuse every fresh token.
+ */
+const LEAST_EARLY_MS = 5_000;
+
+/** The latest time that a `Date` can hold. A later expiry is stored as this. */
+const LATEST_TIME = 8.64e15;
+
+/** The maximum length of a user name from a token, as for a run-time user. */
+const LONGEST_NAME = 1_024;
+
+type Claims = Readonly<Record<string, unknown>>;
+
+export type ClaimsAnswer =
+  /** `narrowed` counts the topic rules that grant less than their issuer meant. */
+  | Extract<SourceAnswer, { answer: "admit" }> & { readonly narrowed: number }
+  | Extract<SourceAnswer, { cause: string }>;
+
+export function refusal(cause: string): Extract<SourceAnswer, { answer: "refuse" }> {
+  return { answer: "refuse", cause };
+}
+
+/**
+ * Returns the claim at a path such as `realm_access.roles`. A name may itself hold dots, as in
+ * `https://example.com/roles`, so the longest name that exists is taken at each step.
+ */
+export function claimAt(claims: unknown, path: string): unknown {
+  if (typeof claims !== "object" || claims === null) return undefined;
+  for (let end = path.length; end > 0; end = path.lastIndexOf(".", end - 1)) {
+    const name = path.slice(0, end);
+    if (!Object.hasOwn(claims, name)) continue;
+    const value = (claims as Claims)[name];
+    return end === path.length ? value : claimAt(value, path.slice(end + 1));
+  }
+  return undefined;
+}
+
+/** @param now the system's time in Unix milliseconds */
+export function judgeClaims(
+  claims: Claims,
+  attempt: Pick<LoginAttempt, "user" | "clientId">,
+  jwt: JwtConfiguration,
+  now: number,
+): ClaimsAnswer {
+  const fault = addressFault(claims, jwt) ?? timeFault(claims, jwt, now);
+  if (fault !== undefined) return refusal(fault);
+  const user = nameIn(claimAt(claims, jwt.userClaim));
+  if (user === undefined) {
+    return refusal(`the token has no user name in its claim ${jwt.userClaim}; see user_claim`);
+  }
+  if (jwt.matchUser && attempt.user !== user) return refusal("the token is of another user");
+  const { clientIdClaim } = jwt;
+  if (clientIdClaim !== undefined && attempt.clientId !== undefined) {
+    if (nameIn(claimAt(claims, clientIdClaim)) !== attempt.clientId) {
+      return refusal(`the client id is not that of the token's claim ${clientIdClaim}`);
+    }
+  }
+  const carried = rightsIn(claims, jwt);
+  if (typeof carried === "string") return refusal(carried);
+  const exp = claims.exp as number | undefined;
+  if (now < EARLIEST_TRUE_TIME && jwt.unsetClock === "refuse" && exp !== undefined) {
+    return { answer: "unavailable", cause: "the system clock is not set; see unset_clock" };
+  }
+  const expiresAt = exp === undefined
+    ? undefined
+    : Math.min(exp * 1_000 + jwt.leewayMs, LATEST_TIME);
+  return { answer: "admit", user, expiresAt, ...carried };
+}
+
+/** Checks that the token comes from the configured issuer and is meant for this broker. */
+function addressFault(
+  { iss, aud }: Claims,
+  { issuer, audience }: JwtConfiguration,
+): string | undefined {
+  const lacks = (values: readonly unknown[], wanted = ANY_VALUE) =>
+    wanted !== ANY_VALUE && !values.includes(wanted);
+  if (lacks([iss], issuer)) return "the token is of another issuer";
+  if (lacks(Array.isArray(aud) ? aud : [aud], audience)) return "the token is for another audience";
+  return undefined;
+}
+
+function timeFault({ exp, nbf }: Claims, jwt: JwtConfiguration, now: number): string | undefined {
+  if (exp === undefined && jwt.requireExpiry) return "the token has no exp; see require_expiry";
+  if ([exp, nbf].some((time) => time !== undefined && typeof time !== "number")) {
+    return "the token's exp or nbf is no number";
+  }
+  // Even without a clock it is known that the time is not before this code was written.
+  if ((exp as number) * 1_000 + jwt.leewayMs <= Math.max(now, EARLIEST_TRUE_TIME)) {
+    return "the token has expired";
+  }
+  const early = (nbf as number) * 1_000 - now > Math.max(jwt.leewayMs, LEAST_EARLY_MS);
+  return early && now >= EARLIEST_TRUE_TIME
+    ? "the token is not valid yet, or the broker's clock is behind"
+    : undefined;
+}
+
+/** Some issuers write ids as numbers. One that JSON cannot hold exactly could name another user. */
+function nameIn(claim: unknown): string | undefined {
+  if (Number.isSafeInteger(claim)) return String(claim);
+  const fits = typeof claim === "string" && claim !== "" && claim.length <= LONGEST_NAME;
+  return fits && claim.isWellFormed() ? claim : undefined;
+}
+
+function rightsIn(
+  claims: Claims,
+  { rolesClaim, aclClaim }: JwtConfiguration,
+): { rights?: LoginRights; narrowed: number } | string {
+  let rights: LoginRights | undefined;
+  if (rolesClaim !== undefined) {
+    const claim = claimAt(claims, rolesClaim) ?? [];
+    const names = typeof claim === "string" ? claim.split(/[ ,]+/) : claim;
+    if (!Array.isArray(names) || names.some((name) => typeof name !== "string")) {
+      return `the token's claim ${rolesClaim} is neither a text nor a list of texts`;
+    }
+    // The order is fixed, so that a fresh token with the same roles is known as having the same rights.
+    rights = { roles: [...new Set<string>(names)].filter((name) => name !== "").sort() };
+  }
+  const acl = claimAt(claims, aclClaim) ?? undefined;
+  if (acl === undefined) return { rights, narrowed: 0 };
+  const reading = readTopicRules(acl);
+  if ("fault" in reading) return `the token's claim ${aclClaim} ${reading.fault}`;
+  return { rights: { ...rights, ...reading.rights }, narrowed: reading.narrowed };
+}

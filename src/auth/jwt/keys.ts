@@ -1,0 +1,203 @@
+/**
+ * Reads the keys that verify tokens: a secret, PEM, or a JSON Web Key Set. `--check-config` uses it
+ * too, so it does not import `jose`.
+ */
+import { Buffer } from "node:buffer";
+import { createHash, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
+import { readClientTls } from "../../config/client_tls.ts";
+import type { Fields } from "../../config/fields.ts";
+import type { ReadFile } from "../../config/named_files.ts";
+import { ALGORITHMS_BY_KEY } from "../../config/table/jwt.ts";
+import { unreadable } from "../../config/walk.ts";
+import type { ClientTls } from "../../platform/tls/client_files.ts";
+
+export type JwtConfiguration = Fields<"broker.auth.jwt">;
+
+/** The maximum number of keys in a set. Issuers publish a handful. */
+export const MOST_KEYS = 256;
+
+/** RFC 7518 allows no shorter RSA key, and `jose` refuses one at every check. */
+const LEAST_RSA_BITS = 2_048;
+
+export interface TokenKey {
+  readonly kid: string | undefined;
+  /** The key itself, without any private or descriptive member. */
+  readonly jwk: Readonly<Record<string, string>>;
+  /** The algorithms that the key may verify. A token never adds to them. */
+  readonly algorithms: readonly string[];
+  /** A short digest of the key, by which a login remembers the key that admitted it. */
+  readonly digest: string;
+}
+
+/** The usable keys, of which there is at least one, or the end of a sentence that says why not. */
+export type KeysReading = readonly TokenKey[] | string;
+
+const PUBLIC_MEMBERS = new Map<unknown, readonly string[]>([
+  ["RSA", ["kty", "n", "e"]],
+  ["EC", ["kty", "crv", "x", "y"]],
+  ["OKP", ["kty", "crv", "x"]],
+]);
+
+const NO_USABLE_KEY = `has no public key for signatures: RSA of ${LEAST_RSA_BITS} bits or more, ` +
+  "P-256, P-384, P-521 or Ed25519";
+
+function tokenKey(jwk: TokenKey["jwk"], algorithms: readonly string[], kid?: string): TokenKey {
+  const digest = createHash("sha256").update(JSON.stringify(jwk)).digest("base64url").slice(0, 12);
+  return { kid, jwk, algorithms, digest };
+}
+
+/** Returns undefined for a key that cannot verify signatures, such as one for encryption. */
+function publicKey(written: Record<string, unknown>): TokenKey | undefined {
+  const { kty, crv, kid, alg, use = "sig", key_ops: operations = ["verify"] } = written;
+  const members = PUBLIC_MEMBERS.get(kty);
+  if (members === undefined || members.some((name) => typeof written[name] !== "string")) {
+    return undefined;
+  }
+  if (use !== "sig" || !Array.isArray(operations) || !operations.includes("verify")) {
+    return undefined;
+  }
+  const jwk = Object.fromEntries(members.map((name) => [name, written[name] as string]));
+  const type = kty === "RSA" ? kty : crv as string;
+  if (type === "secret" || !Object.hasOwn(ALGORITHMS_BY_KEY, type)) return undefined;
+  try {
+    const { modulusLength } = createPublicKey({ key: jwk, format: "jwk" }).asymmetricKeyDetails ??
+      {};
+    if (kty === "RSA" && !(modulusLength! >= LEAST_RSA_BITS)) return undefined;
+  } catch {
+    return undefined;
+  }
+  const algorithms = ALGORITHMS_BY_KEY[type as keyof typeof ALGORITHMS_BY_KEY]
+    // Both names of the algorithm of an Ed25519 key mean the same.
+    .filter((name) => alg === undefined || name === alg || type === "Ed25519");
+  if (algorithms.length === 0) return undefined;
+  return tokenKey(jwk, algorithms, typeof kid === "string" ? kid : undefined);
+}
+
+function usable(keys: readonly (TokenKey | undefined)[]): KeysReading {
+  const found = keys.filter((key) => key !== undefined);
+  return found.length > 0 ? found : NO_USABLE_KEY;
+}
+
+/** Reads a parsed JSON Web Key Set. Keys that it cannot use are skipped (RFC 7517, section 5). */
+export function keysOfSet(set: unknown): KeysReading {
+  const { keys } = Object(set);
+  if (!Array.isArray(keys)) return 'is no JSON Web Key Set, which has the form {"keys": [...]}';
+  if (keys.length > MOST_KEYS) return `has more than ${MOST_KEYS} keys`;
+  return usable(keys.map((key) => publicKey(Object(key))));
+}
+
+/** Returns a set that `keysOfSet` reads back as the same keys. */
+export function setOfKeys(keys: readonly TokenKey[]): { keys: object[] } {
+  return {
+    keys: keys.map(({ jwk, kid, algorithms }) => ({
+      ...jwk,
+      kid,
+      alg: algorithms.length === 1 ? algorithms[0] : undefined,
+    })),
+  };
+}
+
+/** Decodes UTF-8, or UTF-16 with a byte order mark, which is what PowerShell's `>` writes. */
+function textOf(bytes: Uint8Array): string {
+  const mark = bytes[0] << 8 | bytes[1];
+  return new TextDecoder(mark === 0xfffe ? "utf-16le" : mark === 0xfeff ? "utf-16be" : "utf-8")
+    .decode(bytes);
+}
+
+export function readKeySet(bytes: Uint8Array): KeysReading {
+  let set: unknown;
+  try {
+    set = JSON.parse(textOf(bytes));
+  } catch {
+    return "is not JSON";
+  }
+  return keysOfSet(set);
+}
+
+/** Reads public keys and certificates. A certificate only carries its key; its dates do not count. */
+export function readPem(bytes: Uint8Array): KeysReading {
+  const text = textOf(bytes);
+  if (text.includes("PRIVATE KEY-----")) {
+    return "holds a private key, which belongs to the issuer alone; write its public key, as " +
+      "`openssl pkey -pubout` prints it";
+  }
+  const blocks = [...text.matchAll(/-----BEGIN ([A-Z ]+)-----([^-]*)-----END \1-----/g)];
+  if (blocks.length === 0) return "holds no public key or certificate in PEM";
+  if (blocks.length > MOST_KEYS) return `has more than ${MOST_KEYS} keys`;
+  const keys: (TokenKey | undefined)[] = [];
+  for (const [i, [, label, body]] of blocks.entries()) {
+    const der = Buffer.from(body.replaceAll(/\s/g, ""), "base64");
+    try {
+      const key: KeyObject = label === "CERTIFICATE"
+        ? new X509Certificate(der).publicKey
+        : createPublicKey({
+          key: der,
+          format: "der",
+          type: label === "RSA PUBLIC KEY" ? "pkcs1" : "spki",
+        });
+      keys.push(publicKey({ ...key.export({ format: "jwk" }) }));
+    } catch {
+      return `has a block (number ${i + 1}) that is no readable public key or certificate`;
+    }
+  }
+  return usable(keys);
+}
+
+export function readSecret(bytes: Uint8Array, encoding: "plain" | "base64"): KeysReading {
+  let secret = Buffer.from(bytes);
+  const text = secret.toString("latin1");
+  if (text.includes("-----BEGIN ")) {
+    return "holds PEM, and whoever knows a public key could sign with it as a secret; write " +
+      "public_key_file";
+  }
+  if (encoding === "base64") {
+    const written = textOf(bytes).replaceAll(/\s/g, "");
+    if (!/^[\w+/-]*={0,2}$/.test(written)) return "is not base64, which secret_encoding asks for";
+    secret = Buffer.from(written, "base64");
+  }
+  if (secret.length === 0) return "is empty";
+  return [tokenKey({ kty: "oct", k: secret.toString("base64url") }, ALGORITHMS_BY_KEY.secret)];
+}
+
+/** Removes what an editor adds around a line: a UTF-8 byte order mark and the line end. */
+function withoutLineEnd(bytes: Uint8Array): Uint8Array {
+  const text = Buffer.from(bytes).toString("latin1").replace(/^\xef\xbb\xbf|\r?\n$/g, "");
+  return Buffer.from(text, "latin1");
+}
+
+/** What the files and the secret of `broker.auth.jwt` hold. */
+export interface JwtFiles {
+  /** The keys. There are none with `jwks_url`. */
+  readonly keys: readonly TokenKey[];
+  readonly tls: ClientTls;
+}
+
+/**
+ * Reads the keys and the TLS files that the configuration names.
+ * @param refuse called for each problem, with the file, or undefined if it is about `secret`
+ */
+export function readJwtFiles(
+  jwt: JwtConfiguration,
+  readFile: ReadFile,
+  refuse: (file: string | undefined, says: string) => void,
+): JwtFiles {
+  const tls = readClientTls(jwt, readFile, refuse);
+  if (jwt.jwksUrl !== undefined) return { keys: [], tls };
+  const file = jwt.secretFile ?? jwt.publicKeyFile ?? jwt.jwksFile;
+  let reading: KeysReading;
+  try {
+    const bytes = file === undefined ? new TextEncoder().encode(jwt.secret) : readFile(file);
+    if (jwt.publicKeyFile !== undefined) reading = readPem(bytes);
+    else if (jwt.jwksFile !== undefined) reading = readKeySet(bytes);
+    else reading = readSecret(file ? withoutLineEnd(bytes) : bytes, jwt.secretEncoding);
+  } catch (error) {
+    reading = unreadable(error);
+  }
+  if (typeof reading !== "string") {
+    const fits = (name: string) => jwt.algorithms?.includes(name) ?? true;
+    if (reading.some(({ algorithms }) => algorithms.some(fits))) return { keys: reading, tls };
+    reading = `has no key for ${jwt.algorithms!.join(" or ")}, which algorithms asks for`;
+  }
+  refuse(file, reading);
+  return { keys: [], tls };
+}

@@ -1,0 +1,101 @@
+/** Keys from a `jwks_url`: how they are fetched, replaced and kept. */
+import assert from "node:assert/strict";
+import { checkHttpsCases } from "../../support/https_cases.ts";
+import { until } from "../../support/wait.ts";
+import { ADDRESSED, keySet, KeySetServer, Signer, withSecret } from "./issuer.ts";
+import { KEPT, TokenSite } from "./site.ts";
+
+Deno.test("a key set from a server", async (t) => {
+  const [first, second, stranger] = ["1", "2", "3"].map((kid) => new Signer("ES256", kid));
+  await using server = new KeySetServer(() => new Response(keySet(first)));
+  const keys = (url = server.url) => `jwks_url: "${url}", jwks_refresh: 1h, ${ADDRESSED}`;
+  await using site = await TokenSite.start(keys());
+  const { guarded } = site;
+  await site.broker.line(/msg="keys for tokens"/);
+
+  await t.step("G1.5 an unknown kid fetches the keys, but not for every token", async () => {
+    assert.equal(await site.connack(first.token()), 0);
+    assert.equal(server.requests, 1);
+    server.answer = () => new Response(keySet(first, second));
+    const began = performance.now();
+    assert.equal(await site.connack(second.token()), 0);
+    for (let i = 0; i < 20; i++) assert.equal(await site.connack(stranger.token()), 0x86);
+    assert.ok(server.requests <= 2 + (performance.now() - began) / 10_000, `${server.requests}`);
+  });
+
+  await t.step("G1.5 a bad answer never replaces the keys", async () => {
+    const shared = JSON.stringify({ keys: [{ kty: "oct", k: "c2VjcmV0" }] });
+    const answers: [RegExp, () => Response][] = [
+      [/is not JSON/, () => new Response("<html>Log in to the hotel's network")],
+      [/no JSON Web Key Set/, () => new Response("null")],
+      [/no public key/, () => new Response('{"keys":[]}')],
+      [/no redirect/, () => Response.redirect(`${server.url}/other`)],
+      [/no public key/, () => new Response(shared)],
+      [/status 503/, () => new Response(keySet(stranger), { status: 503 })],
+    ];
+    for (const [logged, answer] of answers) {
+      server.answer = answer;
+      const before = server.requests;
+      await guarded.reload({});
+      await until("a request", () => server.requests > before);
+      assert.equal(await site.connack(stranger.token()), 0x88, `${logged}`);
+      assert.equal(await site.connack(first.token()), 0, `${logged}`);
+      assert.equal(await site.connack(withSecret("secret")), 0x86);
+    }
+    await site.broker.line(/cannot fetch the keys for tokens.*is not JSON/);
+    await site.amqpRefuses(stranger.token(), 320);
+  });
+
+  await t.step("G1.5 stored keys admit devices after a kill while the server is down", async () => {
+    using device = await site.mqtt(second.token(), "device", KEPT);
+    await guarded.subscribe(device, "news");
+    await device.disconnect();
+    site.configure(undefined);
+    await site.killAndStart();
+    site.configure(keys());
+    await site.killAndStart();
+    using writer = await site.mqtt(first.token());
+    await guarded.publish(writer, "news", "kept");
+    using back = await site.mqtt(second.token(), "device", KEPT);
+    await back.expectPublish("news", "kept");
+    await site.broker.line(/cannot fetch the keys for tokens.*keys=2/);
+  });
+
+  await t.step("G1.5 the stored keys of another address are not used", async () => {
+    site.configure(keys(`${server.url}?realm=other`));
+    await site.killAndStart();
+    assert.equal(await site.connack(first.token()), 0x88);
+    assert.equal(await site.connack(first.token(), { level: 4 }), 3);
+  });
+
+  await t.step(
+    "G1.5 a key that leaves the set ends its logins, and stays out after a kill",
+    async () => {
+      site.configure(keys().replace("1h", "1s"));
+      await guarded.reload({});
+      using removed = await site.mqtt(first.token());
+      using kept = await site.mqtt(second.token());
+      server.answer = () => new Response(keySet(second));
+      await removed.expectClose(0x87);
+      await guarded.publish(kept, "log/a", "x");
+      await site.broker.line(/msg="keys for tokens".*keys=1/);
+      server.answer = () => new Response("", { status: 500 });
+      await site.killAndStart();
+      assert.deepEqual([await site.connack(first.token()), await site.connack(second.token())], [
+        0x88,
+        0,
+      ]);
+    },
+  );
+});
+
+Deno.test("R20 G1.5 a key set is requested only from a verified server", async () => {
+  await using site = await TokenSite.start("secret: 0123456789abcdef0123456789abcdef");
+  const caFile = `${site.broker.directory}/ca.pem`;
+  await checkHttpsCases(async ({ origin, trusted }) => {
+    Deno.writeTextFileSync(caFile, trusted);
+    site.configure(`jwks_url: "${origin}/keys", ca_file: ${caFile}, ${ADDRESSED}`);
+    await site.guarded.reload({});
+    return await site.broker.line(new RegExp(`cannot fetch the keys.* url="?${origin}/keys`));
+  });
+});

@@ -1,0 +1,167 @@
+/** The rights that a login carries hold wherever the ACL does, and belong to that login alone. */
+import assert from "node:assert/strict";
+import * as amqp from "../../amqp/support/amqp_bytes.ts";
+import type { AmqpClient } from "../../amqp/support/client.ts";
+import { until } from "../../support/wait.ts";
+import { type Claims, withSecret } from "./issuer.ts";
+import { KEPT, TokenSite, updateSecret } from "./site.ts";
+
+const SECRET = "0123456789abcdef0123456789abcdef";
+const token = (claims: Claims = {}) => withSecret(SECRET, claims);
+const reading = (...sub: string[]) => token({ acl: { sub } });
+
+async function bind(client: AmqpClient, queue: string, key: string): Promise<void> {
+  await client.declare(queue, { durable: true });
+  await client.call(amqp.queueBind(1, queue, "amq.topic", key), "bind-ok");
+}
+
+Deno.test("topic rules of a token, without an ACL file", async (t) => {
+  await using site = await TokenSite.start(`secret: ${SECRET}`);
+  const { guarded } = site;
+  const publish = async (...topics: string[]) => {
+    using free = await site.mqtt(token({ sub: "free" }));
+    for (const topic of topics) {
+      await free.publish({ topic, payload: topic, qos: 1, packetId: 1 });
+      assert.ok((await free.expect("puback")).reasonCode! < 0x80);
+    }
+  };
+  const acl = [
+    { permission: "deny", action: "all", topic: "log/pump/secret" },
+    { permission: "allow", action: "all", topic: "log/${username}/#" },
+  ];
+
+  await t.step(
+    "G1.2 they limit publishes, subscriptions and Wills, and only that login",
+    async () => {
+      using limited = await site.mqtt(token({ acl }));
+      using unlimited = await site.mqtt(token());
+      await guarded.publish(limited, "log/pump/a", "x");
+      await guarded.publish(limited, "log/pump/secret", "x", 0x87);
+      await guarded.publish(limited, "log/valve/a", "x", 0x87);
+      await guarded.publish(unlimited, "log/valve/a", "x");
+      await guarded.subscribe(limited, "log/pump/#", 0x87);
+      await guarded.subscribe(limited, "$saguin/queue/jobs", 0x87);
+      await guarded.subscribe(limited, "log/pump/a");
+      await limited.expectPublish("log/pump/a", "x");
+      const will = { topic: "log/valve/a", payload: "gone" };
+      assert.equal(await site.connack(token({ acl }), { will }), 0x87);
+      assert.equal(await site.post(token({ acl }), "log/valve/a"), 403);
+      assert.equal(await site.post(token({ acl }), "log/pump/b"), 200);
+    },
+  );
+
+  await t.step("G1.2 they limit AMQP, where they leave only the login's own queues", async () => {
+    using free = await site.amqp(token({ sub: "free" }));
+    await bind(free, "everything", "#");
+    const refused = [
+      amqp.get(1, "everything"),
+      amqp.publish(1, "amq.topic", "log.valve.a", "x"),
+      amqp.publish(1, "amq.topic", "log.pump.secret", "x"),
+      amqp.queueBind(1, "own", "amq.topic", "#"),
+    ];
+    for (const bytes of refused) {
+      using limited = await site.amqp(token({ acl }));
+      await limited.declare("own");
+      await limited.send(bytes);
+      await limited.expectChannelClose(403);
+    }
+    using limited = await site.amqp(token({ acl }));
+    await limited.call(amqp.confirmSelect(1), "select-ok");
+    await limited.call(amqp.publish(1, "amq.topic", "log.pump.a", "allowed"), "ack");
+    assert.deepEqual(await free.drain("everything"), ["allowed"]);
+    await until(
+      "the refusals in the log",
+      () => site.broker.lines.some((line) => /closed an AMQP channel.*user=pump /.test(line)),
+    );
+    assert.ok(!site.broker.lines.some((line) => line.includes("source")));
+  });
+
+  await t.step(
+    "G1.2 a narrower login gets nothing that a wider one of its name was owed",
+    async () => {
+      using wide = await site.mqtt(reading("a/#", "b/#"), "shared", KEPT);
+      await guarded.subscribe(wide, "a/#");
+      await guarded.subscribe(wide, "b/#");
+      await publish("a/in-flight");
+      await wide.expectPublish("a/in-flight");
+      await wide.disconnect();
+      using wideAmqp = await site.amqp(reading("a/#", "b/#"));
+      await bind(wideAmqp, "inbox", "a.#");
+      await publish("a/queued", "b/queued");
+
+      using narrow = await site.mqtt(reading("b/#"), "shared", KEPT);
+      await narrow.puback((await narrow.expectPublish("b/queued")).packetId!);
+      await publish("a/live", "b/live");
+      await narrow.puback((await narrow.expectPublish("b/live")).packetId!);
+      await narrow.disconnect();
+      using narrowAmqp = await site.amqp(reading("b/#"));
+      await narrowAmqp.send(amqp.get(1, "inbox"));
+      await narrowAmqp.expectChannelClose(403);
+
+      await bind(wideAmqp, "empty", "a.none");
+      await wideAmqp.call(amqp.consume(1, "empty"), "consume-ok");
+      await wideAmqp.call(updateSecret(reading("b/#")), "cancel");
+    },
+  );
+
+  await t.step(
+    "G1.2 sessions and durable bindings keep their login's rights through a kill",
+    async () => {
+      using binder = await site.amqp(reading("c/#"));
+      await bind(binder, "durable", "c.#");
+      await site.killAndStart();
+      // The key `c.d.e` matches the binding, but its topic lies outside the login's rule.
+      await publish("a/after", "b/after", "c.d/e", "c/e");
+      using back = await site.mqtt(reading("a/#", "b/#"), "shared", KEPT);
+      await back.expectPublish("b/after");
+      using taker = await site.amqp(reading("c/#"));
+      assert.deepEqual(await taker.drain("durable"), ["c/e"]);
+      assert.match(await site.operations("/api/definitions"), /"owner":"pump","owner_login":\{/);
+    },
+  );
+});
+
+const ACL = `roles:
+  reader: [{topic: "news/#", allow: [read]}, {topic: news/secret, deny: [read]}]
+  writer: [{topic: "news/#", allow: [write]}, {channel: log, allow: [write]}]
+  rabbit: [{broker: amqp, allow: [connect]}, {amqp: "%u.*", allow: [configure, write, read]}]
+users:
+  "*": {roles: [writer]}
+`;
+
+Deno.test("G1.2 roles of a claim replace those of the name, and follow the ACL file", async () => {
+  await using site = await TokenSite.start(`secret: ${SECRET}, roles_claim: realm_access.roles`, {
+    acl: ACL,
+  });
+  const { guarded } = site;
+  const having = (roles: unknown, more: Claims = {}) => token({ realm_access: { roles }, ...more });
+  using reader = await site.mqtt(having(["reader", "offline_access"]));
+  using writer = await site.mqtt(having("writer unknown"));
+  await guarded.subscribe(reader, "news/a");
+  await guarded.subscribe(writer, "news/a", 0x87);
+  await guarded.publish(reader, "news/a", "forbidden", 0x87);
+  await guarded.publish(writer, "news/a", "allowed");
+  await reader.expectPublish("news/a", "allowed");
+  for (const nothing of [having(["unknown"]), token()]) {
+    using client = await site.mqtt(nothing);
+    await guarded.publish(client, "log/a", "x", 0x87);
+  }
+
+  const acl = [{ permission: "allow", action: "subscribe", topic: "#" }];
+  using both = await site.mqtt(having(["reader", "writer"], { acl }));
+  await guarded.subscribe(both, "news/secret", 0x87);
+  await guarded.subscribe(both, "weather");
+  await guarded.publish(both, "log/a", "by the role");
+
+  await site.amqpRefuses(having(["reader"]));
+  using rabbit = await site.amqp(having(["rabbit", "reader"]));
+  await bind(rabbit, "pump.news", "news.a");
+  await rabbit.send(amqp.queueDeclare(1, "valve.news"));
+  await rabbit.expectChannelClose(403);
+
+  await guarded.reload({
+    acl: ACL.replace("{broker: amqp, allow: [connect]}, ", "").replace("channel: log", "topic: x"),
+  });
+  await rabbit.expectClose(320);
+  await guarded.publish(writer, "log/a", "x", 0x87);
+});

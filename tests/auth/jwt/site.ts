@@ -1,0 +1,101 @@
+/** A broker that takes tokens on MQTT, AMQP and HTTP. */
+import assert from "node:assert/strict";
+import * as amqp from "../../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../../amqp/support/client.ts";
+import { askAt } from "../../http/gateway.ts";
+import type { BrokerOptions } from "../../support/broker_process.ts";
+import { configuration, type Files, Guarded } from "../../support/guarded.ts";
+import { basic } from "../../support/http.ts";
+import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
+import { freePort } from "../../support/ports.ts";
+import type { WireClient } from "../../support/wire.ts";
+
+export const KEPT = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
+
+export class TokenSite implements AsyncDisposable {
+  readonly #ports = { amqp: freePort(), http: freePort(), operations: freePort() };
+  guarded!: Guarded;
+
+  private constructor(private readonly files: Files) {}
+
+  /** @param jwt the keys of `broker.auth.jwt`, separated by commas */
+  static async start(jwt: string, files: Files = {}): Promise<TokenSite> {
+    const site = new TokenSite(files);
+    site.guarded = await Guarded.start(files, site.#options(jwt));
+    await site.broker.line(/the broker is running/);
+    return site;
+  }
+
+  #options(jwt: string | undefined): BrokerOptions {
+    const services = Object.entries(this.#ports).map(([name, port]) =>
+      `${name}: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`
+    );
+    return {
+      provider: "sqlite",
+      broker: [...services, jwt ? `auth: {jwt: {${jwt}}}` : ""].join("\n"),
+    };
+  }
+
+  get broker() {
+    return this.guarded.broker;
+  }
+
+  /** Writes the configuration for the next reload or start. Without `jwt`, tokens are switched off. */
+  configure(jwt: string | undefined): void {
+    this.broker.configure((place) => configuration(place, this.files, this.#options(jwt)));
+  }
+
+  async killAndStart(): Promise<void> {
+    await this.broker.kill();
+    this.broker.lines.length = 0;
+    await this.broker.startAgain();
+    await this.broker.line(/the broker is running/);
+  }
+
+  mqtt(token: string, clientId = "", options: ConnectOptions = {}): Promise<WireClient> {
+    return this.guarded.client("jwt", { password: token, clientId, ...options });
+  }
+
+  /** Returns the code of the CONNACK. */
+  async connack(token: string, options: ConnectOptions = {}): Promise<number> {
+    const { client, connack } = await this.guarded.offer("jwt", {
+      password: token,
+      clientId: "try",
+      ...options,
+    });
+    client.close();
+    return connack.reasonCode;
+  }
+
+  amqp(token: string): Promise<AmqpClient> {
+    return AmqpClient.connected(this.#ports.amqp, { user: "jwt", password: token });
+  }
+
+  async amqpRefuses(token: string, code = 403): Promise<void> {
+    using client = await AmqpClient.open(this.#ports.amqp);
+    await client.send(amqp.HEADER);
+    await client.expect("start");
+    await client.send(amqp.startOk({ user: "jwt", password: token }));
+    await client.expectClose(code);
+  }
+
+  /** Returns the status of an HTTP publish. */
+  async post(token: string, topic: string): Promise<number> {
+    const asked = { headers: basic("jwt", token), body: "x" };
+    return (await askAt(this.#ports.http, "POST", `/v1/topics/${topic}`, asked)).status;
+  }
+
+  async operations(target: string): Promise<string> {
+    const answer = await askAt(this.#ports.operations, "GET", target, {});
+    assert.equal(answer.status, 200, answer.body);
+    return answer.body;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.guarded[Symbol.asyncDispose]();
+  }
+}
+
+export function updateSecret(token: string): Uint8Array {
+  return amqp.method(0, 10, 70, amqp.long(token), amqp.short("renewed"));
+}
