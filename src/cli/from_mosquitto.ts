@@ -5,6 +5,7 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path/posix";
 import type { Credentials } from "../auth/credentials.ts";
+import { usersImage } from "../auth/users/store.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { plain } from "../config/finding.ts";
 import { reason } from "../config/walk.ts";
@@ -80,16 +81,23 @@ export async function fromMosquitto(
     }
     const checked = on.check(file);
     if (checked === undefined) {
+      const users = move.users.size > 0 ? "run-time users, " : "";
       return refuse(
-        "the files are written, without retained messages and sessions, and need the fixes listed above",
+        `the files are written, without ${users}retained messages and sessions, and need the fixes listed above`,
       );
     }
-    if (carried !== undefined) {
-      await withDatabaseImport(
-        database,
-        { revision: REVISION, now },
-        (target) => storeCarried(carried, target, checked.configuration, checked.credentials, now),
-      );
+    if (carried !== undefined || move.users.size > 0) {
+      const { configuration, credentials } = checked;
+      await withDatabaseImport(database, { revision: REVISION, now }, async (target) => {
+        if (carried !== undefined) {
+          await storeCarried(carried, target, configuration, credentials, move.users, now);
+        }
+        if (move.users.size > 0) {
+          const channels = [usersImage([...move.users.values()], now)];
+          await target.write({ channels, sessions: [], groups: [] });
+        }
+        await target.finish();
+      });
     }
   } catch (error) {
     for (const path of paths.filter(existsSync)) removeIfThere(path);
@@ -104,6 +112,9 @@ export async function fromMosquitto(
       } as mosquitto saved it last: retained messages ${retained.length}, ` +
         `sessions ${sessions.length}, waiting messages ${waiting}\n`,
     );
+  }
+  if (move.users.size > 0) {
+    on.stdout(`wrote ${plain(database)} with run-time users: ${move.users.size}\n`);
   }
   if (move.databaseIncomplete) {
     return refuse(

@@ -18,6 +18,12 @@ const VERBS: ReadonlyMap<string, readonly string[]> = new Map([
   ["deny", ["read", "write"]],
 ]);
 
+/**
+ * The topic filters for the reserved topics of AWS IoT and Azure IoT. These topics begin with `$`,
+ * so `#` does not match them.
+ */
+export const CLOUD_FILTERS = ["$aws/#", "$iothub/#", "$dps/#"];
+
 export class AclFile {
   /**
    * The rules before the first `user` line of a mosquitto ACL file. They apply only to anonymous
@@ -36,19 +42,23 @@ export class AclFile {
 
   /**
    * Reads and parses the file.
+   * @param dialect whose file it is. For mosquitto-go-auth, a `topic` line before the first `user`
+   *   line is a pattern.
    * @throws the operating system's error if the file cannot be read
    */
   constructor(
     path: string,
     private readonly move: MosquittoImport,
     private readonly systemTopics: boolean,
+    private readonly dialect: "mosquitto" | "go-auth" = "mosquitto",
   ) {
-    let open = this.anonymous;
+    let open = dialect === "go-auth" ? this.patterns : this.anonymous;
     for (const line of linesOf(readText(path), path)) {
       if (line.key === "user") open = this.#user(line);
       else if (line.key === "topic" || line.key === "pattern") {
-        const rule = this.#rule(line);
-        if (rule !== undefined) (line.key === "topic" ? open : this.patterns).push(rule);
+        const lines = line.key === "topic" ? open : this.patterns;
+        const rule = this.#rule(line, lines === this.patterns);
+        if (rule !== undefined) lines.push(rule);
       } else {
         // The line may be a misspelt `user` line. The topics below it must not be granted to the
         // previous user.
@@ -63,10 +73,7 @@ export class AclFile {
 
   #user(line: Remark): AclLine[] {
     const name = line.value;
-    if (
-      name === "" || name.includes("*") || hasControlCharacter(name) ||
-      name.length > LONGEST_PATTERN
-    ) {
+    if (!isEntryName(name)) {
       this.move.note(
         line,
         "has no name that acl.yaml can hold, where * is any text: its grants are left out, and its denials hold for all users without an entry; rename the user",
@@ -77,10 +84,13 @@ export class AclFile {
     return this.users.get(name)!;
   }
 
-  #rule(at: Remark): AclLine | undefined {
+  #rule(at: Remark, isPattern: boolean): AclLine | undefined {
     const leftOut = (why: string) => this.move.note(at, `is left out: ${why}`);
     const [, access = "readwrite", written] = /^(?:(\S+)\s+)?(.*)/s.exec(at.value)!;
     const verbs = VERBS.get(access);
+    if (access === "subscribe" && this.dialect === "go-auth") {
+      return leftOut("whoever may read a topic may subscribe to it here; nothing is needed");
+    }
     if (verbs === undefined) {
       return leftOut("write read, write, readwrite or deny before the topic");
     }
@@ -92,7 +102,7 @@ export class AclFile {
       return leftOut("no message has such a topic here; nothing is needed");
     }
     const deny = access === "deny";
-    const special = at.key === "topic" ? /[{}]|%[uc]/ : /[{}]/;
+    const special = isPattern ? /[{}]/ : /[{}]|%[uc]/;
     if (!special.test(written)) return { at, filter: written, deny, verbs };
     const why = "braces, %u and %c are never plain text in acl.yaml; write there what is meant";
     if (!deny) return leftOut(why);
@@ -100,4 +110,14 @@ export class AclFile {
     const filter = written.split("/").map((level) => special.test(level) ? "+" : level).join("/");
     return { at, filter, deny, verbs };
   }
+}
+
+/** Returns true if an entry of acl.yaml can stand for exactly this user name. */
+export function isEntryName(name: string): boolean {
+  return name !== "" && !name.includes("*") && !hasControlCharacter(name) &&
+    name.length <= LONGEST_PATTERN;
+}
+
+export function ruleOf({ filter, deny, verbs }: AclLine): object {
+  return { topic: filter, [deny ? "deny" : "allow"]: verbs };
 }

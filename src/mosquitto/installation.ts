@@ -199,7 +199,10 @@ export class Installation {
     }
     if (name === "connection") return void this.bridges.push(new Section(line, move));
     if (line.value === "") return move.note(line, "has no value and is passed over; write one");
-    if (key.advice !== undefined && line.value !== key.unless) move.note(line, key.advice);
+    // Whether the option of a plugin needs advice is known only once the plugin is translated.
+    if (key.advice !== undefined && line.value !== key.unless && key.scope !== "plugin") {
+      move.note(line, key.advice);
+    }
     if (name === "include_dir") {
       if (included) {
         move.note(line, "counts in the main file only, for mosquitto too; move it there");

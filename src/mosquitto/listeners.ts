@@ -9,6 +9,8 @@ import type { Installation, Section } from "./installation.ts";
 import { LEFT_OUT, translateTls } from "./listener_tls.ts";
 import { freeName, type MosquittoImport, type Remark } from "./move.ts";
 import { Passwords } from "./passwords.ts";
+import type { AccessPlugin } from "./plugins/plugin.ts";
+import { Plugins } from "./plugins/plugins.ts";
 
 export interface MosquittoListener {
   readonly section: Section;
@@ -17,9 +19,13 @@ export interface MosquittoListener {
   /** The settings to write for this listener in saguin.yaml. */
   readonly keys: Record<string, unknown>;
   readonly aclFile: Remark | undefined;
+  readonly passwordFile?: Remark | undefined;
+  /** The translated plugin that checks the listener's clients. */
+  readonly plugin?: AccessPlugin | undefined;
+  readonly namedByCertificate?: boolean;
   /**
-   * True if the import cannot tell what this listener's clients were allowed to do. A mosquitto
-   * plugin or an unreadable included file may have restricted them.
+   * True if the listener's clients get only what a rule grants, even without an ACL file. A
+   * mosquitto plugin or an unreadable included file may have restricted them.
    */
   readonly rulesUnknown: boolean;
   /** True if at least some of the listener's clients authenticate with a user name. */
@@ -41,19 +47,12 @@ const UNSERVED: Readonly<Record<string, string>> = {
 export class Listeners {
   readonly all: MosquittoListener[] = [];
   readonly #passwords: Passwords;
+  readonly #plugins: Plugins;
   readonly #addresses: Address[] = [];
 
   constructor(private readonly installation: Installation, private readonly move: MosquittoImport) {
     this.#passwords = new Passwords(move);
-    for (const { options } of installation.plugins) {
-      if (namesFile(options)) continue;
-      move.note(
-        options.head,
-        mayRule(options)
-          ? "cannot be loaded, and whoever it let in or permitted is refused; add users with saguin --passwd add and their roles to acl.yaml"
-          : "cannot be loaded, and what it stored stays behind; a bridge to mosquitto brings retained messages over",
-      );
-    }
+    this.#plugins = new Plugins(installation, move);
     for (const section of installation.listeners) this.#add(section);
     if (this.all.length > 0) return;
     // Without any listener, saguin would open its default one to all clients. Write a loopback
@@ -101,6 +100,7 @@ export class Listeners {
     const tls = encrypted ? translateTls(section, name, this.move) : undefined;
     if (unserved.length > 0 || (encrypted && tls === undefined)) return;
     const users = this.#users(section, tls?.client_ca_file !== undefined, !!tls?.name_from);
+    const plugin = this.#plugins.of(section);
     const pages = kind === "ws" && this.#pages(section);
     this.all.push({
       section,
@@ -108,9 +108,11 @@ export class Listeners {
       kind,
       keys: { name, ...where, tls, ...users, ...this.#connectRules(section), ...pages },
       aclFile: this.#file(section, "acl_file"),
-      rulesUnknown: this.installation.incomplete ||
-        this.installation.pluginsOf(section).some(mayRule),
-      named: users.password_file !== undefined || !users.allow_anonymous,
+      passwordFile: this.#file(section, "password_file"),
+      plugin,
+      namedByCertificate: !!tls?.name_from,
+      rulesUnknown: this.installation.incomplete || this.#plugins.rule(section),
+      named: users.password_file !== undefined || !users.allow_anonymous || plugin !== undefined,
     });
   }
 
@@ -221,6 +223,17 @@ export class Listeners {
       (section.flag("listener_allow_anonymous") ??
         installation.security(section).flag("allow_anonymous") ?? installation.anonymousByDefault);
     const original = this.#file(section, "password_file");
+    const plugin = this.#plugins.of(section);
+    if (plugin !== undefined) {
+      if (anonymous && !plugin.admitsAnonymous) {
+        this.move.note(section.head, "admits no anonymous client, because its plugin refused them");
+      }
+      return {
+        user_from_certificate: certified ? false : undefined,
+        password_file: plugin.passwordFile(this.#passwords, original),
+        allow_anonymous: anonymous && plugin.admitsAnonymous,
+      };
+    }
     const copy = original === undefined && anonymous ? undefined : this.#passwords.copy(original);
     if (original === undefined && !anonymous) {
       this.move.note(
@@ -262,12 +275,4 @@ export class Listeners {
     if (origins.length > 0) return { same_origin: false, allowed_origins: [...new Set(origins)] };
     return { same_origin: written.length > 0 };
   }
-}
-
-function namesFile(plugin: Section): boolean {
-  return ["plugin_opt_acl_file", "plugin_opt_password_file"].some((key) => plugin.get(key));
-}
-
-function mayRule(plugin: Section): boolean {
-  return !namesFile(plugin) && !/persist.sqlite|sparkplug/.test(plugin.head.value);
 }

@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path/posix";
+import type { StoredUser } from "../auth/users/user.ts";
 import { plain } from "../config/finding.ts";
 import { reason } from "../config/walk.ts";
 import { readNamedFile } from "../platform/files.ts";
@@ -38,6 +39,8 @@ function noteText(at: Remark, says: string): string {
 export class MosquittoImport {
   /** The text of each file to write, by path. */
   readonly files = new Map<string, string>();
+  /** The run-time users to store, by name. */
+  readonly users = new Map<string, StoredUser>();
   /** True if mosquitto has a database, and the import could not read all of it. */
   databaseIncomplete = false;
   readonly #notes = new Map<string, Remark>();

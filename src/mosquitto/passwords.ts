@@ -8,8 +8,8 @@ import { type MosquittoImport, readText, type Remark } from "./move.ts";
  * out.
  */
 export class Passwords {
-  /** The path of each copied password file, by the path of mosquitto's original. */
-  readonly #copies = new Map<string | undefined, string>();
+  /** The path of each written password file, by what it was made from. */
+  readonly #written = new Map<unknown, string>();
 
   constructor(private readonly move: MosquittoImport) {}
 
@@ -17,43 +17,56 @@ export class Passwords {
    * Copies a mosquitto password file, and returns the path of the copy. If the original is missing
    * or unreadable, creates a password file with which nobody can log in.
    * @param at the mosquitto.conf line that names the password file
+   * @param except the users whom a plugin decides about
    */
-  copy(at: Remark | undefined): string {
-    const original = at && this.move.path(at);
-    let path = this.#copies.get(original);
+  copy(at: Remark | undefined, except?: ReadonlySet<string>): string {
+    const { move } = this;
+    return this.write(JSON.stringify([at && move.path(at), except !== undefined]), () => {
+      const users = at &&
+        move.read(at, "its users are not let in", (file) => usableHashes(file, move));
+      return [...users ?? []].filter(([user]) => !except?.has(user));
+    });
+  }
+
+  /**
+   * Writes a password file once for each `origin`, and returns its path.
+   * @param users returns the names with their hashes
+   */
+  write(origin: unknown, users: () => Iterable<readonly [string, string]>): string {
+    let path = this.#written.get(origin);
     if (path === undefined) {
-      const lines = at &&
-        this.move.read(at, "its users are not let in", (file) => this.#usable(file));
-      const number = this.#copies.size === 0 ? "" : `-${this.#copies.size + 1}`;
-      path = this.move.write(`users${number}.passwd`, lines?.join("") || nobody());
-      this.#copies.set(original, path);
+      const text = [...users()].map(([user, hash]) => `${user}:${hash}\n`).join("");
+      const number = this.#written.size === 0 ? "" : `-${this.#written.size + 1}`;
+      path = this.move.write(`users${number}.passwd`, text || nobody());
+      this.#written.set(origin, path);
     }
     return path;
   }
+}
 
-  #usable(file: string): string[] {
-    const users = new Map<string, string>();
-    const hashes = new Map<string, string>();
-    for (const [i, written] of readText(file).split("\n").entries()) {
-      const read = readLine(written.trim());
-      if (read === undefined) continue;
-      const at = { file, line: i + 1, key: "the line", value: "" };
-      if (read === "no colon") {
-        this.move.note(at, "has no colon and is left out; add the user with saguin --passwd add");
-        continue;
-      }
-      const hash = readHash(read.hash);
-      const earlier = hashes.get(read.user) ?? read.hash;
-      hashes.set(read.user, earlier === read.hash ? earlier : "");
-      if (earlier !== read.hash) users.delete(read.user);
-      const fault = earlier !== read.hash
-        ? "repeats a user with another password, and versions of mosquitto differ in which one counts, so neither does; set one with saguin --passwd add"
-        : userNameFault(read.user) ?? ("fault" in hash ? hash.fault : undefined);
-      if (fault === undefined) users.set(read.user, `${read.user}:${read.hash}\n`);
-      else this.move.note(at, `of ${quoted(read.user)} is left out: it ${fault}`);
+/** Returns the hash of each user of a mosquitto password file, and reports the unusable lines. */
+export function usableHashes(file: string, move: MosquittoImport): Map<string, string> {
+  const users = new Map<string, string>();
+  const hashes = new Map<string, string>();
+  for (const [i, written] of readText(file).split("\n").entries()) {
+    const read = readLine(written.trim());
+    if (read === undefined) continue;
+    const at = { file, line: i + 1, key: "the line", value: "" };
+    if (read === "no colon") {
+      move.note(at, "has no colon and is left out; add the user with saguin --passwd add");
+      continue;
     }
-    return [...users.values()];
+    const hash = readHash(read.hash);
+    const earlier = hashes.get(read.user) ?? read.hash;
+    hashes.set(read.user, earlier === read.hash ? earlier : "");
+    if (earlier !== read.hash) users.delete(read.user);
+    const fault = earlier !== read.hash
+      ? "repeats a user with another password, and versions of mosquitto differ in which one counts, so neither does; set one with saguin --passwd add"
+      : userNameFault(read.user) ?? ("fault" in hash ? hash.fault : undefined);
+    if (fault === undefined) users.set(read.user, read.hash);
+    else move.note(at, `of ${quoted(read.user)} is left out: it ${fault}`);
   }
+  return users;
 }
 
 /**

@@ -4,16 +4,12 @@
  */
 import { quoted } from "../config/finding.ts";
 import { covers, intersects } from "../topics/filter.ts";
-import { AclFile, type AclLine } from "./acl_file.ts";
+import { AclFile, type AclLine, CLOUD_FILTERS, ruleOf } from "./acl_file.ts";
 import type { Section } from "./installation.ts";
 import type { MosquittoListener } from "./listeners.ts";
-import { freeName, type MosquittoImport } from "./move.ts";
-
-/**
- * The topic filters for the reserved topics of AWS IoT and Azure IoT. These topics begin with `$`,
- * so `#` does not match them.
- */
-const CLOUD_FILTERS = ["$aws/#", "$iothub/#", "$dps/#"];
+import type { MosquittoImport } from "./move.ts";
+import type { AccessPlugin, PluginPermissions } from "./plugins/plugin.ts";
+import { AclRoles } from "./roles.ts";
 
 export class TranslatedAcl {
   /**
@@ -22,12 +18,10 @@ export class TranslatedAcl {
    */
   restricted = false;
   readonly document: object;
-  readonly #roles = new Map<string, readonly object[]>();
-  /**
-   * The names of the ACL roles created so far. The map key combines a role's preferred name and its
-   * rules, so that identical roles are created only once.
-   */
-  readonly #names = new Map<string, string>();
+  /** True if a client may subscribe to a filter of which it may read only a part. */
+  readonly narrows: boolean;
+  readonly #roles = new AclRoles();
+  readonly #ofPlugins = new Map<AccessPlugin | undefined, PluginPermissions>();
 
   constructor(
     listeners: readonly MosquittoListener[],
@@ -35,6 +29,29 @@ export class TranslatedAcl {
     private readonly move: MosquittoImport,
     private readonly systemTopics: boolean,
   ) {
+    for (const [plugin, own] of Map.groupBy(listeners, ({ plugin }) => plugin)) {
+      if (plugin === undefined) continue;
+      this.#ofPlugins.set(
+        plugin,
+        plugin.permissions(own, {
+          roles: this.#roles,
+          systemTopics,
+          everything: () => this.#everything(),
+          features: (section) => this.#deniedFeatures(section),
+        }),
+      );
+    }
+    // Dynamic security refuses a filter that is too wide, and an ACL file of mosquitto accepts it.
+    this.narrows = listeners.some(({ plugin, aclFile }) =>
+      aclFile !== undefined || (this.#ofPlugins.get(plugin)?.narrows ?? true)
+    );
+    for (const { plugin, section } of this.narrows ? listeners : []) {
+      if (plugin === undefined || plugin.source?.name !== "users") continue;
+      move.note(
+        section.head,
+        "accepts every filter, also one that dynamic security refused, and delivers only what the client may read; some rules need this, see wide_filters in acl.yaml",
+      );
+    }
     const all = new Map(listeners.map((listener) => [listener.name, this.#assign(listener)]));
     for (const { section } of this.restricted ? listeners.filter(isOpen) : []) {
       move.note(
@@ -49,9 +66,9 @@ export class TranslatedAcl {
       all.values().map((each) => JSON.stringify([each.anonymous, ...each.users])),
     );
     this.document = {
-      wide_filters: "narrow",
+      wide_filters: this.narrows ? "narrow" : "refuse",
       shared_client_ids: ["*"],
-      roles: this.#roles,
+      roles: this.#roles.all,
       ...alike.size === 1 ? first : { listeners: all },
     };
   }
@@ -78,23 +95,27 @@ export class TranslatedAcl {
     const common = [
       ...open
         ? this.#everything()
-        : this.#role("patterns", patterns.filter(({ deny }) => !deny).map(ruleOf)),
+        : this.#roles.add("patterns", patterns.filter(({ deny }) => !deny).map(ruleOf)),
       ...features,
     ];
     const entry = (role: string, user: string, own: readonly AclLine[] = []) => {
       return [
-        ...this.#role(role, own.map(ruleOf)),
+        ...this.#roles.add(role, own.map(ruleOf)),
         ...common,
-        ...this.#role("denied", denials.flatMap((line) => this.#denial(line, user, own))),
+        ...this.#roles.add("denied", denials.flatMap((line) => this.#denial(line, user, own))),
       ];
     };
     const users = new Map(
       [...file?.users ?? []].map(([user, own]) => [user, entry(`user-${user}`, user, own)]),
     );
-    return {
-      users: users.set("*", entry("others", "", file?.unnamed.filter(({ deny }) => deny))),
-      anonymous: entry("anonymous", "", file?.anonymous),
-    };
+    users.set("*", entry("others", "", file?.unnamed.filter(({ deny }) => deny)));
+    const plugin = this.#ofPlugins.get(listener.plugin);
+    for (const [user, roles] of plugin?.users(listener) ?? []) {
+      users.set(user, [...roles, ...features]);
+    }
+    const anonymous = plugin?.anonymous?.concat(features) ??
+      entry("anonymous", "", file?.anonymous);
+    return { users, anonymous };
   }
 
   /**
@@ -125,7 +146,7 @@ export class TranslatedAcl {
   }
 
   #everything(): string[] {
-    return this.#role("everything", [
+    return this.#roles.add("everything", [
       ...["#", ...CLOUD_FILTERS].map((topic) => ({ topic, allow: ["read", "write"] })),
       ...this.systemTopics ? [{ topic: "$SYS/#", allow: ["read"] }] : [],
     ]);
@@ -140,21 +161,7 @@ export class TranslatedAcl {
     ];
     return deny.length === 0
       ? []
-      : this.#role(`no-${deny.join("-")}`, [{ broker: "features", deny }]);
-  }
-
-  /**
-   * Creates an ACL role with the given rules, or reuses an identical role. Returns a list with the
-   * role's name, or an empty list if there are no rules.
-   * @param wanted the preferred name of the role
-   */
-  #role(wanted: string, rules: readonly object[]): string[] {
-    if (rules.length === 0) return [];
-    const key = JSON.stringify([wanted, rules]);
-    const name = this.#names.get(key) ?? freeName(wanted, this.#roles);
-    this.#names.set(key, name);
-    this.#roles.set(name, rules);
-    return [name];
+      : this.#roles.add(`no-${deny.join("-")}`, [{ broker: "features", deny }]);
   }
 }
 
@@ -164,8 +171,4 @@ export class TranslatedAcl {
  */
 function isOpen({ aclFile, rulesUnknown }: MosquittoListener): boolean {
   return aclFile === undefined && !rulesUnknown;
-}
-
-function ruleOf({ filter, deny, verbs }: AclLine): object {
-  return { topic: filter, [deny ? "deny" : "allow"]: verbs };
 }

@@ -4,6 +4,8 @@
  */
 import type { Credentials } from "../auth/credentials.ts";
 import { passwordMark } from "../auth/login.ts";
+import { markOf } from "../auth/users/mark.ts";
+import type { StoredUser } from "../auth/users/user.ts";
 import { publishedHeaders } from "../broker/session/delivery.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Nanoseconds } from "../platform/clock.ts";
@@ -24,8 +26,8 @@ import { type MessageNumber, type OpenExchange, type SavedSession, unpack } from
 import { planQueues } from "./shared_queues.ts";
 
 /**
- * Writes the sessions and messages from mosquitto to storage, and completes the import. Each
- * session's private copies of queued messages are written first. The queued messages that several
+ * Writes the sessions and messages from mosquitto to storage. Each session's
+ * private copies of queued messages are written first. The queued messages that several
  * sessions share are written last.
  */
 export async function storeCarried(
@@ -33,6 +35,7 @@ export async function storeCarried(
   target: StorageImport,
   configuration: Configuration,
   credentials: Credentials,
+  users: ReadonlyMap<string, StoredUser>,
   now: Nanoseconds,
 ): Promise<void> {
   const { saved, sessions, retained } = carried;
@@ -54,7 +57,7 @@ export async function storeCarried(
     const left = session.expiresAt > 0 ? session.expiresAt - secondsOf(now) : session.expiry;
     const record = {
       clientId: session.clientId,
-      login: loginOf(session, configuration, credentials),
+      login: loginOf(session, configuration, credentials, users),
       expiry: Math.min(left || longest, longest),
       awaySince: now,
       subscriptions: session.subscriptions.map((each) => ({ ...each, logOffset })),
@@ -99,7 +102,6 @@ export async function storeCarried(
     sessions: [],
     groups: [],
   });
-  await target.finish();
 }
 
 /** Returns the open QoS 2 exchanges in which the session's client is the receiver. */
@@ -131,21 +133,27 @@ function channelOf(
 
 /**
  * Returns the user who owns a session imported from mosquitto. The session's user name is looked up
- * in the password file of the listener that the client last used.
+ * in the password file of the listener that the client last used, and then among the run-time
+ * users.
  *
  * Returns undefined if the name is not found. The session then goes to the first client that
  * connects with its client id.
  */
 function loginOf(
-  { user, port }: SavedSession,
+  { user, port, clientId }: SavedSession,
   { mqtt }: Configuration,
   { listeners }: Credentials,
+  users: ReadonlyMap<string, StoredUser>,
 ): Login | undefined {
   const listener = mqtt.listeners.find((listener) =>
     listener.kind !== "unix" && listener.address.port === port
   );
-  const mark = listener && passwordMark(listeners.get(listener.name)!, user);
-  return mark ? { user, listener: listener.name, keepAlive: 0, passwordMark: mark } : undefined;
+  if (listener === undefined) return undefined;
+  const login = { user, listener: listener.name, keepAlive: 0 };
+  const mark = passwordMark(listeners.get(listener.name)!, user);
+  if (mark) return { ...login, passwordMark: mark };
+  const stored = listener.loginSources?.includes("users") ? users.get(user) : undefined;
+  return stored && { ...login, source: "users", passwordMark: markOf(stored, clientId) };
 }
 
 function messageOf({ saved }: ImportedState, number: MessageNumber, now: Nanoseconds): Message {

@@ -57,17 +57,21 @@ export function translate(
       ...permissions.restricted ? [] : [
         "mosquitto restricted nobody, so this file is not in force until broker.mqtt.acl_file names it.",
       ],
-      "As at mosquitto, a filter delivers what its client may read, and any user may take over any",
+      permissions.narrows
+        ? "As at mosquitto, a filter delivers what its client may read, and any user may take over any"
+        : "As at mosquitto, a filter that is too wide is refused, and any user may take over any",
       "client id that its listener admits. Remove shared_client_ids to keep users out of each other's sessions.",
       "A channel that you add needs channel: rules; topic: rules grant only topics without one.",
     ]),
   );
   const bridges = translateBridges(installation.bridges, broker, move);
+  const auth = loginSources(listeners);
   const byKind = Map.groupBy(listeners, ({ kind }) => kind);
   const document = {
     broker: {
       id: "saguin",
       log_level: logLevel(broker),
+      auth: auth.size > 0 ? auth : undefined,
       mqtt: {
         listen: new Map([...byKind].map(([kind, all]) => [kind, all.map(({ keys }) => keys)])),
         acl_file: permissions.restricted ? aclFile : undefined,
@@ -92,6 +96,23 @@ export function translate(
       ...move.notes,
     ]),
   );
+}
+
+/**
+ * Returns the parts of `broker.auth` that replace plugins. A listener that must not ask all of them
+ * gets the key `login_sources`.
+ */
+function loginSources(listeners: readonly MosquittoListener[]): Map<string, object> {
+  const sourceOf = ({ plugin, namedByCertificate }: MosquittoListener) =>
+    namedByCertificate ? undefined : plugin?.source;
+  const sources = new Map(
+    listeners.flatMap(({ plugin }) => plugin?.source ?? []).map(({ name, keys }) => [name, keys]),
+  );
+  for (const listener of listeners) {
+    const own = [sourceOf(listener)?.name ?? []].flat();
+    if (own.length < sources.size) listener.keys.login_sources = own;
+  }
+  return sources;
 }
 
 function limits(
