@@ -35,7 +35,8 @@ export function readRecordQuery(head: RequestHead, limits: Limits, now: Nanoseco
   const follows = listed(head, "accept").some((type) =>
     /^text\/event-stream\s*(;|$)/.test(type) && !/;\s*q=0(\.0*)?\s*$/.test(type)
   );
-  const [from, to, limit] = ["from", "to", "limit"].map((name) => once(query, name));
+  // An empty parameter counts as absent.
+  const [from, to, limit] = ["from", "to", "limit"].map((name) => query.get(name) || undefined);
   if (follows && limit !== undefined) throw malformed("limit is for pages; end a stream with to");
   const start = from === undefined ? undefined : startIn(from, now);
   const end = to === undefined ? undefined : targetIn("to", to, now);
@@ -65,13 +66,6 @@ function queryOf(target: string): URLSearchParams {
     throw malformed("the query is not percent-encoded UTF-8; write % as %25");
   }
   return new URLSearchParams(text.replace(/(?<=[=/])\+(?=$|[&/])/g, "%2B"));
-}
-
-/** Returns the value of a parameter. An empty one counts as absent. */
-function once(query: URLSearchParams, name: string): string | undefined {
-  const values = query.getAll(name);
-  if (values.length > 1) throw malformed(`${name} is given twice`);
-  return values[0] || undefined;
 }
 
 function filtersIn(query: URLSearchParams, { maxTopicLevels }: Limits): string[] | undefined {

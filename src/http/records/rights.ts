@@ -59,12 +59,18 @@ export class ReadRights {
     const { name } = this.channel;
     const asking = this.#ask("read", topic);
     if (asking !== undefined) return asking;
+    if (rules.asked !== undefined) return rules.mayRead(topic, name) ? "send" : "skip";
     if (rules.narrows && !rules.mayRead(topic, this.routes.holder(topic)?.name)) return "skip";
     return rules.mayRead(topic, name) ? "send" : "stop";
   }
 
-  #ask(_access: "read" | "subscribe", _topic: string): Promise<ReadRefusal | void> | undefined {
-    return undefined;
+  /** Asks the login back end, if one decides the caller's topics and its answer is not known. */
+  #ask(access: "read" | "subscribe", topic: string): Promise<ReadRefusal | void> | undefined {
+    const channel = access === "read" ? this.channel.name : undefined;
+    return this.caller.rules.asked?.pending(access, topic, channel)?.then((answered) => {
+      if (answered) return;
+      return new ReadRefusal("unavailable", "the login back end does not answer; try again");
+    });
   }
 
   #inside(filter: string): string[] {
