@@ -1,6 +1,7 @@
 /** Bad requests, bounds, slow readers and restarts. */
 import assert from "node:assert/strict";
 import { PAGE_BYTES } from "../../../src/http/records/page.ts";
+import { example } from "../../manual/pages.ts";
 import { published } from "../../support/clients.ts";
 import { acl } from "../../support/guarded.ts";
 import { until } from "../../support/wait.ts";
@@ -9,6 +10,7 @@ import { Gateway } from "../gateway.ts";
 import { Events, fill, offsets, range, Records } from "./reading.ts";
 
 const CHANNELS = `log: {type: append}
+events: {type: append}
 wide: {type: append}
 short: {type: append, retention_bytes: 40MiB}
 state: {type: latest}
@@ -66,6 +68,19 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
     assert.deepEqual(offsets(toTime.rows), range(1, 6));
   });
 
+  await test.step("the manual's requests give what it shows", async () => {
+    const shown = (heading: string, language: string) =>
+      example("rfcs/manual/http-records.md", heading, language);
+    const queryIn = (heading: string) => /\/events\/records\?(.*)'/.exec(shown(heading, "sh"))![1];
+    const general = (text: string) => text.replace(/"(id|time|next)":[^,]+/g, "$1");
+    const records = new Records(gateway, "events");
+    for (const state of ["open", "shut"]) await published(writer, "events/hall/door", state);
+    const page = await (await fetch(records.url(queryIn("Pages")))).text();
+    assert.equal(general(page.trim()), general(shown("Pages", "json").replaceAll("\n", "")));
+    const stream = await (await records.request(queryIn("Server-sent events"))).text();
+    assert.ok(stream.startsWith(shown("Server-sent events", "text").split("id: 1-")[0]), stream);
+  });
+
   await test.step("H2.6 a page ends at its size", async () => {
     await fill(writer, 30, () => "wide/a", "x".repeat(100_000));
     const pages = await new Records(gateway, "wide").pages();
@@ -79,6 +94,12 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
     for (let n = 0; n < 40; n++) streams.push(all.use(await log.stream("from=-1")));
     await fill(writer, 300, () => "log/a");
     for (const each of streams) assert.deepEqual(offsets(await each.through(306)), range(7, 306));
+    const held = async () =>
+      (await gateway.operations("/v1/operations/memory")).json.holders
+        .find(({ holder }: { holder: string }) => holder === "http_readers")?.bytes ?? 0;
+    assert.ok(await held() > 0);
+    await all.disposeAsync();
+    await until("the streams of departed clients to be freed", async () => await held() === 0);
   });
 
   await test.step("H2.8 nothing is queued for a stream that is not read, and it is told what it lost", async () => {
@@ -122,8 +143,17 @@ Deno.test("H2.9 an EventSource goes on through a stop and a kill, and a restored
   };
   // The runtime's EventSource does not try again after a refused connection, as a browser does. So
   // it is given a server that waits for the broker, as a proxy can.
-  await using proxy = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) =>
-    until("the broker", () => log.request("from=-1", request.headers.get("last-event-id") ?? undefined).catch(() => false as const)));
+  await using proxy = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    (request) =>
+      until(
+        "the broker",
+        () =>
+          log.request("from=-1", request.headers.get("last-event-id") ?? undefined).catch(() =>
+            false as const
+          ),
+      ),
+  );
   const source = new EventSource(`http://127.0.0.1:${proxy.addr.port}/`);
   const got: number[] = [];
   let [cursor, backupCursor] = ["", ""];

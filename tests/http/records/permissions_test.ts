@@ -19,7 +19,9 @@ const rule = fc.oneof(
   fc.constantFrom("log", "inner").map((name) => `{channel: ${name}, allow: [read]}`),
   fc.constantFrom(...RULE_FILTERS).map((f) => `{channel: log, filter: "${f}", allow: [read]}`),
   // No rule may deny the marker.
-  fc.constantFrom("+/+/x", "+/b", ...RULE_FILTERS.slice(1)).map((f) => `{topic: "${f}", deny: [read]}`),
+  fc.constantFrom("+/+/x", "+/b", ...RULE_FILTERS.slice(1)).map((f) =>
+    `{topic: "${f}", deny: [read]}`
+  ),
   fc.constant('{topic: "#", allow: [read]}'),
 );
 
@@ -74,7 +76,10 @@ Deno.test("H2.10 HTTP readers have the rights of an MQTT subscriber", async (tes
       seed,
       numRuns: 25,
       endOnFailure: true,
-      examples: [[[READS, false]], [[[marker.replace("z/z/z", "a/#")], true]], [[[READS[1]], false]]],
+      examples: [[[READS, false]], [[[marker.replace("z/z/z", "a/#")], true]], [[
+        [READS[1]],
+        false,
+      ]]],
     });
     assert.ok(outcomes.has("refused") && outcomes.size > 3, `only ${[...outcomes]}`);
   });

@@ -1,6 +1,10 @@
 /** What pages and event streams do on every provider. The cases share one broker. */
 import assert from "node:assert/strict";
-import { type BrokerOptions, BrokerProcess, configurationText } from "../../support/broker_process.ts";
+import {
+  type BrokerOptions,
+  BrokerProcess,
+  configurationText,
+} from "../../support/broker_process.ts";
 import { published } from "../../support/clients.ts";
 import { write } from "../../support/guarded.ts";
 import { freePort } from "../../support/ports.ts";
@@ -104,11 +108,12 @@ operations:
     const live = new Records(gateway, "live");
     const writing = fill(writer, 600, (n) => `live/${n % 2}`);
     const got: number[] = [];
-    for (let id: string | undefined; got.at(-1) !== 600;) {
-      await using events = await live.stream("from=0&filter=live/0", id);
+    let resume: string | undefined;
+    while (got.at(-1) !== 600) {
+      await using events = await live.stream("from=0&filter=live/0", resume);
       const wanted = Math.min(600, (got.at(-1) ?? 0) + 74);
       got.push(...offsets(await events.through(wanted)).filter((offset) => offset <= wanted));
-      id = events.all.find(({ event, id }) => !event && parseInt(id!) === wanted)!.id;
+      resume = events.all.find(({ event, id }) => !event && parseInt(id!) === wanted)!.id;
     }
     await writing;
     assert.deepEqual(got, range(1, 300).map((n) => 2 * n));
@@ -142,7 +147,12 @@ operations:
 
   await test.step("H2.5 erased records are left out, and a cursor at one goes on", async () => {
     const { next } = await log.page("filter=log/rare/250&limit=1");
-    const erased = await askAt(gateway.operationsPort, "DELETE", "/v1/operations/data?topic=log/rare/%23", { user: "ada" });
+    const erased = await askAt(
+      gateway.operationsPort,
+      "DELETE",
+      "/v1/operations/data?topic=log/rare/%23",
+      { user: "ada" },
+    );
     assert.equal(erased.status, 200, erased.body);
     const rest = range(251, 600).filter((offset) => offset !== 500);
     assert.deepEqual(offsets(await log.all("", next)), rest);
