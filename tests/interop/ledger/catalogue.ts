@@ -15,12 +15,15 @@ import { amqp } from "./features/amqp.ts";
 import { append } from "./features/append.ts";
 import { bridge } from "./features/bridge.ts";
 import { groups } from "./features/groups.ts";
+import { eventStreams } from "./features/event_streams.ts";
+import { httpPublishes } from "./features/http_publishes.ts";
 import { ingest } from "./features/ingest.ts";
 import { latest } from "./features/latest.ts";
 import { mixed } from "./features/mixed.ts";
 import { queue } from "./features/queue.ts";
 import { retained } from "./features/retained.ts";
 import { topics } from "./features/topics.ts";
+import { webhooks } from "./features/webhooks.ts";
 import { drawPlan, type Fault, type Feature, type Plan, randomFor } from "./plan.ts";
 
 export const FEATURES: readonly Feature[] = [
@@ -37,6 +40,9 @@ export const FEATURES: readonly Feature[] = [
   acl,
 ];
 
+/** They come together and by their own draw. The first has the channel that the others read. */
+export const HTTP_FEATURES: readonly Feature[] = [httpPublishes, eventStreams, webhooks];
+
 export const FAULTS: readonly Fault[] = [
   kill,
   stop,
@@ -51,9 +57,13 @@ export const FAULTS: readonly Fault[] = [
 ];
 
 const PAIR_CHANCE = 0.3;
+const HTTP_CHANCE = 0.9;
 
-export function planOf(seed: number): Plan {
-  const plan = drawPlan(seed, FEATURES, FAULTS);
+/** @param withHttp false for an executable that has no HTTP features */
+export function planOf(seed: number, withHttp = true): Plan {
+  const drawn = drawPlan(seed, FEATURES, FAULTS);
+  const hasHttp = withHttp && randomFor(seed, "http").chance(HTTP_CHANCE);
+  const plan = hasHttp ? { ...drawn, features: [...drawn.features, ...HTTP_FEATURES] } : drawn;
   // Only a PostgreSQL provider has a lease, so the faults of a pair come last and by their own draw.
   const last = plan.faults.reduce((on, fault) => fault.leavesOn?.(on) ?? on, plan.provider);
   if (last !== "postgresql" || !randomFor(seed, pair.name).chance(PAIR_CHANCE)) return plan;

@@ -2,13 +2,14 @@
  * An acknowledged message arrives, and a denied one does not, whatever features and faults meet.
  *
  * SAGUIN_SEED repeats runs (one seed, or several with commas). SAGUIN_LEDGER_MINUTES runs fresh seeds
- * for so long, and a campaign does that for twenty minutes.
+ * for so long, and a campaign does that for twenty minutes. SAGUIN_LEDGER_HTTP=no leaves out the HTTP
+ * features, which the releases do not have.
  */
 import assert from "node:assert/strict";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { serverOfFile } from "../postgresql/support/server.ts";
 import { planOf } from "./catalogue.ts";
-import { allPairs, pairsOf } from "./coverage.ts";
+import { allHttpMeetings, allPairs, httpMeetingsOf, pairsOf } from "./coverage.ts";
 import { describePlan } from "./plan.ts";
 import { play } from "./play.ts";
 
@@ -26,6 +27,7 @@ const SEEDS = [
   110979,
 ];
 const MINUTES_IN_CI = 2;
+const WITH_HTTP = Deno.env.get("SAGUIN_LEDGER_HTTP") !== "no";
 
 const server = await serverOfFile();
 
@@ -35,17 +37,23 @@ function numberIn(variable: string, text: string): number {
 }
 
 function title(seed: number): string {
-  return `seed ${seed}: ${describePlan(planOf(seed))}`;
+  return `seed ${seed}: ${describePlan(planOf(seed, WITH_HTTP))}`;
 }
 
 async function playSeed(seed: number): Promise<void> {
-  console.log(await play(planOf(seed), server));
+  console.log(await play(planOf(seed, WITH_HTTP), server));
 }
 
 Deno.test("the fixed seeds bring every fault together with every feature and both databases", () => {
-  const met = new Set(SEEDS.map(planOf).flatMap(pairsOf));
+  const met = new Set(SEEDS.flatMap((seed) => pairsOf(planOf(seed))));
   assert.deepEqual(allPairs().filter((pair) => !met.has(pair)), [], "add a seed that has these");
   assert.ok(met.has("postgresql and takeover"), "add a seed that has the faults of a pair");
+});
+
+Deno.test("the fixed seeds bring HTTP in and out under every fault, on both databases and with an ACL", () => {
+  const met = new Set(SEEDS.flatMap((seed) => httpMeetingsOf(planOf(seed))));
+  assert.deepEqual(allHttpMeetings().filter((each) => !met.has(each)), [], "add a seed with these");
+  assert.ok(met.has("webhooks, postgresql and takeover"), "add a seed with HTTP and a pair");
 });
 
 const asked = Deno.env.get("SAGUIN_SEED")?.split(",").map((text) => numberIn("SAGUIN_SEED", text));

@@ -52,7 +52,7 @@ async function begin(run: Run): Promise<void> {
 async function suffer(run: Run): Promise<void> {
   for (const fault of run.plan.faults) {
     const behaviours = run.consumers.map((consumer) => {
-      const behaviour = run.random.pick(BEHAVIOURS);
+      const behaviour = consumer.random.pick(BEHAVIOURS);
       consumer.behave(behaviour);
       return `${consumer.name} ${behaviour}`;
     });

@@ -14,18 +14,24 @@ import type { Store } from "./store.ts";
 export const STANDSTILL_MS = patient(60_000);
 const POLL_MS = 20;
 
+/** For so many other publishes, one is added on a stream of the HTTP features. */
+const PUBLISHES_FOR_ONE_OF_HTTP = 6;
+
 type Hook = () => void | Promise<void>;
 
 export class Run implements AsyncDisposable {
   readonly ledger = new Ledger();
   /** For the choices of steps. No draw from it may depend on what the broker does, or when. */
   readonly random: Random;
+  /** For the choices about HTTP clients, so that a seed has the same other steps without them. */
+  readonly httpRandom: Random;
   readonly place = {
     directory: Deno.makeTempDirSync({ prefix: "saguin-ledger-" }),
     port: freePort(),
     database: "",
   };
   readonly operationsPort = freePort();
+  readonly httpPort = freePort();
   readonly cleanup = new AsyncDisposableStack();
 
   readonly areas: Area[];
@@ -60,6 +66,7 @@ export class Run implements AsyncDisposable {
 
   constructor(readonly plan: Plan, readonly store: Store) {
     this.random = randomFor(plan.seed, "steps");
+    this.httpRandom = randomFor(plan.seed, "http steps");
     this.areas = plan.features.flatMap(({ area }) => area ?? []);
     this.set("broker.id", "ledger");
     this.set("broker.mqtt.listen.tcp.address", `127.0.0.1:${this.place.port}`);
@@ -202,10 +209,19 @@ export class Run implements AsyncDisposable {
 
   /** Publishes on streams that are drawn, and waits for nothing. */
   publish(count: number, padding = 0): Message[] {
-    const streams = [...this.streams.keys()];
+    const { streams = [], added = [] } = Object.groupBy(
+      this.streams.keys(),
+      (stream) => this.streams.get(stream)!.random === this.random ? "streams" : "added",
+    );
+    const drawn = Array.from({ length: count }, (_, n) => [
+      this.random.pick(streams),
+      ...added.length > 0 && n % PUBLISHES_FOR_ONE_OF_HTTP === 0
+        ? [this.httpRandom.pick(added)]
+        : [],
+    ]).flat();
     const first = this.ledger.nextId;
-    this.ledger.step(`publish #${first} to #${first + count - 1}`);
-    return Array.from({ length: count }, () => this.#send(this.random.pick(streams), padding));
+    this.ledger.step(`publish #${first} to #${first + drawn.length - 1}`);
+    return drawn.map((stream) => this.#send(stream, padding));
   }
 
   /**

@@ -1,5 +1,6 @@
 /** What all clients of a run share: they connect again by themselves, as devices do. */
 import { ConnectionEnded as AmqpEnded } from "../../../amqp/support/client.ts";
+import type { Random } from "../../../support/random.ts";
 import { sleep } from "../../../support/wait.ts";
 import { ConnectionEnded as MqttEnded } from "../../../support/wire.ts";
 import type { Message } from "../ledger.ts";
@@ -50,6 +51,11 @@ export abstract class Client<S extends Socket = Socket> {
   #abandoned: S[] = [];
 
   constructor(protected readonly run: Run, readonly name: string) {}
+
+  /** The generator for the choices about this client. */
+  get random(): Random {
+    return this.run.random;
+  }
 
   protected abstract open(): Promise<S>;
   /** Speaks on a new connection until that ends, or until `isCurrent` denies it. */

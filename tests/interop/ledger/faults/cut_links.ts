@@ -18,7 +18,7 @@ export const cutLinks: Fault = {
       }
       await run.burst();
       const cuts = run.clients.flatMap((client) => {
-        const cut = run.random.pick(["cut", "takeOver", undefined] as const);
+        const cut = client.random.pick(["cut", "takeOver", undefined] as const);
         if (cut === undefined) return [];
         client[cut]();
         return `${client.name} ${cut}`;

@@ -72,6 +72,7 @@ async function startStandby(run: Run) {
       broker.mqtt.listen.tcp.address = `127.0.0.1:${port}`;
       broker.operations.listen.tcp.address = `127.0.0.1:${operations}`;
       if (broker.amqp) broker.amqp.listen.tcp.address = `127.0.0.1:${freePort()}`;
+      if (broker.http) broker.http.listen.tcp.address = `127.0.0.1:${freePort()}`;
       const { store } = broker.storage.providers;
       store.url = store.url.replace(`:${run.store.cable.port}/`, `:${run.store.server.port}/`);
       store.url += "&application_name=standby";

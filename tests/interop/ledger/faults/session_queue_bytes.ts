@@ -7,7 +7,7 @@ const BOUND = ["broker.limits.session_queue_bytes", "64KiB"] as const;
 export const sessionQueueBytes: Fault = {
   name: "session_queue_bytes",
   async strike(run) {
-    const leaving = run.consumers.filter(() => run.random.chance(0.6));
+    const leaving = run.consumers.filter(({ random }) => random.chance(0.6));
     run.ledger.step(`${leaving.map(({ name }) => name).join(", ")} go away`);
     for (const consumer of leaving) consumer.behave("away");
     await underBound(

@@ -11,6 +11,7 @@ import { drawnOptions, filtersOf, MqttReader, SESSION_DROPS } from "../clients/m
 import type { Area, Terms } from "../ledger.ts";
 import type { Feature } from "../plan.ts";
 import type { Run } from "../run.ts";
+import { logbook } from "./logbook.ts";
 
 export const GUEST = "guest";
 
@@ -39,7 +40,8 @@ function writeAcl(run: Run, deniedLabels: readonly string[]): void {
     ],
     restricted: [
       { topic: "#", allow: ["read"] },
-      ...run.areasOf("append", "latest").map(({ name }) => ({ channel: name, allow: ["read"] })),
+      ...[...run.areasOf("append", "latest"), ...run.has("HTTP publishes") ? [logbook] : []]
+        .map(({ name }) => ({ channel: name, allow: ["read"] })),
       ...deniedLabels.map((label) => ({ topic: `+/+/+/${label}`, deny: ["read"] })),
       ...amqp("%u-*"),
     ],

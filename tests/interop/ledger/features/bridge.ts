@@ -20,7 +20,7 @@ async function awaitSubscription(run: Run, peer: BrokerProcess): Promise<void> {
 }
 
 /** A bridge cannot keep broadcasts in the memory provider that the fault `snapshots` moves to. */
-function outboundAreas(run: Run): Area[] {
+export function outboundAreas(run: Run): Area[] {
   return run.has("snapshots") ? run.areasOf("append") : run.areasOf("broadcast", "append");
 }
 
