@@ -1,7 +1,13 @@
-/** Changes of users on a SQLite file whose flushes are watched or fail. */
+/** What a real broker cannot show: flushes that wait or fail, and the hashes of a refusal. */
 import assert from "node:assert/strict";
+import { hashPassword, writeHash } from "../../../src/auth/hash.ts";
+import { PasswordChecker } from "../../../src/auth/password_checker.ts";
+import type { SourceHost } from "../../../src/auth/source.ts";
+import { LoginSources } from "../../../src/auth/sources.ts";
 import { UserDirectory } from "../../../src/auth/users/directory.ts";
+import { UserSource } from "../../../src/auth/users/source.ts";
 import { UserStore } from "../../../src/auth/users/store.ts";
+import { withNewId } from "../../../src/auth/users/user.ts";
 import { systemClock } from "../../../src/platform/clock.ts";
 import { LogfmtLog } from "../../../src/platform/log.ts";
 import { HeapTimers } from "../../../src/platform/timers.ts";
@@ -59,5 +65,35 @@ Deno.test("G3.10 a change counts only after its flush, and a failed flush is und
     timers.stop();
     await stop();
     Deno.removeSync(folder, { recursive: true });
+  }
+});
+
+Deno.test("G3.1 every refusal costs one hash, so timing tells no names apart", async () => {
+  const hash = writeHash(await hashPassword(Uint8Array.of(1), 101));
+  const users = new Map([
+    ["ada", withNewId({ name: "ada", hash, disabled: false, roles: [] })],
+    ["off", withNewId({ name: "off", hash, disabled: true, roles: [] })],
+  ]);
+  let iterations: number[] = [];
+  const checker = new PasswordChecker({}, (hash) => {
+    iterations.push(hash.iterations);
+    return Promise.resolve(false);
+  });
+  const sources = new LoginSources(() => false);
+  // A login only reads the users, so a map can stand in for the directory.
+  const directory = users as unknown as UserDirectory;
+  sources.add("users", new UserSource(directory, { checker } as SourceHost, 10));
+  for (const user of ["ada", "off", "nobody"]) {
+    iterations = [];
+    await sources.ask(["users"], {
+      user,
+      password: Uint8Array.of(2),
+      clientId: "",
+      address: "",
+      listener: "tcp",
+      protocol: "mqtt",
+      gone: () => false,
+    });
+    assert.deepEqual(iterations, [101], user);
   }
 });
