@@ -74,7 +74,7 @@ function openForm(form: UserForm): void {
     busy = true;
     state.draw();
     try {
-      await ask(`${ROUTE}/${form.verb}`, {
+      await ask(`/v1/users/${form.verb}`, {
         method: "POST",
         headers: { "Content-Type": "application/json" },
         body: JSON.stringify(body),

@@ -1,6 +1,6 @@
 /** What a real broker cannot show: flushes that wait or fail, and the hashes of a refusal. */
 import assert from "node:assert/strict";
-import { hashPassword, writeHash } from "../../../src/auth/hash.ts";
+import { hashPassword, type PasswordHash, writeHash } from "../../../src/auth/hash.ts";
 import { PasswordChecker } from "../../../src/auth/password_checker.ts";
 import type { SourceHost } from "../../../src/auth/source.ts";
 import { LoginSources } from "../../../src/auth/sources.ts";
@@ -76,7 +76,7 @@ Deno.test("G3.1 every refusal costs one hash, so timing tells no names apart", a
   ]);
   let iterations: number[] = [];
   const checker = new PasswordChecker({}, (hash) => {
-    iterations.push(hash.iterations);
+    iterations.push((hash as PasswordHash).iterations);
     return Promise.resolve(false);
   });
   const sources = new LoginSources(() => false);
