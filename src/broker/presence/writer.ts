@@ -1,4 +1,3 @@
-import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
 import { retryLater } from "../../platform/retry.ts";
 import type { Timer } from "../../platform/timers.ts";
@@ -21,6 +20,13 @@ import {
 const MOST_WRITING = 512;
 /** How many failed clients are tried each second. Each success brings on two more at once. */
 const TRIED_FIRST = 8;
+
+/**
+ * In each period of `GATHER_MS`, this many changes are written at once. Further ones wait for the
+ * end of the period, so that a storm of connects shares its commits.
+ */
+const WRITTEN_AT_ONCE = 8;
+const GATHER_MS = 50;
 
 const EMPTY = new Uint8Array();
 
@@ -77,7 +83,10 @@ export class PresenceWriter {
   droppedAt = -Infinity;
   /** The clients whose last write has failed, in the order in which they are tried again. */
   readonly failed = new Set<ClientRecord>();
-  readonly #ready = new Fifo<ClientRecord>();
+  /** These are sets, so that a client that is forgotten leaves them even while storage hangs. */
+  readonly #ready = new Set<ClientRecord>();
+  readonly #gathered = new Set<ClientRecord>();
+  #period = { endsAt: 0, changes: 0 };
   #writing = 0;
   #pumpIsDue = false;
   #retry: Timer | undefined;
@@ -111,23 +120,44 @@ export class PresenceWriter {
     if (record.events.length === 0) record.attempted = undefined;
     this.waitingEvents -= 2;
     this.#countDropped("backlog", 2, "too many events wait for storage");
+    this.changed(record);
   }
 
   /** Schedules whatever has to be written after a change of `record`. */
   changed(record: ClientRecord): void {
-    if (record.step === "writing") return;
+    if (!this.#needsTurn(record)) return;
+    const { clock, timers } = this.context;
+    const now = clock.monotonic();
+    if (now >= this.#period.endsAt) this.#period = { endsAt: now + GATHER_MS, changes: 0 };
+    if (++this.#period.changes <= WRITTEN_AT_ONCE) return this.#enqueue(record);
+    this.failed.delete(record);
+    record.step = "ready";
+    if (this.#gathered.add(record).size > 1) return;
+    timers.after(this.#period.endsAt - now, () => this.#releaseGathered());
+  }
+
+  #releaseGathered(): void {
+    for (const record of this.#gathered) this.#enqueue(record);
+    this.#gathered.clear();
+  }
+
+  /** Returns true if `record` has to be queued. Removes it if nothing is left of its client. */
+  #needsTurn(record: ClientRecord): boolean {
+    if (record.step === "writing") return false;
     if (!this.#isDue(record)) {
       if (record.newest === undefined) this.records.delete(record.topic);
-      if (this.failed.delete(record)) record.step = "idle";
-      return;
+      for (const queue of [this.failed, this.#ready, this.#gathered]) queue.delete(record);
+      record.step = "idle";
+      return false;
     }
     // Only an event that has not been tried is worth an attempt before the next round of retries.
     const untried = record.events.length > 0 && record.attempted === undefined;
-    if (record.step === "idle" || (record.step === "failed" && untried)) this.#enqueue(record);
+    return record.step === "idle" || (record.step === "failed" && untried);
   }
 
   /** Resolves when everything that is due has been written or has failed. */
   quiet(): Promise<void> {
+    this.#releaseGathered();
     this.#pumpSoon();
     return new Promise((resolve) => this.#onceQuiet.push(resolve));
   }
@@ -147,7 +177,7 @@ export class PresenceWriter {
   #enqueue(record: ClientRecord): void {
     this.failed.delete(record);
     record.step = "ready";
-    this.#ready.push(record);
+    this.#ready.add(record);
     this.#pumpSoon();
   }
 
@@ -164,20 +194,16 @@ export class PresenceWriter {
     this.#pumpIsDue = true;
     setImmediate(() => {
       this.#pumpIsDue = false;
-      while (!this.#stopped && this.#writing < MOST_WRITING && this.#ready.length > 0) {
-        void this.#write(this.#ready.shift()!);
+      for (const record of this.#ready) {
+        if (this.#stopped || this.#writing >= MOST_WRITING) break;
+        this.#ready.delete(record);
+        void this.#write(record);
       }
       if (this.#writing === 0) this.#onceQuiet.splice(0).forEach((resolve) => resolve());
     });
   }
 
   async #write(record: ClientRecord): Promise<void> {
-    if (!this.#isDue(record)) {
-      record.step = "idle";
-      // The record may have been removed while it was queued, and another may have its topic now.
-      if (this.records.get(record.topic) === record) this.changed(record);
-      return;
-    }
     record.step = "writing";
     this.#writing++;
     const writesState = record.events.length === 0;
@@ -191,7 +217,7 @@ export class PresenceWriter {
     record.step = "idle";
     if (failure !== undefined) this.#fail(record, failure);
     else this.#retryFailed(2);
-    this.changed(record);
+    if (this.#needsTurn(record)) this.#enqueue(record);
     this.#pumpSoon();
   }
 
