@@ -8,7 +8,7 @@ import { plain } from "../config/finding.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import type { LoadOptions } from "../config/walk.ts";
-import { filterFault, isSystem } from "../topics/filter.ts";
+import { filterFault, isPresence, isSystem } from "../topics/filter.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { type Input, LineTooLong } from "./input.ts";
@@ -68,6 +68,10 @@ export class RouteTable {
         channel.filters.map((filter) => [filter, channel] as const)
       ),
     );
+  }
+
+  get hasPresence(): boolean {
+    return this.configuration.presence !== undefined;
   }
 
   /**
@@ -133,7 +137,7 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
   }
   const table = new RouteTable(loading.configuration);
   if (command.subject === undefined) return await answerLines(table, command.json, on);
-  const fault = subjectFault(command.subject);
+  const fault = subjectFault(command.subject, table);
   if (fault !== undefined) {
     on.stderr(`saguin: ${plain(command.subject)}: ${fault}\n`);
     return REFUSED;
@@ -156,8 +160,8 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
  * Returns an error message if `--route` cannot look up this topic or filter, because it is invalid
  * or reserved for the broker.
  */
-function subjectFault(subject: string): string | undefined {
-  if (isSystem(subject)) {
+function subjectFault(subject: string, table: RouteTable): string | undefined {
+  if (isSystem(subject) && !(table.hasPresence && isPresence(subject))) {
     return "there is no $SYS tree; broker.mqtt.sys_interval serves a few such topics, outside every channel";
   }
   switch (subject.split("/", 1)[0]) {
@@ -178,7 +182,7 @@ async function answerLines(table: RouteTable, json: boolean, on: RouteStreams): 
       // Skip empty lines and comments. A line with only "#" is not a comment but the filter that
       // matches all topics.
       if (subject === "" || (subject.startsWith("#") && subject !== "#")) continue;
-      const fault = subjectFault(subject);
+      const fault = subjectFault(subject, table);
       if (fault !== undefined) {
         on.stderr(`saguin: ${plain(subject)}: ${fault}\n`);
         code = REFUSED;
