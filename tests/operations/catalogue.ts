@@ -141,6 +141,15 @@ export const TOKEN_CATALOGUE: readonly Metric[] = [
   ["saguin_token_keys", "gauge"],
 ];
 
+/** What follows once presence has been on. */
+export const PRESENCE_CATALOGUE: readonly Metric[] = [
+  ["saguin_presence_clients", "gauge", "status"],
+  ["saguin_presence_events_total", "counter", "event"],
+  ["saguin_presence_events_dropped_total", "counter", "cause"],
+  ["saguin_presence_events_waiting", "gauge"],
+  ["saguin_presence_states_evicted_total", "counter"],
+];
+
 /** Families that print nothing until their event has happened. */
 export const ON_EVENT: readonly string[] = [
   "saguin_provider_estimated_memory_bytes",
