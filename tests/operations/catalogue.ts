@@ -128,6 +128,14 @@ export const CERTIFICATE_CATALOGUE: readonly Metric[] = [
   ["saguin_certificate_expiry_timestamp_seconds", "gauge", "listener"],
 ];
 
+/** What follows where `broker.auth.http` is set. */
+export const BACK_END_CATALOGUE: readonly Metric[] = [
+  ["saguin_login_back_end_requests_total", "counter", "question", "result"],
+  ["saguin_login_back_end_open_requests", "gauge", "question"],
+  ["saguin_login_back_end_cache_hits_total", "counter"],
+  ["saguin_login_back_end_cached_answers", "gauge"],
+];
+
 /** What follows where `broker.auth.users` is set. */
 export const USER_CATALOGUE: readonly Metric[] = [
   ["saguin_users", "gauge"],
