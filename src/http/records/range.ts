@@ -3,6 +3,7 @@ import type { AppendChannel } from "../../broker/channels/append.ts";
 import { firstSince } from "../../broker/channels/future_records.ts";
 import { offsetOfTarget } from "../../broker/control/seek.ts";
 import type { SeekTarget } from "../../broker/control/seek_target.ts";
+import { readAhead } from "../../broker/read_ahead.ts";
 import { type Clock, withoutStep } from "../../platform/clock.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 import type { Message, Offset } from "../../storage/record.ts";
@@ -65,9 +66,15 @@ export async function messageAt(
   if (offset < store.floor()) return undefined;
   const cached = tail.at(offset);
   if (cached !== undefined) return cached.message;
-  const read = await store.readFrom(offset, 1, 1);
-  const message = read.belowFloor ? undefined : read.records[0]?.message;
-  return message?.topic === ERASED_TOPIC ? undefined : message;
+  // Readers that come back together share this read, and its record counts as read ahead.
+  for (;;) {
+    const page = await readAhead.take({ store, from: offset, filters: undefined, records: 1, bytes: 1 });
+    const { dropped, records } = page;
+    readAhead.release(page);
+    if (dropped) continue;
+    const message = records.find((record) => record.offset === offset)?.message;
+    return message?.topic === ERASED_TOPIC ? undefined : message;
+  }
 }
 
 /**

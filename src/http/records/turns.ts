@@ -3,7 +3,7 @@ import { setImmediate } from "node:timers";
 import { Fifo } from "../../platform/fifo.ts";
 
 /** A reader encodes at most one piece in its turn, so this many take a few milliseconds. */
-const READERS_A_TURN = 16;
+const READERS_A_TURN = 8;
 
 const waiting = new Fifo<() => void>();
 

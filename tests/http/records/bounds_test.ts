@@ -1,10 +1,11 @@
 /** Bad requests, bounds, slow readers and restarts. */
 import assert from "node:assert/strict";
+import { HEARTBEAT_MS } from "../../../src/http/records/event_stream.ts";
 import { PAGE_BYTES } from "../../../src/http/records/page.ts";
 import { example } from "../../manual/pages.ts";
 import { published } from "../../support/clients.ts";
 import { acl } from "../../support/guarded.ts";
-import { until } from "../../support/wait.ts";
+import { ANSWER_MS, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Gateway } from "../gateway.ts";
 import { Events, fill, offsets, range, Records } from "./reading.ts";
@@ -21,6 +22,8 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
   const { broker } = gateway.guarded;
   using writer = await WireClient.connected(broker.port, { clientId: "writer" });
   const log = new Records(gateway, "log");
+  await using quiet = await log.stream("filter=log/never");
+  await using silent = await new Records(gateway, "jobs__dlq").stream();
   await fill(writer, 3, () => "log/a");
 
   await test.step("H2.6 a bad parameter or channel is refused with what to do", async () => {
@@ -89,17 +92,18 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
   });
 
   await test.step("H2.8 many streams each get every record", async () => {
+    const held = async () =>
+      (await gateway.operations("/v1/operations/memory")).json.holders
+        .find(({ holder }: { holder: string }) => holder === "http_readers")?.bytes ?? 0;
+    const before = await held();
     await using all = new AsyncDisposableStack();
     const streams = [];
     for (let n = 0; n < 40; n++) streams.push(all.use(await log.stream("from=-1")));
     await fill(writer, 300, () => "log/a");
     for (const each of streams) assert.deepEqual(offsets(await each.through(306)), range(7, 306));
-    const held = async () =>
-      (await gateway.operations("/v1/operations/memory")).json.holders
-        .find(({ holder }: { holder: string }) => holder === "http_readers")?.bytes ?? 0;
-    assert.ok(await held() > 0);
+    assert.ok(await held() > before);
     await all.disposeAsync();
-    await until("the streams of departed clients to be freed", async () => await held() === 0);
+    await until("the streams of departed clients to be freed", async () => await held() <= before);
   });
 
   await test.step("H2.8 nothing is queued for a stream that is not read, and it is told what it lost", async () => {
@@ -114,6 +118,12 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
     assert.deepEqual(offsets(events.rows), range(1, events.rows.length));
     assert.ok(events.rows.length + 1 < floor!);
     await broker.line(/retention removed records an HTTP reader had not been sent/);
+  });
+
+  await test.step("H2.4 an idle stream gets a heartbeat, with its new position if it has one", async () => {
+    const beaten = () => silent.comments > 0 && parseInt(quiet.lastId) >= 3;
+    await until("the heartbeats", beaten, HEARTBEAT_MS + ANSWER_MS);
+    assert.deepEqual([quiet.rows, quiet.ended, silent.ended], [[], false, false]);
   });
 });
 
@@ -141,20 +151,7 @@ Deno.test("H2.9 an EventSource goes on through a stop and a kill, and a restored
     using writer = await WireClient.connected(broker.port, { clientId: "writer" });
     await fill(writer, count, () => "log/a");
   };
-  // The runtime's EventSource does not try again after a refused connection, as a browser does. So
-  // it is given a server that waits for the broker, as a proxy can.
-  await using proxy = Deno.serve(
-    { hostname: "127.0.0.1", port: 0, onListen() {} },
-    (request) =>
-      until(
-        "the broker",
-        () =>
-          log.request("from=-1", request.headers.get("last-event-id") ?? undefined).catch(() =>
-            false as const
-          ),
-      ),
-  );
-  const source = new EventSource(`http://127.0.0.1:${proxy.addr.port}/`);
+  const source = new EventSource(log.url("from=-1"));
   const got: number[] = [];
   let [cursor, backupCursor] = ["", ""];
   try {

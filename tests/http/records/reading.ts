@@ -91,6 +91,7 @@ export class Records {
 export class Events implements AsyncDisposable {
   readonly all: EventSourceMessage[] = [];
   ended = false;
+  comments = 0;
   readonly #body: ReadableStreamDefaultReader<Uint8Array>;
   readonly #reading: Promise<void>;
 
@@ -124,6 +125,7 @@ export class Events implements AsyncDisposable {
   async #read(): Promise<void> {
     const parser = createParser({
       onEvent: (event) => this.all.push(event),
+      onComment: () => this.comments++,
       onError: (error) => assert.fail(error),
     });
     const decoder = new TextDecoder("utf-8", { fatal: true });
