@@ -10,6 +10,7 @@ import { topicFault } from "../topics/filter.ts";
 import { base64Bytes, propertiesOf } from "./properties.ts";
 import {
   askAboutPublish,
+  demandOpen,
   type HttpPublishOutcome,
   publishFor,
   sizeRefusal,
@@ -206,6 +207,7 @@ async function publishAll(call: HttpCall, messages: readonly EmqxMessage[]): Pro
     const caller = callers.get(clientId)!;
     const unanswered = later ?? await askAboutPublish(broker, caller, publish);
     later ??= unanswered;
+    demandOpen(request);
     const outcome = publishFor(broker, caller, publish, later);
     answers.push(outcome.then((outcome) => {
       if (outcome.kind === "refused" && outcome.refusal.waitMs) later = outcome.refusal;
@@ -215,7 +217,6 @@ async function publishAll(call: HttpCall, messages: readonly EmqxMessage[]): Pro
     if (answers.length % MESSAGES_A_TURN > 0 && broker.publisher.reached < REACHED_A_TURN) continue;
     broker.publisher.reached = 0;
     await setImmediate();
-    if (request.gone()) break;
     request.progress();
   }
   return await Promise.all(answers);

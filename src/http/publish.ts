@@ -4,7 +4,7 @@ import { HttpError, type HttpRequest, jsonResponse } from "../listeners/http/mes
 import { single } from "../listeners/request_head.ts";
 import type { QoS } from "../storage/record.ts";
 import { base64Bytes, propertiesOf } from "./properties.ts";
-import { askAboutPublish, publishFor, tooLarge, untilStorageAccepts } from "./publishing.ts";
+import { askAboutPublish, demandOpen, publishFor, tooLarge, untilStorageAccepts } from "./publishing.ts";
 import type { ApplicationRoute } from "./route.ts";
 import { NO_MATCHING_SUBSCRIBERS, RequestRefused } from "./statuses.ts";
 
@@ -32,6 +32,7 @@ export const PUBLISH_ROUTE: ApplicationRoute = {
     if (unread && body.status !== 413) throw new HttpError(body.status, body.reason);
     const publish = { ...settings, topic, payload: unread ? new Uint8Array() : body };
     const refusal = unread ? tooLarge(broker) : await askAboutPublish(broker, caller, publish);
+    demandOpen(request);
     const [outcome] = await Promise.all([
       publishFor(broker, caller, publish, refusal),
       untilStorageAccepts(broker),

@@ -5,6 +5,7 @@ import type { PublishCallback, PublishRequest } from "../broker/publishing/publi
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { rateRefusal } from "../broker/refusals/refusing.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
+import { HttpError, type HttpRequest } from "../listeners/http/message.ts";
 import { type Offset, utf8Length } from "../storage/record.ts";
 import { askBackEnd, lapseRefusal } from "./rights.ts";
 import type { HttpCaller } from "./route.ts";
@@ -69,6 +70,15 @@ export async function askAboutPublish(
   if (kind === "refused" || kind === "control") return undefined;
   const channel = routes.holder(topic)?.name;
   return await askBackEnd(caller, { access: "write", topic, channel, empty: payload.length === 0 });
+}
+
+/**
+ * Makes sure that nothing is published for a connection that the broker has closed, as it does
+ * before it closes its storage.
+ * @throws HttpError
+ */
+export function demandOpen(request: HttpRequest): void {
+  if (request.gone()) throw new HttpError(503, "the connection has been closed");
 }
 
 /** Waits while the provider of the last publish has more writes than it should queue. */

@@ -57,7 +57,9 @@ export class ApplicationRouter {
     statuses.set(response.status, (statuses.get(response.status) ?? 0) + 1);
     this.answered.set(path ?? "none", statuses);
     const headers = [...response.headers ?? [], ...originHeaders(request.head, admitted)];
-    return { ...response, headers };
+    // Each wrong password costs a new connection, so `limits.max_connect_rate` slows down guessing.
+    const closes = response.status === 401 && request.head.fields.has("authorization");
+    return { ...response, headers, closes };
   }
 
   async #route(

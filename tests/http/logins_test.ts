@@ -43,6 +43,7 @@ Deno.test("callers of a listener with users", async (test) => {
       await ask(basic("x", SECRET)),
     ];
     assert.deepEqual([wrong.status, wrong.body], [401, unknown.body]);
+    assert.equal(wrong.headers.get("connection"), "close");
     for (const Authorization of [`Bearer ${SECRET}`, "Basic !", "Digest a"]) {
       assert.equal((await ask({ Authorization })).status, 401);
     }

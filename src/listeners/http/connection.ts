@@ -132,7 +132,7 @@ export class HttpConnection {
       await this.#writeEndless(response, request.head);
       return false;
     }
-    const open = !this.#last && !this.on.refused && staysOpen(request.head) &&
+    const open = !this.#last && !this.on.refused && !response.closes && staysOpen(request.head) &&
       (body === undefined || body.complete && this.on.staysOpenAfterBody) &&
       !endsByClosing(response, request.head);
     try {

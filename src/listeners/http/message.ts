@@ -31,6 +31,8 @@ export interface HttpResponse {
   /** The gzip-compressed body, for clients that accept it. */
   readonly gzipped?: Uint8Array;
   readonly headers?: readonly (readonly [name: string, value: string])[];
+  /** If true, the connection closes after this response. */
+  readonly closes?: boolean;
 }
 
 /** A response body that is sent in pieces, as fast as the client reads them. */
