@@ -4,7 +4,13 @@ import { HttpError, type HttpRequest, jsonResponse } from "../listeners/http/mes
 import { single } from "../listeners/request_head.ts";
 import type { QoS } from "../storage/record.ts";
 import { base64Bytes, propertiesOf } from "./properties.ts";
-import { askAboutPublish, demandOpen, publishFor, tooLarge, untilStorageAccepts } from "./publishing.ts";
+import {
+  askAboutPublish,
+  demandOpen,
+  publishFor,
+  tooLarge,
+  untilStorageAccepts,
+} from "./publishing.ts";
 import type { ApplicationRoute } from "./route.ts";
 import { NO_MATCHING_SUBSCRIBERS, RequestRefused } from "./statuses.ts";
 

@@ -7,7 +7,7 @@ import type { Clock } from "../platform/clock.ts";
 const OVERFLOW_PLACES = 32;
 
 /**
- * Enforces `limits.max_connections` across all MQTT and AMQP listeners. Each connection within the
+ * Enforces `limits.max_connections` across all listeners for clients. Each connection within the
  * limit has a slot.
  *
  * When all slots are taken, a few more sockets may stay open and wait. A freed slot goes to the

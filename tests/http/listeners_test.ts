@@ -21,9 +21,14 @@ const LOCAL = "mqtt: {listen: {tcp: {}}}";
 
 Deno.test("H1.10 the listener is off by default, and then on loopback", () => {
   const where = (text: string) =>
-    accepted(load(text)).http?.listeners.map((it) => it.kind === "tcp" && [it.name, it.address.text]);
+    accepted(load(text)).http?.listeners.map((it) =>
+      it.kind === "tcp" && [it.name, it.address.text]
+    );
   assert.equal(where("broker: {id: a}"), undefined);
-  assert.deepEqual(where(example(PAGE, "HTTP for applications", "yaml")), [["http", "127.0.0.1:9884"]]);
+  assert.deepEqual(where(example(PAGE, "HTTP for applications", "yaml")), [[
+    "http",
+    "127.0.0.1:9884",
+  ]]);
   assert.deepEqual(where("broker:\n  http:\n"), [["http", "127.0.0.1:9884"]]);
 });
 
@@ -60,7 +65,8 @@ Deno.test("listeners with TLS, proxies and login sources", async (test) => {
   const key = "a secret of at least thirty-two bytes";
   const files = {
     users: ["ann"],
-    acl: `roles: {own: [{topic: "own/%u", allow: [write, read]}], all: [{topic: "#", allow: [write, read]},
+    acl:
+      `roles: {own: [{topic: "own/%u", allow: [write, read]}], all: [{topic: "#", allow: [write, read]},
       {broker: amqp, allow: [connect]}]}\nusers: {ann: [all], "press-*": [own]}`,
   };
   using receiver = new Receiver();
@@ -105,7 +111,10 @@ http:
         ).on("error", () => resolve("refused")).end("x");
       });
     const press = devices.issue({ commonName: "press-7" });
-    assert.deepEqual([await status("own/press-7", press), await status("own/x", press)], [202, 403]);
+    assert.deepEqual([await status("own/press-7", press), await status("own/x", press)], [
+      202,
+      403,
+    ]);
     assert.equal(await status("own/press-7", others.issue({ commonName: "press-7" })), "refused");
   });
 
@@ -123,7 +132,7 @@ http:
     using client = await AmqpClient.connected(amqp, { user: "ann", password: SECRET });
     await client.send(...boundQueue("q", "out.#"));
     await client.expect("queue.declare-ok");
-    await client.expect("queue.bind-ok");
+    await client.expect("bind-ok");
     assert.equal((await post("out/a", basic("ann", SECRET))).status, 200);
     assert.deepEqual(await client.drain("q"), ["x"]);
     assert.equal((await post("hook/a", basic("ann", SECRET))).status, 200);
@@ -133,7 +142,10 @@ http:
   await test.step("H1.3 a token has its own rights, until it expires", async () => {
     const bearer = (claims: object, secret = key) => {
       const signed = [{ alg: "HS256" }, { sub: "app", ...claims }].map((part) =>
-        new TextEncoder().encode(JSON.stringify(part)).toBase64({ alphabet: "base64url", omitPadding: true })
+        new TextEncoder().encode(JSON.stringify(part)).toBase64({
+          alphabet: "base64url",
+          omitPadding: true,
+        })
       ).join(".");
       const signature = createHmac("sha256", secret).update(signed).digest("base64url");
       return { Authorization: `Bearer ${signed}.${signature}` };
@@ -155,7 +167,10 @@ http:
     const read = (topic: string) => askAt(plain, "GET", `/v1/topics/${topic}`, { headers });
     assert.equal((await post("asked/yes?retain=true", headers)).status, 200);
     assert.equal((await read("asked/yes")).body, "x");
-    assert.deepEqual([(await post("asked/no", headers)).status, (await read("asked/no")).status], [403, 403]);
+    assert.deepEqual([(await post("asked/no", headers)).status, (await read("asked/no")).status], [
+      403,
+      403,
+    ]);
     backEndFails = true;
     assert.deepEqual([(await post("new", headers)).status, (await read("new")).status], [503, 503]);
   });

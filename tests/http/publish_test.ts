@@ -1,5 +1,6 @@
 /** Publishing and reading values over HTTP, against the executable. */
 import assert from "node:assert/strict";
+import { HTTP_CATALOGUE } from "../operations/catalogue.ts";
 import { encodePublish } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";
 import { Gateway, headOf } from "./gateway.ts";
@@ -282,7 +283,7 @@ Deno.test("publishes and values over HTTP", async (test) => {
       body,
       /^saguin_http_requests_total\{route="\/v1\/topics\/\{topic\}",status="202"\} 1$/m,
     );
-    assert.match(body, /^saguin_http_connections \d+$/m);
+    for (const [name, type] of HTTP_CATALOGUE) assert.ok(body.includes(`# TYPE ${name} ${type}\n`));
   });
 });
 

@@ -191,3 +191,9 @@ export const BRIDGE_CATALOGUE: readonly Metric[] = [
   ["saguin_bridge_parked_topics", "gauge", "bridge"],
   ["saguin_bridge_parked_records", "gauge", "bridge"],
 ];
+
+/** What follows where `broker.http` is set. */
+export const HTTP_CATALOGUE: readonly Metric[] = [
+  ["saguin_http_connections", "gauge"],
+  ["saguin_http_requests_total", "counter", "route", "status"],
+];

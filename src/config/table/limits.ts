@@ -83,7 +83,8 @@ export const LIMIT_KEYS = [
     path: "broker.limits.max_connections",
     kind: count(1),
     default: "10000",
-    doc: "The maximum number of connections on all MQTT and AMQP listeners together.",
+    doc: "The maximum number of connections on all MQTT and AMQP listeners and those of " +
+      "`broker.http` together.",
   },
   {
     path: "broker.limits.max_subscriptions",
@@ -162,8 +163,8 @@ export const LIMIT_KEYS = [
     path: "broker.limits.max_connect_rate",
     kind: count(1, undefined, "no bound"),
     default: "500",
-    doc: "The maximum number of new connections per second on each MQTT listener. Connections " +
-      "above the rate limit wait until the broker accepts them.",
+    doc: "The maximum number of new connections per second on each listener for clients. " +
+      "Connections above the rate limit wait until the broker accepts them.",
   },
   {
     path: "broker.limits.session_queue_bytes",
