@@ -74,7 +74,10 @@ export function countSessions<S extends MeasuredSession>(
     measure(report) {
       for (const session of sessions.values()) {
         const { link, clientId } = session;
-        if (link !== undefined) report(link.buffered + waitingBytes(session), "client", clientId);
+        if (link === undefined) continue;
+        // A closing connection reports Infinity, so that it gets no more deliveries.
+        const unsent = link.buffered === Infinity ? 0 : link.buffered;
+        report(unsent + waitingBytes(session), "client", clientId);
       }
     },
   });

@@ -68,7 +68,13 @@ export async function messageAt(
   if (cached !== undefined) return cached.message;
   // Readers that come back together share this read, and its record counts as read ahead.
   for (;;) {
-    const page = await readAhead.take({ store, from: offset, filters: undefined, records: 1, bytes: 1 });
+    const page = await readAhead.take({
+      store,
+      from: offset,
+      filters: undefined,
+      records: 1,
+      bytes: 1,
+    });
     const { dropped, records } = page;
     readAhead.release(page);
     if (dropped) continue;
