@@ -14,6 +14,8 @@ export interface Lapse {
    * password.
    */
   readonly userRemains: boolean;
+  /** True if the Will is still published, because nothing suggests that a thief has chosen it. */
+  readonly keepsWill?: boolean;
 }
 
 /** The part of a listener's TLS settings that decides whether a client certificate is still trusted. */
@@ -30,7 +32,11 @@ export const LOGIN_REQUIRED: Lapse = {
 export const USER_REMOVED: Lapse = { why: "the user was removed", userRemains: false };
 
 /** The session is kept, so that the client can resume it with a fresh token. */
-export const LOGIN_EXPIRED: Lapse = { why: "the login has expired", userRemains: true };
+export const LOGIN_EXPIRED: Lapse = {
+  why: "the login has expired",
+  userRemains: true,
+  keepsWill: true,
+};
 
 /**
  * Returns a fingerprint of the user's password hash. It is stored with MQTT sessions to detect

@@ -43,6 +43,9 @@ export class Identities {
   readonly access: AccessControl;
   readonly sources = new LoginSources((user) => this.#inPasswordFile(user));
   readonly #reviews: ((user?: string) => void | Promise<void>)[] = [];
+  #serving = false;
+  /** True if a source reported a change while sessions were still being restored. */
+  #changedEarly = false;
   #credentials: Credentials;
   /**
    * The credentials that were loaded at startup. The broker compares them with the current
@@ -83,7 +86,9 @@ export class Identities {
         inPasswordFile: (user) => this.#inPasswordFile(user),
         changed: () => {
           this.access.refresh();
-          return this.#review();
+          if (this.#serving) return this.#review();
+          this.#changedEarly = true;
+          return Promise.resolve();
         },
         userChanged: (user, rights) => {
           if (rights) this.access.refresh(user);
@@ -92,6 +97,12 @@ export class Identities {
       });
       this.sources.add(name, source);
     }
+  }
+
+  /** Call it once the sessions are restored. From then on, a source's changes are reviewed at once. */
+  serve(): void {
+    this.#serving = true;
+    if (this.#changedEarly) void this.#review();
   }
 
   /**

@@ -300,6 +300,7 @@ function serve(
     token: (bytes: number) => broker.context.ids.token(bytes),
   };
   identities.warn(log);
+  identities.serve();
   for (const listener of listeners) {
     const { name } = listener.configuration;
     listener.serve(broker, rules, admission, identities.at(name));

@@ -22,6 +22,8 @@ const MOST_TOKEN_BYTES = 65_535;
 
 /** The maximum memory of the tokens that wait for a check or for keys. It holds 10,000 usual ones. */
 const MOST_WAITING_BYTES = 32 * 1024 * 1024;
+/** So many bytes may wait even at the memory limit, because a subscriber who gets in frees memory. */
+const FEW_WAITING_BYTES = 256 * 1024;
 /** The estimated memory of one waiting check, without its token. */
 const CHECK_BYTES = 512;
 const TOKEN_CHECKS = "token_checks";
@@ -95,7 +97,7 @@ class JwtSource implements LoginSource {
     if (!algorithms.includes(token.alg) || (server !== undefined && token.alg.startsWith("HS"))) {
       return refusal("the token's algorithm is not accepted");
     }
-    if (this.#waitingBytes > MOST_WAITING_BYTES) {
+    if (!this.#hasRoom(token)) {
       return { answer: "unavailable", cause: "too many tokens wait to be checked" };
     }
     const known = this.#keys;
@@ -127,6 +129,12 @@ class JwtSource implements LoginSource {
       );
     }
     return { ...answer, mark: signed.key.digest + this.#policy };
+  }
+
+  #hasRoom({ text }: Token): boolean {
+    if (this.#waitingBytes <= FEW_WAITING_BYTES) return true;
+    return this.#waitingBytes <= MOST_WAITING_BYTES &&
+      memory.admits(TOKEN_CHECKS, text.length, "broker", TOKEN_CHECKS);
   }
 
   lapse({ passwordMark }: Identity): Lapse | undefined {

@@ -80,7 +80,8 @@ export class Withdrawals {
     const lapse = sessionLapse(session, access);
     const will = session.will.armed;
     // Discard the Will first, or closing the connection would publish it.
-    if (will !== undefined && (lapse !== undefined || (rules && wills.isWithdrawn(will, rules)))) {
+    const distrusted = lapse !== undefined && !lapse.keepsWill;
+    if (will !== undefined && (distrusted || (rules && wills.isWithdrawn(will, rules)))) {
       wills.discard(session);
       counts.wills++;
       writes.push(sessions.disconnects.willWithdrawn(session));
