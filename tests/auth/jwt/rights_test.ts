@@ -112,7 +112,7 @@ Deno.test("topic rules of a token, without an ACL file", async (t) => {
       await site.killAndStart();
       // The key `c.d.e` matches the binding, but its topic lies outside the login's rule.
       await publish("a/after", "b/after", "c.d/e", "c/e");
-      using back = await site.mqtt(reading("a/#", "b/#"), "shared", KEPT);
+      using back = await site.mqtt(reading("b/#"), "shared", KEPT);
       await back.expectPublish("b/after");
       using taker = await site.amqp(reading("c/#"));
       assert.deepEqual(await taker.drain("durable"), ["c/e"]);
@@ -164,4 +164,15 @@ Deno.test("G1.2 roles of a claim replace those of the name, and follow the ACL f
   });
   await rabbit.expectClose(320);
   await guarded.publish(writer, "log/a", "x", 0x87);
+
+  // Only the stored login allows this Will, because the name's own role may not write the topic.
+  const will = { topic: "state/pump", payload: "gone", qos: 1 };
+  using _killed = await site.mqtt(token({ acl: { pub: ["state/pump"] } }), "pump", {
+    ...KEPT,
+    will,
+  });
+  await site.killAndStart();
+  using watcher = await site.mqtt(reading("state/#"));
+  await guarded.subscribe(watcher, "state/pump");
+  await watcher.expectPublish("state/pump", "gone");
 });

@@ -32,7 +32,9 @@ export class TokenSite implements AsyncDisposable {
     );
     return {
       provider: "sqlite",
-      broker: [...services, jwt ? `auth: {jwt: {${jwt}}}` : ""].join("\n"),
+      broker: [...services, "session: {will_grace: 1s}", jwt ? `auth: {jwt: {${jwt}}}` : ""].join(
+        "\n",
+      ),
     };
   }
 

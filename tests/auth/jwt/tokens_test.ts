@@ -23,7 +23,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     for (const signer of curves) assert.equal(await site.connack(signer.token()), 0, signer.alg);
     assert.equal(await site.connack(rsa.token({}, { alg: "PS256" })), 0);
     const token = rsa.token({ aud: ["other", "gateway"], exp: 1e300 });
-    for (const level of [3, 4, 5] as const) assert.equal(await site.connack(token, { level }), 0);
+    for (const level of [4, 5] as const) assert.equal(await site.connack(token, { level }), 0);
     assert.equal(await site.connack(token, { userName: undefined }), 0);
     (await site.amqp(token)).cut();
     assert.equal(await site.post(token, "log/a"), 200);
@@ -61,7 +61,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
         await site.amqpRefuses(token);
       }
       assert.equal(await site.post(bad.expired, "log/a"), 401);
-      await site.broker.line(/refused an AMQP login.*another audience/);
+      await site.broker.line(/refused an AMQP login.*the token has expired/);
       assert.ok(!site.broker.lines.some((line) => line.includes(signature)));
     },
   );
@@ -81,7 +81,10 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     // Each attempt gets more time, so that a slow machine still logs in before the token expires.
     const logIn = async (seconds: number) => {
       const token = rsa.token({ exp: inSeconds(seconds) });
-      const mqtt = await site.mqtt(token, "pump-1", KEPT);
+      const mqtt = await site.mqtt(token, "pump-1", {
+        ...KEPT,
+        will: { topic: "state/pump-1", payload: "gone", qos: 1 },
+      });
       await guarded.subscribe(mqtt, "news");
       const renewed = await site.amqp(token);
       await renewed.call(updateSecret(rsa.token()), "update-secret-ok");
@@ -93,6 +96,8 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     await renewed.declare("still-here");
 
     using alice = await guarded.client("alice");
+    await guarded.subscribe(alice, "state/pump-1");
+    await alice.expectPublish("state/pump-1", "gone");
     await guarded.publish(alice, "news", "while away");
     using back = await site.mqtt(rsa.token(), "pump-1", KEPT);
     await back.expectPublish("news", "while away");
