@@ -246,3 +246,34 @@ Deno.test("H4.12 a channel gets an event once, however often a table on a full d
   const pairs = Array.from({ length: visits }, () => ["connected", "normal"]).flat();
   assert.deepEqual(watcher.events("pump"), [...pairs, "connected"]);
 });
+
+Deno.test("H4.12 a provider at its max_bytes shows no wrong state, and the right one when there is room", async () => {
+  await using broker = await BrokerProcess.start((place) =>
+    configurationText(place, {
+      provider: "memory",
+      providerKeys: "max_bytes: 64KiB",
+      broker: "presence: true",
+      limits: "max_message_size: 1KiB\nmax_header_bytes: 256",
+    })
+  );
+  using watcher = await Watcher.at(broker.port);
+  using pump = await WireClient.connected(broker.port, { clientId: "pump" });
+  using filler = await WireClient.connected(broker.port, { clientId: "filler" });
+  for (const id of ["pump", "filler"]) await watcher.expectState(id, "online");
+  const retain = async (level: number, payload: string) => {
+    await filler.publish({ topic: `fill/${level}`, payload, qos: 1, packetId: 1, retain: true });
+    return (await filler.expect("puback")).reasonCode === 0;
+  };
+  let filled = 0;
+  for (const size of [500, 1]) while (await retain(filled, "x".repeat(size))) filled++;
+  // The state of this end is larger than the one that it replaces, because it has a detail.
+  await pump.send(Uint8Array.of(0, 0));
+  await watcher.expectEvents("pump", ["connected", "internal_error"]);
+  await broker.line(/presence waits for its storage/);
+  await until(
+    "the old state to go",
+    async () => (await retainedStates(broker.port)).pump !== "online",
+  );
+  while (filled > 0) assert.ok(await retain(--filled, ""));
+  await watcher.expectState("pump", "offline");
+});

@@ -28,6 +28,9 @@ const TRIED_FIRST = 8;
 const WRITTEN_AT_ONCE = 8;
 const GATHER_MS = 50;
 
+/** How long a stop waits for storage. The next start reports whoever is left. */
+const STOP_MS = 5_000;
+
 const EMPTY = new Uint8Array();
 
 /** Stands for a stored state or note that exists, but has to be written again or removed. */
@@ -165,7 +168,10 @@ export class PresenceWriter {
   /** Makes a last attempt at what is due, and starts no write afterwards. */
   async stop(): Promise<void> {
     this.#retryFailed(TRIED_FIRST);
-    await this.quiet();
+    const late = Promise.withResolvers<void>();
+    const deadline = this.context.timers.after(STOP_MS, late.resolve);
+    await Promise.race([this.quiet(), late.promise]);
+    deadline.cancel();
     this.#stopped = true;
     this.#retry?.cancel();
   }
