@@ -446,6 +446,11 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     return `${this.address} -> ${this.context.listener}`;
   }
 
+  /** The user's name alone. `user` may also hold the source and the rights of the login. */
+  get userName(): string {
+    return userOf(this.user);
+  }
+
   get listener(): string {
     return this.context.listener;
   }
@@ -518,7 +523,11 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
    * Closes the connection because the broker is stopping or the login is no longer valid. The
    * client gets connection.close and a short time to reply.
    */
-  stop(why = "the broker is stopping"): void {
+  stop(lapse?: string): void {
+    const why = lapse ?? "the broker is stopping";
+    if (lapse !== undefined) {
+      this.context.broker.presence?.disconnected(this, "not_authorized", why);
+    }
     if (this.#closing.state === "lingering") this.#closing.end();
     else if (!this.over) this.cut();
     else this.raise(refuse(Reply.ConnectionForced, why), undefined);

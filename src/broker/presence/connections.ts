@@ -10,7 +10,7 @@ export interface ReportedAmqpConnection {
   readonly name: string;
   /** The `connection_name` that the client gave itself, or empty. */
   readonly givenName: string;
-  readonly user: string;
+  readonly userName: string;
   readonly address: string;
   readonly listener: string;
   readonly host: { readonly name: string };
@@ -76,12 +76,12 @@ export function amqpReport(
   bound: BoundAddress,
   at: number,
 ): ConnectReport {
-  const { name, givenName, user, address, listener, host, agreed } = connection;
+  const { name, givenName, userName, address, listener, host, agreed } = connection;
   return {
     singleUse: true,
     connection: {
       clientid: name,
-      username: user || NO_USER,
+      username: userName || NO_USER,
       ipaddress: split(address).host,
       sockport: split(bound("amqp", listener)).port,
       protocol: "amqp",

@@ -20,7 +20,7 @@ Deno.test("H4.12 events that storage has not taken are bounded, and so are their
   const connection = (name: string) => ({
     name,
     givenName: "",
-    user: "",
+    userName: "",
     address: "",
     listener: "",
     host: { name: "/" },

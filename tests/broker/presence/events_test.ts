@@ -5,6 +5,7 @@ import * as fc from "fast-check";
 import { topicLevelOf } from "../../../src/broker/presence/reports.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { cheapHash } from "../../auth/cheap_hash.ts";
+import { ADDRESSED, inSeconds, withSecret } from "../../auth/jwt/issuer.ts";
 import {
   type BrokerOptions,
   BrokerProcess,
@@ -347,4 +348,43 @@ Deno.test("H4.9 --check-config says which filters under $SYS can be stored", asy
   assert.match(await said("$SYS/brokers/#"), /which are off; write broker.presence/);
   assert.match(await said("$SYS/#", "presence: true"), /begin it with \$SYS\/brokers\//);
   Deno.removeSync(place.directory, { recursive: true });
+});
+
+Deno.test("H4.2 H4.6 a login by token is reported by its name alone, and its expiry as not_authorized", async () => {
+  const [secret, amqpPort] = ["s".repeat(40), freePort()];
+  await using broker = await start({
+    broker: `presence: true
+auth: {jwt: {secret: ${secret}, ${ADDRESSED}}}
+amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`,
+  });
+  const login = (sub: string, seconds: number) =>
+    withSecret(secret, { sub, exp: inSeconds(seconds) });
+  using watcher = await Watcher.at(broker.port, "$SYS/brokers/#", {
+    userName: "watcher",
+    password: login("watcher", 3_600),
+  });
+  using sockets = new DisposableStack();
+  const reported = (event: string) =>
+    new Map(
+      watcher.heard.filter(({ topic, body }) =>
+        topic.endsWith(event) && body.username !== "watcher"
+      )
+        .map(({ body }) => [body.protocol, `${body.username} ${body.reason}`]),
+    );
+  // A token may run out before a slow machine has checked it, and then another one is tried.
+  await until(
+    "both connects",
+    async () => {
+      if (reported("/connected").size === 2) return true;
+      const password = login("pump", 2);
+      await sockets.use(await WireClient.open(broker.port)).connect({ userName: "pump", password });
+      const socket = sockets.use(await Deno.connect({ hostname: "127.0.0.1", port: amqpPort }));
+      const startOk = amqp.startOk({ user: "pump", password });
+      await socket.write(amqp.join(amqp.HEADER, startOk, amqp.tuneOk(), amqp.open()));
+    },
+    undefined,
+    500,
+  );
+  await until("both ends", () => reported("/disconnected").size === 2);
+  assert.deepEqual([...reported("/disconnected").values()], Array(2).fill("pump not_authorized"));
 });
