@@ -1,5 +1,3 @@
-import { freeName } from "./move.ts";
-
 /** The roles of the new acl.yaml. */
 export class AclRoles {
   readonly all = new Map<string, readonly object[]>();
@@ -8,6 +6,8 @@ export class AclRoles {
    * rules, so that identical roles are created only once.
    */
   readonly #names = new Map<string, string>();
+  /** The last number that was appended to each preferred name to make it unique. */
+  readonly #numbers = new Map<string, number>();
 
   /**
    * Creates an ACL role with the given rules, or reuses an identical role. Returns its name.
@@ -15,7 +15,7 @@ export class AclRoles {
    */
   define(wanted: string, rules: readonly object[]): string {
     const key = JSON.stringify([wanted, rules]);
-    const name = this.#names.get(key) ?? freeName(wanted, this.all);
+    const name = this.#names.get(key) ?? this.#freeName(wanted);
     this.#names.set(key, name);
     this.all.set(name, rules);
     return name;
@@ -24,5 +24,12 @@ export class AclRoles {
   /** Returns a list with the name of the role, or an empty list if there are no rules. */
   add(wanted: string, rules: readonly object[]): string[] {
     return rules.length === 0 ? [] : [this.define(wanted, rules)];
+  }
+
+  #freeName(wanted: string): string {
+    let [name, number] = [wanted, this.#numbers.get(wanted) ?? 1];
+    while (this.all.has(name)) name = `${wanted}-${++number}`;
+    this.#numbers.set(wanted, number);
+    return name;
   }
 }

@@ -220,7 +220,8 @@ function yamlText(value: object, comments: readonly string[]): string {
   visit(document, {
     Seq: (_, list) => void (list.flow = list.items.every(isScalar)),
     Map: (place, map) =>
-      void (map.flow = typeof place === "number" && !map.has("address") && !map.has("path")),
+      void (map.flow = map.items.length === 0 ||
+        (typeof place === "number" && !map.has("address") && !map.has("path"))),
   });
   return comments.map((line) => `# ${line}\n`).join("") +
     document.toString({ lineWidth: 0, flowCollectionPadding: false });

@@ -37,7 +37,7 @@ export class Dynsec implements AccessPlugin {
   ) {
     this.#names = new Set(file.clients.map(({ name }) => name));
     const wanted = 2 * file.clients.length;
-    const keys = { max_users: wanted > USUAL_MOST_USERS ? wanted : undefined };
+    const keys = wanted > USUAL_MOST_USERS ? { max_users: wanted } : {};
     this.source = { name: "users", keys } as const;
   }
 

@@ -1,12 +1,13 @@
 /**
  * Makes roles of acl.yaml from the roles and groups of dynamic security, and chooses each client's.
  *
- * The roles of acl.yaml add up, whereas the plugin tries them in order. A client keeps the names of
- * its roles and groups if that comes to the same. Otherwise it gets one role that stands for all of
- * them, with a name such as `sensor+group-hall`.
+ * The roles of acl.yaml add up, whereas the plugin tries them in order. A client keeps each role and
+ * group whose rules all hold for it. Of another one it gets the rules that do hold, as a role such as
+ * `sensor-in-part`. What follows only from several together is a role such as `sensor+group-hall`.
  */
 import { LONGEST_NAME_BYTES, MOST_ROLES } from "../../auth/users/user.ts";
 import { plain } from "../../config/finding.ts";
+import { covers } from "../../topics/filter.ts";
 import type { AclRoles } from "../roles.ts";
 import type { DynsecClient, DynsecFile, DynsecGroup, DynsecRole } from "./dynsec_file.ts";
 import {
@@ -16,13 +17,15 @@ import {
   type Fallback,
   type Permissions,
 } from "./dynsec_rules.ts";
-import { isCovered, mayOverlap } from "./priorities.ts";
+import { mayOverlap } from "./priorities.ts";
 
 /** The roles that stand for a client's roles and groups, and what differs for such a client. */
 export interface Assignment {
   readonly roles: readonly string[];
   readonly differences: readonly Difference[];
 }
+
+type TopicRules = Pick<Permissions, "write" | "read">;
 
 interface Translated {
   readonly name: string;
@@ -83,13 +86,19 @@ export class DynsecRoles {
     const permissions = this.rules.of(roles, user, fallback);
     const { differences, narrows } = permissions;
     this.narrows ||= narrows;
-    const addsUp = (verb: "write" | "read") =>
-      isSame(permissions[verb], parts.flatMap((part) => part.permissions[verb]));
-    if (keepsNames && user === undefined && addsUp("write") && addsUp("read")) {
-      return { roles: names, differences };
+    const kept: string[] = [];
+    const given: TopicRules[] = [];
+    for (const { name, permissions: own } of keepsNames && user === undefined ? parts : []) {
+      const holding = byVerb((verb) => own[verb].filter((rule) => holds(rule, permissions[verb])));
+      if (count(holding) === count(own)) kept.push(name);
+      else if (count(holding) > 0) kept.push(this.#name(`${name}-in-part`, holding));
+      given.push(holding);
     }
+    const rest = byVerb((verb) => missing(permissions[verb], given.flatMap((each) => each[verb])));
+    // A user without any role would get what acl.yaml gives its name.
+    if (count(rest) === 0 && kept.length > 0) return { roles: kept, differences };
     const wanted = [...names, ...fallback ? ["acl_file"] : []].join("+") || "default-access";
-    return { roles: [this.#name(wanted, permissions)], differences };
+    return { roles: [...kept, this.#name(wanted, rest)], differences };
   }
 
   #translate(of: DynsecRole | DynsecGroup, wanted: string, roles: readonly DynsecRole[]): void {
@@ -100,7 +109,7 @@ export class DynsecRoles {
     this.#translated.set(of, { name: this.#name(wanted, permissions), permissions, unordered });
   }
 
-  #name(wanted: string, { write, read }: Permissions): string {
+  #name(wanted: string, { write, read }: TopicRules): string {
     const rules = new Map<string, { topic: string; allow?: string[]; deny?: string[] }>();
     for (const [verb, list] of [["read", read], ["write", write]] as const) {
       for (const { filter, allow } of list) {
@@ -114,17 +123,41 @@ export class DynsecRoles {
   }
 }
 
-/** Returns true if two sets of rules, in which a deny wins, surely allow the same topics. */
-function isSame(a: readonly DynsecRule[], b: readonly DynsecRule[]): boolean {
-  return isWithin(a, b) && isWithin(b, a);
+function byVerb(rulesOf: (verb: keyof TopicRules) => readonly DynsecRule[]): TopicRules {
+  return { write: rulesOf("write"), read: rulesOf("read") };
 }
 
-function isWithin(part: readonly DynsecRule[], whole: readonly DynsecRule[]): boolean {
-  const split = (rules: readonly DynsecRule[]) =>
-    [true, false].map((wanted) => rules.filter(({ allow }) => allow === wanted));
-  const [[allowed, denied], [allowedThere, deniedThere]] = [split(part), split(whole)];
-  return allowed.every(({ filter }) => isCovered(filter, allowedThere)) &&
-    deniedThere.every(({ filter }) =>
-      isCovered(filter, denied) || !allowed.some((rule) => mayOverlap(rule.filter, filter))
-    );
+function count({ write, read }: TopicRules): number {
+  return write.length + read.length;
+}
+
+/** Returns true if adding `rule` to `rules`, in which a deny wins, surely changes nothing. */
+function holds(rule: DynsecRule, rules: readonly DynsecRule[]): boolean {
+  return isImplied(rule, rules) || (!rule.allow && !touchesAllowed(rule, rules));
+}
+
+/** Returns those of `rules` that have an effect and do not follow from the `given` ones. */
+function missing(rules: readonly DynsecRule[], given: readonly DynsecRule[]): DynsecRule[] {
+  return rules.filter((rule) =>
+    !isImplied(rule, given) && (rule.allow || touchesAllowed(rule, rules))
+  );
+}
+
+function isImplied({ allow, filter }: DynsecRule, rules: readonly DynsecRule[]): boolean {
+  return rules.some((rule) =>
+    rule.allow === allow && covers(rule.filter, filter) &&
+    (!allow || !reachesReserved(filter) || reachesReserved(rule.filter))
+  );
+}
+
+function touchesAllowed({ filter }: DynsecRule, rules: readonly DynsecRule[]): boolean {
+  return rules.some((rule) =>
+    rule.allow &&
+    (mayOverlap(rule.filter, filter) || (filter.startsWith("$") && reachesReserved(rule.filter)))
+  );
+}
+
+/** Returns true if a client can make the filter match topics that begin with `$`, by its id. */
+function reachesReserved(filter: string): boolean {
+  return filter.startsWith("%c");
 }

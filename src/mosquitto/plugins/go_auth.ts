@@ -102,6 +102,13 @@ export class GoAuth implements AccessPlugin {
         "decides alone about topics, as in mosquitto 2.0, so the back ends of the plugin are asked only about logins; write superuser_url and acl_url in broker.auth.http to have them asked",
       );
     }
+    for (const { section, namedByCertificate } of http?.acl_url === undefined ? [] : listeners) {
+      if (!namedByCertificate) continue;
+      move.note(
+        section.head,
+        "names its clients by certificate, and the HTTP back end is not asked about those; give them roles in acl.yaml",
+      );
+    }
     this.#noteBackEnd();
     const users = ownFiles.length < listeners.length ? this.#entries(output) : new Map();
     return { narrows: true, users: ({ aclFile }) => aclFile === undefined ? users : new Map() };

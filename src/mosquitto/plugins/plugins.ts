@@ -64,8 +64,17 @@ export class Plugins {
         .filter((listener) => installation.pluginsOf(listener).includes(section));
       const hasPasswordFile = (listener: Section) =>
         installation.security(listener).get("password_file") !== undefined;
-      if (listeners.some((listener) => this.of(listener) !== undefined)) {
-        move.note(section.head, "is a listener's second plugin for logins; only one is translated");
+      // A file plugin of mosquitto 2.1 that is asked first has the last word too.
+      const isSecond = (listener: Section) => {
+        const all = installation.pluginsOf(listener);
+        return this.of(listener) !== undefined ||
+          all.slice(0, all.indexOf(section)).some(namesFile);
+      };
+      if (listeners.some(isSecond)) {
+        move.note(
+          section.head,
+          "is a listener's second plugin for logins or topics; only one is translated",
+        );
       } else if (!kind.besidePasswordFile && listeners.some(hasPasswordFile)) {
         move.note(
           section.head,
