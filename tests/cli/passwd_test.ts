@@ -47,6 +47,7 @@ function hashOf(file: string, user: string) {
   assert.ok(line !== undefined, `${user} is not in the file`);
   const hash = readHash(line.split(":")[1]);
   if ("fault" in hash) assert.fail(hash.fault);
+  assert.ok("form" in hash);
   return hash;
 }
 
