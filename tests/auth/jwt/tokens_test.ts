@@ -88,11 +88,13 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
       await guarded.subscribe(mqtt, "news");
       const renewed = await site.amqp(token);
       await renewed.call(updateSecret(rsa.token()), "update-secret-ok");
-      return { mqtt, renewed, ending: await site.amqp(token) };
+      return { mqtt, renewed, expiring: await site.amqp(token) };
     };
-    const { mqtt, renewed, ending } = await logIn(1.5).catch(() => logIn(6)).catch(() => logIn(15));
+    const { mqtt, renewed, expiring } = await logIn(1.5).catch(() => logIn(6)).catch(() =>
+      logIn(15)
+    );
     await mqtt.expectClose(0x87);
-    await ending.expectClose(320);
+    await expiring.expectClose(320);
     await renewed.declare("still-here");
 
     using alice = await guarded.client("alice");
@@ -108,7 +110,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     await forged.send(updateSecret(other.token()));
     await forged.expectClose(530);
     renewed.cut();
-    ending.cut();
+    expiring.cut();
   });
 
   await t.step("the metrics count tokens and keys", async () => {
