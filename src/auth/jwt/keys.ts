@@ -159,10 +159,14 @@ export function readSecret(bytes: Uint8Array, encoding: "plain" | "base64"): Key
   return [tokenKey({ kty: "oct", k: secret.toString("base64url") }, ALGORITHMS_BY_KEY.secret)];
 }
 
-/** Removes what an editor adds around a line: a UTF-8 byte order mark and the line end. */
-function withoutLineEnd(bytes: Uint8Array): Uint8Array {
-  const text = Buffer.from(bytes).toString("latin1").replace(/^\xef\xbb\xbf|\r?\n$/g, "");
-  return Buffer.from(text, "latin1");
+/**
+ * Removes what an editor adds to a text: a byte order mark, and white space at the end. A file of
+ * random bytes is left as it is, because its last byte may look like a line end.
+ */
+function secretInFile(bytes: Uint8Array): Uint8Array {
+  const text = textOf(bytes).trimEnd();
+  const isText = !/[\p{Cc}\ufffd]/u.test(text.replaceAll(/\s/g, ""));
+  return isText ? new TextEncoder().encode(text) : bytes;
 }
 
 /** What the files and the secret of `broker.auth.jwt` hold. */
@@ -189,7 +193,7 @@ export function readJwtFiles(
     const bytes = file === undefined ? new TextEncoder().encode(jwt.secret) : readFile(file);
     if (jwt.publicKeyFile !== undefined) reading = readPem(bytes);
     else if (jwt.jwksFile !== undefined) reading = readKeySet(bytes);
-    else reading = readSecret(file ? withoutLineEnd(bytes) : bytes, jwt.secretEncoding);
+    else reading = readSecret(file ? secretInFile(bytes) : bytes, jwt.secretEncoding);
   } catch (error) {
     reading = unreadable(error);
   }

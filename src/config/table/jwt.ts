@@ -50,7 +50,7 @@ export const JWT_KEYS = [
   {
     path: "broker.auth.jwt.secret_file",
     kind: file,
-    doc: "A file that holds the shared secret. A line end at its end is not part of the secret.",
+    doc: "A file that holds the shared secret. White space after a text is not part of the secret.",
   },
   {
     path: "broker.auth.jwt.secret_encoding",

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ExpiryWatch } from "../../../src/auth/expiry.ts";
 import { claimAt, judgeClaims } from "../../../src/auth/jwt/claims.ts";
-import { readKeySet, readPem, readSecret } from "../../../src/auth/jwt/keys.ts";
+import { readJwtFiles, readKeySet, readPem, readSecret } from "../../../src/auth/jwt/keys.ts";
 import { fromMilliseconds } from "../../../src/platform/clock.ts";
 import { accepted, broker, findings, load } from "../../config/support.ts";
 import { Certified } from "../../support/certificates.ts";
@@ -78,6 +78,14 @@ Deno.test("only public keys for signatures are read, and a key's alg is its only
   const unusable = [{ ...jwk, use: "enc" }, { ...jwk, alg: "HS256" }, { ...jwk, n: "AQAB" }, null];
   const keys = readKeySet(utf8(JSON.stringify({ keys: [...unusable, { ...jwk, alg: "PS256" }] })));
   assert.deepEqual([...keys].map((each) => Object(each).algorithms), [["PS256"]]);
+});
+
+Deno.test("a secret_file of text loses the white space at its end, and one of bytes loses nothing", () => {
+  const { jwt } = accepted(load(broker("auth: {jwt: {secret_file: /s}}"))).auth!;
+  const read = (bytes: Uint8Array) => readJwtFiles(jwt!, () => bytes, assert.fail).keys;
+  assert.deepEqual(read(utf8("\ufeffsecret \r\n\n")), readSecret(utf8("secret"), "plain"));
+  const random = Uint8Array.of(0x80, 0x01, 0x0a);
+  assert.deepEqual(read(random), readSecret(random, "plain"));
 });
 
 Deno.test("mistakes in broker.auth.jwt and login_sources are reported without the secret", () => {
