@@ -46,6 +46,7 @@ for (
     "broker.mqtt.listen.tcp",
     "broker.mqtt.listen.ws",
     "broker.operations.listen.tcp",
+    "broker.http.listen.tcp",
   ]
 ) {
   Object.assign(BESIDE, {
@@ -62,6 +63,7 @@ Object.assign(BESIDE, {
   "broker.amqp.listen.tcp.allow_anonymous": { password_file: "/p" },
   "broker.mqtt.listen.unix.allow_anonymous": { password_file: "/p" },
   "broker.mqtt.allow_anonymous": { password_file: "/p" },
+  "broker.http.listen.unix.allow_anonymous": { password_file: "/p" },
   "broker.operations.actions": { password_file: "/p" },
   "broker.mqtt.acl_file": { password_file: "/p" },
 });
