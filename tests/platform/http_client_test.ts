@@ -89,7 +89,10 @@ Deno.test("every form of an answer is read, and a bad one is an error", async ()
   const moved = await ask("HTTP/1.1 307 Moved\r\nLocation: /b\r\nContent-Length: 0\r\n\r\n");
   assert.deepEqual([moved.status, moved.headers.get("location")], [307, "/b"]);
   await assert.rejects(ask(OK, { maxAnswerBytes: 1 }), /longer than 1 bytes/);
-  assert.equal(String((await ask(OK, { maxAnswerBytes: 1, truncateAnswer: true })).body), "o");
+  assert.equal((await ask(OK, { maxAnswerBytes: 1, ignoresBody: true })).status, 200);
+  for (const broken of [OK.slice(0, -1), chunked.replace("1\r\nk", "zz")]) {
+    assert.equal((await ask(broken, { ignoresBody: true })).status, 200);
+  }
   await assert.rejects(ask(OK.slice(0, -1)), /breaks off/);
   await assert.rejects(ask("SSH-2.0\r\n"), /not valid HTTP/);
   await assert.rejects(
@@ -99,9 +102,10 @@ Deno.test("every form of an answer is read, and a bad one is an error", async ()
   await assert.rejects(ask(""), /without an answer/);
 });
 
-Deno.test("the deadline covers the body of the answer", async () => {
+Deno.test("the deadline covers the body of the answer, unless the body is ignored", async () => {
   await using it = await pair((socket) => socket.write(OK.slice(0, -1)));
   await assert.rejects(it.client.request({ ...GET, timeoutMs: 100 }), HttpTimeout);
+  assert.equal((await it.client.request({ ...GET, ignoresBody: true })).status, 200);
 });
 
 Deno.test("a body that waits behind its head arrives, and no earlier answer is a success", async () => {

@@ -13,7 +13,7 @@ import { ConnectionPool } from "./connection_pool.ts";
 import { ClosedBeforeAnswer, exchange, type HttpAnswer } from "./exchange.ts";
 import { headerFault } from "./headers.ts";
 
-export type { HttpAnswer };
+export { ClosedBeforeAnswer, type HttpAnswer };
 
 const DEFAULT_ANSWER_BYTES = 64 * 1024;
 
@@ -39,8 +39,8 @@ export interface OutgoingRequest {
   readonly timeoutMs: number;
   /** The largest body of an answer. The default is 64 KiB. */
   readonly maxAnswerBytes?: number;
-  /** Returns the beginning of a longer body. By default such an answer is an error. */
-  readonly truncateAnswer?: boolean;
+  /** Returns the answer even if its body is too long, breaks off or does not end. */
+  readonly ignoresBody?: boolean;
   /**
    * How long to wait between the head and the body. A server that refuses the head and hangs up
    * resets the connection if the body has arrived, and the reset destroys its answer.
@@ -82,8 +82,6 @@ export class HttpClient {
       const fault = headerFault(name, value);
       if (fault !== undefined) throw new TypeError(`a header ${fault}`);
     }
-    if (this.#isClosed) throw new Error("the HTTP client is closed");
-    signal?.throwIfAborted();
     const message = {
       method,
       path,
@@ -91,24 +89,46 @@ export class HttpClient {
       body: request.body,
       bodyAfterMs: request.bodyAfterMs ?? 0,
       maxAnswerBytes: request.maxAnswerBytes ?? DEFAULT_ANSWER_BYTES,
-      truncateAnswer: request.truncateAnswer ?? false,
+      ignoresBody: request.ignoresBody ?? false,
     };
+    return await this.#within(timeoutMs, signal, (end) =>
+      this.#pool.use(end, async (kept) => {
+        if (kept !== undefined) {
+          try {
+            return await exchange(kept, message, end);
+          } catch (error) {
+            if (!(error instanceof ClosedBeforeAnswer)) throw error;
+          }
+        }
+        return await exchange(await this.#connect(end), message, end);
+      }));
+  }
+
+  /**
+   * Opens a connection, verifies the server and closes the connection again. It is not kept,
+   * because a simple server serves nobody else while it waits for a request.
+   *
+   * @throws the same errors as `request`
+   */
+  async reach(timeoutMs: number): Promise<void> {
+    (await this.#within(timeoutMs, undefined, (end) => this.#connect(end))).destroy();
+  }
+
+  /** Runs `work` with a signal that is aborted by the deadline, by `signal` and by `close`. */
+  async #within<Result>(
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    work: (end: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    if (this.#isClosed) throw new Error("the HTTP client is closed");
+    signal?.throwIfAborted();
     const end = new AbortController();
     const abort = () => end.abort(signal!.reason);
     const timer = setTimeout(() => end.abort(new HttpTimeout(timeoutMs)), timeoutMs);
     signal?.addEventListener("abort", abort);
     this.#running.add(end);
     try {
-      return await this.#pool.use(end.signal, async (kept) => {
-        if (kept !== undefined) {
-          try {
-            return await exchange(kept, message, end.signal);
-          } catch (error) {
-            if (!(error instanceof ClosedBeforeAnswer)) throw error;
-          }
-        }
-        return await exchange(await this.#connect(end.signal), message, end.signal);
-      });
+      return await work(end.signal);
     } catch (error) {
       end.signal.throwIfAborted();
       throw error;

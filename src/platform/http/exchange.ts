@@ -5,6 +5,8 @@ import type { Socket } from "node:net";
 import type { UsedConnection } from "./connection_pool.ts";
 
 const LONGEST_HEAD_BYTES = 32 * 1024;
+/** How long an ignored body may take. Reading it to its end only serves to keep the connection. */
+const IGNORED_BODY_MS = 1_000;
 
 export interface HttpAnswer {
   readonly status: number;
@@ -20,7 +22,7 @@ interface CheckedRequest {
   readonly body: Uint8Array | string | undefined;
   readonly bodyAfterMs: number;
   readonly maxAnswerBytes: number;
-  readonly truncateAnswer: boolean;
+  readonly ignoresBody: boolean;
 }
 
 /** Thrown when the connection ends before the head of an answer has arrived. */
@@ -33,19 +35,21 @@ export class ClosedBeforeAnswer extends Error {
 /** Closes the connection unless it is returned as reusable. */
 export function exchange(
   socket: Socket,
-  { method, path, headers, body, bodyAfterMs, maxAnswerBytes, truncateAnswer }: CheckedRequest,
+  { method, path, headers, body, bodyAfterMs, maxAnswerBytes, ignoresBody }: CheckedRequest,
   signal: AbortSignal,
 ): Promise<UsedConnection<HttpAnswer>> {
   return new Promise((resolve, reject) => {
     let answer: IncomingMessage | undefined;
     let isSettled = false;
     let pause: ReturnType<typeof setTimeout> | undefined;
+    let patience: ReturnType<typeof setTimeout> | undefined;
     const chunks: Uint8Array[] = [];
     let length = 0;
     const settle = (error: unknown, reusable?: Socket) => {
       if (isSettled) return;
       isSettled = true;
       clearTimeout(pause);
+      clearTimeout(patience);
       signal.removeEventListener("abort", abort);
       socket.off("free", free);
       if (reusable === undefined) socket.destroy();
@@ -54,7 +58,8 @@ export function exchange(
       const body = Buffer.concat(chunks, Math.min(length, maxAnswerBytes));
       resolve({ result: { status: answer!.statusCode!, headers: new Map(named), body }, reusable });
     };
-    const abort = () => settle(signal.reason);
+    const fail = (error: unknown) => settle(ignoresBody && answer ? undefined : error);
+    const abort = () => fail(signal.reason);
     // The runtime emits `free` when both messages are complete and the server keeps the connection.
     const free = () => settle(undefined, socket);
     if (signal.aborted) return abort();
@@ -72,8 +77,8 @@ export function exchange(
     });
     sent.on("error", (error: Error & { code?: string }) => {
       if (error.code?.startsWith("HPE_")) {
-        settle(new Error(`the server's answer is not valid HTTP: ${error.message}`));
-      } else settle(answer === undefined ? new ClosedBeforeAnswer(error) : error);
+        fail(new Error(`the server's answer is not valid HTTP: ${error.message}`));
+      } else fail(answer === undefined ? new ClosedBeforeAnswer(error) : error);
     });
     // A tunnel through a proxy is handed over paused.
     sent.on("socket", () => socket.resume());
@@ -83,13 +88,12 @@ export function exchange(
       // An answer to the head alone says nothing about the body, so it must not count as a success.
       if (!sent.writableEnded && response.statusCode! < 300) {
         settle(new Error("the server answered before it had the body"));
-      }
-      response.on("error", () => settle(new Error("the server's answer breaks off")));
+      } else if (ignoresBody) patience = setTimeout(() => settle(undefined), IGNORED_BODY_MS);
+      response.on("error", () => fail(new Error("the server's answer breaks off")));
       response.on("data", (chunk: Uint8Array) => {
         chunks.push(chunk);
         if ((length += chunk.length) <= maxAnswerBytes) return;
-        const fault = `the server's answer is longer than ${maxAnswerBytes} bytes`;
-        settle(truncateAnswer ? undefined : new Error(fault));
+        fail(new Error(`the server's answer is longer than ${maxAnswerBytes} bytes`));
       });
       // `free` follows in this turn or never: a server may answer without reading the whole request.
       response.on("end", () => setImmediate(() => settle(undefined)));
