@@ -22,8 +22,11 @@ export class BridgeContext {
   probing = false;
   /** True after a webhook's receiver has answered 410. Nothing is sent until a reload. */
   gone = false;
-  /** Says whether the ACL lets a local topic leave. Only a webhook with `local_user` asks it. */
-  mayRead: (topic: string) => boolean = () => true;
+  /**
+   * Says what the ACL makes of a message on a local topic. Only a webhook with `local_user` has
+   * another answer than `send`.
+   */
+  rightTo: (topic: string) => "send" | "wait" | "skip" = () => "send";
   /**
    * True if the remote broker keeps each topic's messages in order itself, which only saguin does.
    * The bridge can then send several messages of a topic without waiting for each acknowledgement.
@@ -100,11 +103,11 @@ export class BridgeContext {
     this.warn("a bridge did not send a record", { cause, topic, reason, total });
   }
 
-  /** Returns true if a message of this local topic may leave. If not, it counts as dropped. */
-  permits(topic: string): boolean {
-    if (this.mayRead(topic)) return true;
-    this.notSent("denied", topic, "acl_file does not let the local_user read it");
-    return false;
+  /** Returns true, and counts a drop, if the ACL leaves out a message of this local topic. */
+  skips(topic: string): boolean {
+    if (this.rightTo(topic) !== "skip") return false;
+    this.notSent("denied", topic, UNREADABLE);
+    return true;
   }
 
   notStored(cause: keyof BridgeContext["unstored"], topic: string, reason: string): void {
@@ -182,4 +185,5 @@ const SAID_EVERY_MS = 60_000;
  */
 const OVERSIZED_ALERT_MS = 15 * 60_000;
 
+export const UNREADABLE = "acl_file does not let the local_user read it";
 export const NO_TOPIC = "its rule makes an empty topic of it, or one that begins with $";

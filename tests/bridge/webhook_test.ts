@@ -8,6 +8,7 @@ import { temporaryPlace } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
 import { SECRET } from "../support/guarded.ts";
 import { checkHttpsCases } from "../support/https_cases.ts";
+import { freePort } from "../support/ports.ts";
 import { write } from "../support/tls_listeners.ts";
 import { until } from "../support/wait.ts";
 import { listening, relay } from "./peers.ts";
@@ -21,8 +22,8 @@ const verify = (secret, { body, headers }) =>
 Deno.test("a broker with webhooks", async (t) => {
   await using stack = new AsyncDisposableStack();
   const place = temporaryPlace();
-  const [batch, raw, failing, picky, small, far, guarded, slow, secure] = Array.from(
-    { length: 9 },
+  const [batch, raw, failing, picky, small, far, guarded, slow, secure, fragile] = Array.from(
+    { length: 10 },
     () => stack.use(new Receiver()),
   );
   const tunnels = [];
@@ -84,6 +85,12 @@ Deno.test("a broker with webhooks", async (t) => {
         { direction: "out", filter, topic: `${at}/$#` }
       )),
     }),
+    fragile: fragile.webhook([], {
+      topics: ["log/fragile/#", "state/fragile/#", "fragile/#"].map((filter) => (
+        { direction: "out", filter, ...filter === "fragile/#" && { keep: "none" } }
+      )),
+    }),
+    mistyped: slow.webhook(["unused/#"], { peer: `http://127.0.0.1:${freePort()}` }),
     abrupt: slow.webhook(["log/abrupt"], { peer: `http://127.0.0.1:${abrupt.port}` }),
     secure: secure.webhook(["secure/#"], {
       peer: `https://localhost:${front.port}`,
@@ -93,6 +100,7 @@ Deno.test("a broker with webhooks", async (t) => {
     }),
     slow: slow.webhook(["slow/#"], { publish_timeout: "1s", keep: "none" }),
   };
+  let wide_filters = "narrow";
   const plan = (...readable) => {
     const all = [{ topic: "#", allow: ["write"] }].concat(
       ["log", "state"].map((channel) => ({ channel, allow: ["write"] })),
@@ -103,7 +111,8 @@ Deno.test("a broker with webhooks", async (t) => {
         { channel, filter: `${channel}/guarded/${name}`, allow: ["read"] }
       )),
     ]);
-    const acl = { roles: { all, hook }, users: { hook: { roles: ["hook"] } }, anonymous: ["all"] };
+    const users = { hook: { roles: ["hook"] } };
+    const acl = { roles: { all, hook }, users, anonymous: ["all"], wide_filters };
     const files = { users: ["hook"], listener: "allow_anonymous: true", acl: JSON.stringify(acl) };
     return { bridges, actions: true, ...files };
   };
@@ -117,6 +126,14 @@ Deno.test("a broker with webhooks", async (t) => {
     messageExpiry: 3_600,
     userProperties: [["Host", "elsewhere"], ["Host", 'é"']],
   };
+
+  await t.step("H3.12 an idle webhook is connected only if it could connect", async () => {
+    const down = await report("mistyped", ({ state }) => state !== "connecting");
+    assert.deepEqual([down.state, down.connected], ["down", false]);
+    assert.match(down.reason, /refused/i);
+    await report("raw", ({ state }) => state === "connected");
+    assert.deepEqual(raw.posts, []);
+  });
 
   await t.step("H3.2 a batch carries the whole message, and is the same after a kill", async () => {
     batch.answer = () => 500;
@@ -206,7 +223,7 @@ Deno.test("a broker with webhooks", async (t) => {
     const statuses = [301, 302, 307, 308, 401, 403, 404, 405, 408, 415, 429, 500, 502, 503];
     failing.answer = (_, response) => {
       response.setHeader("location", `http://127.0.0.1:${far.port}/`);
-      return statuses[failing.posts.length - 1] ?? 500;
+      return statuses[failing.posts.length - 1] ?? 503;
     };
     await publish(site, "log/failing/a=0");
     await until("every status", () => failing.posts.length > statuses.length);
@@ -252,12 +269,12 @@ Deno.test("a broker with webhooks", async (t) => {
   });
 
   await t.step("H3.7 a seek withdraws a failed request, and sends records again", async () => {
-    failing.answer = () => 500;
+    failing.answer = () => 503;
     await publish(site, "log/failing/a=3");
     await report("failing", ({ state }) => state === "down");
     assert.equal(await site.act("seek-bridge", { bridge: "failing", to: "-1" }), 200);
     await report("failing", ({ in_flight }) => in_flight === 0);
-    failing.answer = ({ records }) => records[0].payload === "3" ? 500 : 200;
+    failing.answer = ({ records }) => records[0].payload === "3" ? 503 : 200;
     await publish(site, "state/failing/a=4");
     await failing.upTo("state/failing/a=4");
     failing.accepted.length = 0;
@@ -281,6 +298,49 @@ Deno.test("a broker with webhooks", async (t) => {
     assert.equal(await site.act("retry-parked", topic), 200);
     await until("the skip", async () => await site.act("skip-parked", topic) === 200);
     assert.deepEqual(await picky.upTo(behind.at(-1)), [...others, ...behind.slice(1)]);
+  });
+
+  for (const kind of ["log/", "state/", ""]) {
+    await t.step(`H3.13 other topics pass a record of ${kind}# that causes a crash`, async () => {
+      const [a, b] = ["a", "b"].map((name) => `${kind}fragile/${name}`);
+      const crash = (response) => kind === "state/" ? void response.destroy() : 500;
+      const skip = () => site.act("skip-parked", { bridge: "fragile", topic: a });
+      fragile.accepted.length = fragile.posts.length = 0;
+      fragile.answer = ({ records }, response) =>
+        records.some(({ payload }) => payload === "bad") ? crash(response) : 200;
+      await publish(site, `${a}=bad`);
+      // As long as the receiver accepts nothing, it may be broken as a whole.
+      const down = await report("fragile", (it) => it.held && fragile.posts.length > 12);
+      assert.deepEqual([down.state, down.parked_topics], ["down", 0]);
+      assert.match(down.reason, new RegExp(`next record of ${a} .*skip-parked`));
+      const behind = kind === "state/" ? [] : [`${a}=1`, `${a}=2`];
+      await publish(site, ...behind, `${b}=1`);
+      assert.deepEqual(await fragile.upTo(`${b}=1`), [`${b}=1`]);
+      const { parked, state } = await report("fragile", (it) => it.parked_topics === 1);
+      assert.deepEqual([parked[0].topic, state], [a, "connected"]);
+      await until("the skip", async () => await skip() === 200);
+      assert.deepEqual(await fragile.upTo(...behind), [`${b}=1`, ...behind]);
+      await report("fragile", (it) => it.lag_records === 0 && !it.held);
+    });
+  }
+
+  await t.step("H3.13 a long time of 500s parks, drops and reorders nothing", async () => {
+    fragile.accepted.length = 0;
+    fragile.answer = () => 500;
+    const topics = ["log/fragile/a", "log/fragile/b", "fragile/a", "fragile/b"];
+    const lines = numbered(24, (n) => `${topics[n % 4]}=${n}`);
+    await publish(site, ...lines);
+    const down = await report(
+      "fragile",
+      ({ rules }) => rules[0].reason !== null && rules[2].reason !== null,
+    );
+    assert.deepEqual([down.parked_topics, down.lag_records], [0, 24]);
+    fragile.answer = () => 200;
+    const arrived = await fragile.upTo(...lines);
+    for (const topic of topics) {
+      const of = (all) => all.filter((line) => line.startsWith(`${topic}=`));
+      assert.deepEqual(of(arrived), of(lines));
+    }
   });
 
   await t.step("H3.8 batches are bounded, and 413 makes them smaller", async () => {
@@ -324,10 +384,29 @@ Deno.test("a broker with webhooks", async (t) => {
     },
   );
 
+  await t.step("H3.9 what an ACL denies by mistake waits, also through a kill", async () => {
+    wide_filters = undefined;
+    await site.reload(plan("b"));
+    guarded.accepted.length = 0;
+    const round = (name, n) => ["log/", "state/", ""].map((it) => `${it}guarded/${name}=${n}`);
+    await publish(site, ...round("a", 3), ...round("a", 4), ...round("b", 3));
+    const before = await report("guarded", (it) => it.parked_topics === 3 && it.in_flight === 0);
+    assert.match(before.reason, /local_user/);
+    const others = ["0/b=3", "1/b=3", "2/b=3"];
+    assert.deepEqual((await guarded.upTo(...others)).sort(), others);
+    await site.crash();
+    await report("guarded", (it) => it.parked_topics === 3);
+    await site.reload(plan("a", "b"));
+    const waited = ["0/a=3", "0/a=4", "1/a=4", "2/a=3", "2/a=4"];
+    const arrived = (await guarded.upTo(...waited)).filter((line) => line.includes("/a="));
+    assert.deepEqual(arrived.sort((x, y) => x[0] - y[0]), waited);
+    await report("guarded", (it) => it.lag_records === 0 && !it.held);
+  });
+
   await t.step("H3.7 a webhook uses its proxy, and a reload gives it another URL", async () => {
     await publish(site, "far/a=1");
     await report("far", ({ sent }) => sent === 1);
-    assert.deepEqual(tunnels, ["CONNECT receiver.invalid:80 HTTP/1.1"]);
+    assert.deepEqual([...new Set(tunnels)], ["CONNECT receiver.invalid:80 HTTP/1.1"]);
     far.answer = ({ url }) => url === "/new" ? 200 : 404;
     await publish(site, "far/a=2");
     bridges.far.peer = "http://receiver.invalid/new";
@@ -350,7 +429,7 @@ Deno.test("a broker with webhooks", async (t) => {
     await site.bridge();
     await publish(other, "secure/a=1");
     await secure.upTo("secure/a=1");
-    assert.deepEqual(names, ["gateway"]);
+    assert.deepEqual([...new Set(names)], ["gateway"]);
   });
 
   await t.step("H3.10 no log line, report or metric shows a secret", async () => {

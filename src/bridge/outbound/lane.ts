@@ -160,6 +160,13 @@ export class BridgeLane implements HoldOwner {
     return bytes;
   }
 
+  /** The number of messages that are neither acknowledged nor dropped. */
+  get unfinished(): number {
+    let count = 0;
+    for (const { open, waiting } of this.#lines.values()) count += open + (waiting?.length ?? 0);
+    return count;
+  }
+
   /** Returns the number of messages that wait behind the in-flight messages of a topic. */
   waitingOn(topic: string): number {
     return this.#lines.get(topic)?.waiting?.length ?? 0;
@@ -234,12 +241,15 @@ export class BridgeLane implements HoldOwner {
    */
   refuse(parcel: Parcel, refusal: PeerRefusal): void {
     if (parcel.finished) return;
-    const { topic } = parcel.message;
-    if (!this.stored) {
-      this.deps.notSent("broadcast_refused", topic, refusal.reason);
-      return this.finish(parcel);
-    }
-    this.#lines.get(topic)!.refused ??= { parcel, refusal };
+    if (this.stored) return this.pause(parcel, refusal);
+    this.deps.notSent("broadcast_refused", parcel.message.topic, refusal.reason);
+    this.finish(parcel);
+  }
+
+  /** Pauses the topic of a message until a retry, even if the message is only in memory. */
+  pause(parcel: Parcel, refusal: PeerRefusal): void {
+    if (parcel.finished) return;
+    this.#lines.get(parcel.message.topic)!.refused ??= { parcel, refusal };
     this.resend(parcel);
   }
 

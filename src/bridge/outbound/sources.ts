@@ -69,7 +69,7 @@ export async function openSources(
     takes: (topic) => rule.carries(topic),
     copies: (message) =>
       routes.holder(message.topic) === undefined && rule.takes(message) &&
-        rule.deps.permits(message.topic)
+        !rule.deps.skips(message.topic)
         ? source.copies(message)
         : undefined,
   };

@@ -8,9 +8,10 @@ import { isExpired } from "../../broker/session/delivery.ts";
 import type { WebhookConfiguration } from "../../config/webhooks.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
 import { recordSize } from "../../storage/record.ts";
-import type { BridgeContext } from "../context.ts";
+import { type BridgeContext, UNREADABLE } from "../context.ts";
 import { BRIDGE_MEMORY, BridgeLane, type Parcel } from "../outbound/lane.ts";
-import { Parking } from "../outbound/parking.ts";
+import { Parking, type PeerRefusal } from "../outbound/parking.ts";
+import type { WebhookOutcome } from "./outcome.ts";
 import {
   BATCH_FRAME_BYTES,
   batchContent,
@@ -28,6 +29,14 @@ const LARGE_RECORD_BYTES = 256 * 1024;
 const COPIES = 6;
 /** After a 413, the limit of a batch grows by this factor with each accepted request. */
 const GROWTH = 1.01;
+
+// These two cause no traffic, so their retries must not wait for `parked_retry_bytes`.
+const NO_ROOM: PeerRefusal = { kind: "busy", reason: NO_MEMORY, bytes: 1 };
+const NO_RIGHT: PeerRefusal = {
+  kind: "denied",
+  reason: `${UNREADABLE}; grant that, or write wide_filters: narrow there to skip such topics`,
+  bytes: 1,
+};
 
 interface BatchedRecord {
   readonly lane: BridgeLane;
@@ -72,6 +81,18 @@ export class WebhookBatches {
     return this.#batches[0]?.length ?? 0;
   }
 
+  /** True if the current request is the retry of a record whose topic is held. */
+  get isRetry(): boolean {
+    return this.#batches[0]?.[0].parcel.heldFor !== undefined;
+  }
+
+  /** Tries the topics again that wait for the ACL. Call it when the ACL has changed. */
+  retryUnreadable(): void {
+    for (const hold of this.parking.holds) {
+      if (hold.refusal.reason === NO_RIGHT.reason) this.parking.retryNow(hold);
+    }
+  }
+
   /** Registers the messages and bodies with the memory account, and returns how to undo that. */
   countMemory(): () => void {
     return memory.add({
@@ -88,7 +109,11 @@ export class WebhookBatches {
   /** Returns what to send now, or undefined if nothing waits. */
   next(): WebhookContent | undefined {
     // A seek, a reload of the ACL or an expiry may have withdrawn records since the last try.
-    this.#keepOnly((record) => this.#mayLeave(record));
+    this.#keepOnly((record) => {
+      if (this.#mayLeave(record)) return true;
+      this.#withhold(record);
+      return false;
+    });
     const batch = this.#batches[0] ?? this.#gather();
     this.#bodyBytes = 0;
     if (batch.length === 0) return undefined;
@@ -109,11 +134,17 @@ export class WebhookBatches {
     }
   }
 
-  /** Halves the first batch. If it has only one record, that record's topic is held instead. */
-  refused(reason: string, tooLarge: boolean): void {
+  /**
+   * Halves the first batch. If it has only one record, that record's topic is held instead. After
+   * `crashed`, the topic is parked only if the receiver accepts others, and nothing is dropped.
+   */
+  refused({ kind, reason }: WebhookOutcome): void {
     const batch = this.#batches.shift()!;
-    if (batch.length === 1) return this.#hold(batch[0], reason);
-    if (tooLarge) this.#mostBytes = Math.max(this.#bodyBytes / 2, REQUEST_BYTES);
+    if (batch.length === 1) {
+      const bytes = recordSize(batch[0].parcel.message) + REQUEST_BYTES;
+      return this.#hold(batch[0], { kind: kind === "crashed" ? "busy" : "denied", reason, bytes });
+    }
+    if (kind === "too large") this.#mostBytes = Math.max(this.#bodyBytes / 2, REQUEST_BYTES);
     const half = Math.ceil(batch.length / 2);
     this.#batches.unshift(batch.slice(0, half), batch.slice(half));
   }
@@ -121,17 +152,15 @@ export class WebhookBatches {
   /** Counts the messages that wait only in memory as lost. Call it when the webhook has stopped. */
   abandon(): void {
     for (const lane of this.#lanes.filter(({ stored }) => !stored)) {
-      const count = lane.ready.length +
-        this.#batches.flat().filter((it) => it.lane === lane).length;
+      const count = lane.unfinished;
       const reason = "the webhook stopped, and the message was only in memory";
       if (count > 0) this.deps.notSent("broadcast_refused", lane.filter, reason, count);
     }
   }
 
-  #hold({ lane, parcel }: Omit<BatchedRecord, "json">, reason: string): void {
-    const bytes = recordSize(parcel.message) + REQUEST_BYTES;
-    lane.refuse(parcel, { kind: "denied", reason, bytes });
-    if (!lane.stored) return;
+  #hold({ lane, parcel }: Omit<BatchedRecord, "json">, refusal: PeerRefusal): void {
+    if (!lane.stored && refusal.kind === "denied") return lane.refuse(parcel, refusal);
+    lane.pause(parcel, refusal);
     // The topic's later records must not overtake this one, so they go back to their lane.
     this.#keepOnly((later) => {
       if (later.lane !== lane || later.parcel.message.topic !== parcel.message.topic) return true;
@@ -160,13 +189,13 @@ export class WebhookBatches {
       if (parcel === undefined) continue;
       // Adding the lane again moves it to the end, so this loop visits it again after the others.
       this.#turns.add(lane);
-      if (parcel.finished || !this.#mayLeave({ lane, parcel })) {
-        lane.ready.shift();
+      if (!this.#mayLeave({ lane, parcel })) {
+        this.#withhold({ lane, parcel: lane.ready.shift()! });
         continue;
       }
       if (size > LARGE_RECORD_BYTES && !memory.hasRoom(COPIES * size, COPIES * size / 2)) {
         if (batch.length > 0) break;
-        this.#hold({ lane, parcel: lane.ready.shift()! }, NO_MEMORY);
+        this.#hold({ lane, parcel: lane.ready.shift()! }, NO_ROOM);
         continue;
       }
       const json = format === "raw" ? undefined : encodeRecord(parcel.message);
@@ -178,14 +207,24 @@ export class WebhookBatches {
     return batch;
   }
 
-  /** Returns false, and finishes the record, if it must not be sent any more. */
-  #mayLeave({ lane, parcel }: Omit<BatchedRecord, "json">): boolean {
-    if (parcel.finished) return false;
+  #mayLeave({ parcel }: Omit<BatchedRecord, "json">): boolean {
+    const { localTopic, topic } = parcel.message;
+    return !parcel.finished && !this.#isExpired(parcel) &&
+      this.deps.rightTo(localTopic ?? topic) === "send";
+  }
+
+  /** Drops a record that may not leave, or holds its topic until the ACL is corrected. */
+  #withhold({ lane, parcel }: Omit<BatchedRecord, "json">): void {
+    if (parcel.finished) return;
     const { deps } = this;
-    const { message } = parcel;
-    if (parcel.perishable && isExpired(message, deps.context.clock.wall())) deps.unsent.expired++;
-    else if (deps.permits(message.localTopic ?? message.topic)) return true;
+    const { topic, localTopic = topic } = parcel.message;
+    if (this.#isExpired(parcel)) deps.unsent.expired++;
+    else if (!lane.stored) deps.notSent("denied", localTopic, UNREADABLE);
+    else if (!deps.skips(localTopic)) return lane.pause(parcel, NO_RIGHT);
     lane.finish(parcel);
-    return false;
+  }
+
+  #isExpired({ perishable, message }: Parcel): boolean {
+    return perishable && isExpired(message, this.deps.context.clock.wall());
   }
 }

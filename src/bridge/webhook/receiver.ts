@@ -4,7 +4,7 @@ import { unescape } from "node:querystring";
 import type { WebhookConfiguration } from "../../config/webhooks.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import { readNamedFile } from "../../platform/files.ts";
-import { HttpClient, HttpTimeout } from "../../platform/http/client.ts";
+import { ClosedBeforeAnswer, HttpClient, HttpTimeout } from "../../platform/http/client.ts";
 import { errorText } from "../../platform/log.ts";
 import { openTunnel } from "../client/proxy.ts";
 import { ownCertificateFault, readSecrets, type Secrets } from "../client/secrets.ts";
@@ -65,18 +65,35 @@ export class WebhookReceiver {
         body,
         bodyAfterMs,
         timeoutMs: timeoutMs + bodyAfterMs,
-        truncateAnswer: true,
+        ignoresBody: true,
       });
       outcome = outcomeOf(answer, this.webhook.format === "batch", now());
     } catch (error) {
       // Every other try has no pause, because some receivers hang up on a client that is silent.
       this.#wasCutOff = !pauses;
-      const expired = this.#secrets && ownCertificateFault(this.#secrets, now());
-      const reason = errorText(error) + (expired ? `; ${expired}` : "");
-      outcome = { kind: error instanceof HttpTimeout ? "timed out" : "failed", reason, pauseMs: 0 };
+      outcome = this.#failure(error);
     }
     if (outcome.kind !== "accepted") this.forgetSecrets();
     return outcome;
+  }
+
+  /** Connects without sending a request, and returns the failure if there is one. */
+  async reach(timeoutMs: number): Promise<WebhookOutcome | undefined> {
+    try {
+      this.#currentSecrets();
+      await this.#client.reach(timeoutMs);
+    } catch (error) {
+      this.forgetSecrets();
+      return { ...this.#failure(error), kind: "failed" };
+    }
+  }
+
+  #failure(error: unknown): WebhookOutcome {
+    const nowMs = toMilliseconds(this.deps.context.clock.wall());
+    const expired = this.#secrets && ownCertificateFault(this.#secrets, nowMs);
+    const reason = errorText(error) + (expired ? `; ${expired}` : "");
+    if (error instanceof ClosedBeforeAnswer) return { kind: "crashed", reason, pauseMs: 0 };
+    return { kind: error instanceof HttpTimeout ? "timed out" : "failed", reason, pauseMs: 0 };
   }
 
   /** Makes the next request read the files again. */

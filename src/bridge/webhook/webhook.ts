@@ -15,10 +15,13 @@ const SLOWEST_BYTES_PER_MS = 1;
 /** A receiver that fails now and then is logged at most this often. */
 const SAID_EVERY_MS = 60_000;
 const MOST_REASONS = 8;
+/** After so many crashes of the receiver in a row, the webhook looks for a record that causes them. */
+const SUSPECT_AFTER = 5;
 
 /**
  * A bridge that posts its records to an HTTP receiver, one request at a time. HTTP has no lasting
- * link, so a webhook counts as connected unless its last request has failed.
+ * link, so a webhook counts as connected unless its last request has failed. Until it has something
+ * to send, it finds out whether it can connect.
  */
 export class Webhook extends BridgeBase {
   readonly outbox: WebhookBatches;
@@ -32,7 +35,12 @@ export class Webhook extends BridgeBase {
   #started = false;
   #planned = false;
   #posting = false;
+  #hasPosted = false;
   #timedOut = false;
+  /** The number of requests that have ended as `crashed` since the last clear answer. */
+  #crashes = 0;
+  /** The ACL under which the topics that wait for it were last tried. */
+  #acl = this.broker.access.acl;
 
   constructor(
     settings: BridgeConfiguration,
@@ -47,7 +55,11 @@ export class Webhook extends BridgeBase {
     deps.unsent.denied = 0;
     if (localUser !== undefined) {
       const access = broker.access.client(localUser, name);
-      deps.mayRead = (topic) => access.rules.mayRead(topic, broker.routes.holder(topic)?.name);
+      // A consumer of a channel, too, waits at a record unless the ACL narrows wide filters.
+      deps.rightTo = (topic) => {
+        if (access.rules.mayRead(topic, broker.routes.holder(topic)?.name)) return "send";
+        return access.rules.narrows ? "skip" : "wait";
+      };
     }
     this.outbox = new WebhookBatches(deps, webhook, () => this.#plan());
     this.retry = new Retry(settings, context.timers, () => this.#plan());
@@ -69,10 +81,14 @@ export class Webhook extends BridgeBase {
 
   protected override begin(): void {
     this.#started = true;
-    this.connections++;
-    this.change(true);
-    this.outbox.parking.wake();
     this.#plan();
+  }
+
+  protected override tick(): void {
+    super.tick();
+    if (this.#acl === this.broker.access.acl) return;
+    this.#acl = this.broker.access.acl;
+    this.outbox.retryUnreadable();
   }
 
   protected override get awaitsAnswer(): boolean {
@@ -97,35 +113,68 @@ export class Webhook extends BridgeBase {
 
   #send(): void {
     const { deps } = this;
-    if (!this.#started || deps.stopped || deps.gone || this.#posting || this.retry.waiting) return;
+    if (!this.#started || deps.stopped || deps.gone || this.#posting) return;
+    // The first record does not wait for the pause between two attempts to connect.
+    if (this.retry.waiting && this.#hasPosted) return;
     if (this.#rate?.allows() === false) return;
     const content = this.outbox.next();
     // If the failed request has been withdrawn, only another record can show that the link is up.
-    const needsRecord = content === undefined && !deps.connected;
-    if (needsRecord) this.outbox.parking.wake();
-    deps.probing = needsRecord;
-    if (content !== undefined) void this.#post(content);
+    deps.probing = content === undefined && !deps.connected;
+    if (content !== undefined) return void this.#post(content);
+    if (deps.connected) return;
+    this.outbox.parking.wake();
+    this.tick();
+    if (!this.#hasPosted && !this.retry.waiting) void this.#reach();
+  }
+
+  async #reach(): Promise<void> {
+    this.#posting = true;
+    const failure = await this.#receiver.reach(this.deps.settings.publishTimeoutMs);
+    this.#posting = false;
+    if (this.deps.stopped) return;
+    if (failure !== undefined) this.#failed(failure);
+    else this.#recovered();
+    this.#plan();
   }
 
   async #post(content: WebhookContent): Promise<void> {
     const slowMs = this.#timedOut ? Math.ceil(content.body.length / SLOWEST_BYTES_PER_MS) : 0;
-    this.#posting = true;
+    if (!this.#hasPosted) this.retry.reset();
+    this.#posting = this.#hasPosted = true;
     this.#rate?.sent();
     const outcome = await this.#receiver.post(
       content,
       this.deps.settings.publishTimeoutMs + slowMs,
     );
     this.#posting = false;
-    const { kind, reason, pauseMs } = outcome;
+    const { kind, pauseMs } = outcome;
     if (kind === "accepted") this.outbox.accepted();
     if (this.deps.stopped) return;
     if (kind === "failed" || kind === "timed out" || kind === "gone") return this.#failed(outcome);
-    if (kind !== "accepted") this.outbox.refused(reason, kind === "too large");
+    if (kind === "crashed") return this.#crashed(outcome);
+    if (kind !== "accepted") this.outbox.refused(outcome);
     this.#timedOut = false;
+    this.#crashes = 0;
     this.retry.reset();
     if (pauseMs > 0) this.retry.failed(pauseMs);
     if (!this.deps.connected) this.#recovered();
     this.#plan();
+  }
+
+  /**
+   * A receiver that cannot handle one record looks like one that is broken. So the webhook is down
+   * and keeps its pauses, but it also narrows down the record, which lets other topics pass it.
+   */
+  #crashed(outcome: WebhookOutcome): void {
+    const { isRetry } = this.outbox;
+    if (isRetry || ++this.#crashes >= SUSPECT_AFTER) this.outbox.refused(outcome);
+    // That a held record fails again says nothing new about the receiver.
+    if (isRetry && this.deps.connected && outcome.pauseMs === 0) return this.#plan();
+    this.#failed(outcome);
+    const suspect = this.outbox.parking.holds.values().find((it) => it.refusal.kind === "busy");
+    if (suspect === undefined) return;
+    this.deps.whyDown += `; if the next record of ${suspect.topic} causes that, ` +
+      "the action skip-parked skips it";
   }
 
   #failed({ kind, reason, pauseMs }: WebhookOutcome): void {
