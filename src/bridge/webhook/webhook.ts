@@ -171,7 +171,8 @@ export class Webhook extends BridgeBase {
     // That a held record fails again says nothing new about the receiver.
     if (isRetry && this.deps.connected && outcome.pauseMs === 0) return this.#plan();
     this.#failed(outcome);
-    const suspect = this.outbox.parking.holds.values().find((it) => it.refusal.kind === "busy");
+    const { holds } = this.outbox.parking;
+    const suspect = holds.values().find(({ refusal }) => refusal.reason === outcome.reason);
     if (suspect === undefined) return;
     this.deps.whyDown += `; if the next record of ${suspect.topic} causes that, ` +
       "the action skip-parked skips it";

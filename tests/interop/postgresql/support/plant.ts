@@ -32,8 +32,15 @@ export function serving(broker: Member): Promise<unknown> {
   return until("the broker to serve", async () => await health(broker) === "200 ok", 60_000);
 }
 
-/** Returns when it stands by, or serves. */
-export async function member(config: BrokerOptions, command?: readonly string[]): Promise<Member> {
+/**
+ * Returns when it stands by, or serves.
+ * @param more further top-level keys of the configuration
+ */
+export async function member(
+  config: BrokerOptions,
+  command?: readonly string[],
+  more = "",
+): Promise<Member> {
   const ports = { amqp: freePort(), operations: freePort() };
   const listeners = Object.entries(ports).map(([name, port]) =>
     `${name}: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`
@@ -49,7 +56,7 @@ export async function member(config: BrokerOptions, command?: readonly string[])
         channels: "crash: {type: append}\njobs: {type: queue}",
         ingest: "routes: [{filter: crash/#, table: readings}]",
         ...config,
-      }).replace("providers:", "$&\n      ram: {type: memory, snapshot_dir: none}"),
+      }).replace("providers:", "$&\n      ram: {type: memory, snapshot_dir: none}") + more,
     undefined,
     command && (() => command),
     async () => await health(ports) !== undefined,
