@@ -75,7 +75,7 @@ for (const newer of [false, true]) {
       }
     });
     const seed = seeded(`dynsec ${version}`).below(2 ** 31);
-    await fc.assert(property, { seed, numRuns: 40 * CAMPAIGN, unbiased: true });
+    await fc.assert(property, { seed, numRuns: 40 * CAMPAIGN });
     assert.ok(granted > 2_000 && exact > 500, `${granted} granted, ${exact} compared exactly`);
   });
 }

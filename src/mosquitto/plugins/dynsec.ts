@@ -14,7 +14,7 @@ import { type MosquittoImport, readText, type Remark } from "../move.ts";
 import { type Passwords, usableHashes } from "../passwords.ts";
 import { type DynsecClient, type DynsecFile, readDynsec } from "./dynsec_file.ts";
 import { DynsecRoles } from "./dynsec_roles.ts";
-import type { Difference, Fallback } from "./dynsec_rules.ts";
+import type { Fallback, RuleDifference } from "./dynsec_rules.ts";
 import type { AccessPlugin, AclOutput, PluginOptions, PluginPermissions } from "./plugin.ts";
 
 /** A note about a rule names this many of the clients concerned, and counts the others. */
@@ -82,7 +82,7 @@ export class Dynsec implements AccessPlugin {
         "has clients whose roles hold on all listeners, with the lowest max_qos",
       );
     }
-    const concerned = new Map<Difference, string[]>();
+    const concerned = new Map<RuleDifference, string[]>();
     const rolesOf = (client: Pick<DynsecClient, "name" | "roles" | "groups">) => {
       const assigned = roles.assign(client, aclFile && fallbackOf(aclFile, client.name));
       for (const difference of assigned.differences) {
@@ -153,7 +153,7 @@ export class Dynsec implements AccessPlugin {
     return withNewId({ name, hash, disabled, roles, clientId });
   }
 
-  #report(roles: DynsecRoles, concerned: ReadonlyMap<Difference, readonly string[]>): void {
+  #report(roles: DynsecRoles, concerned: ReadonlyMap<RuleDifference, readonly string[]>): void {
     const { file, move } = this;
     move.note(
       this.head,

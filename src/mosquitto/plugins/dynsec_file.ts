@@ -63,7 +63,7 @@ const DEFAULTS = ["publishClientSend", "publishClientReceive", "subscribe", "uns
 const HIGHEST_PRIORITY = 100_000;
 
 /** A JSON object with its keys in lower case, because the plugin ignores their case. */
-type Fields = Readonly<Record<string, unknown>>;
+type JsonEntry = Readonly<Record<string, unknown>>;
 
 /**
  * @param passedOver is told of each entry that the plugin ignores, as this function does
@@ -96,7 +96,7 @@ export function readDynsec(
   const newer = "changeindex" in root ||
     roleEntries.some(({ fields }) => "allowwildcardsubs" in fields) ||
     clientEntries.some(({ fields }) => "encoded_password" in fields);
-  const priorityOf = ({ priority }: Fields, otherwise: number) => {
+  const priorityOf = ({ priority }: JsonEntry, otherwise: number) => {
     const most = newer ? HIGHEST_PRIORITY : 2 ** 31 - 1;
     if (typeof priority !== "number") return otherwise;
     return Math.max(-most, Math.min(Math.trunc(priority), most));
@@ -116,7 +116,7 @@ export function readDynsec(
         return [];
       }),
   })));
-  const rolesOf = (fields: Fields, line: number) =>
+  const rolesOf = (fields: JsonEntry, line: number) =>
     ranked(
       objectsOf(fields.roles).flatMap((each) => {
         const name = textOf(each.rolename) ?? "";
@@ -194,7 +194,7 @@ function entryLines(text: string): Map<string, number[]> {
   return lines;
 }
 
-function hashOf({ encoded_password, password, salt, iterations }: Fields): string | undefined {
+function hashOf({ encoded_password, password, salt, iterations }: JsonEntry): string | undefined {
   if (typeof encoded_password === "string") return encoded_password;
   if (password === undefined) return undefined;
   return `$7$${Number(iterations)}$${textOf(salt)}$${textOf(password)}`;
@@ -221,12 +221,12 @@ function isObject(value: unknown): value is object {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-function fieldsOf(value: unknown): Fields {
+function fieldsOf(value: unknown): JsonEntry {
   const entries = isObject(value) ? Object.entries(value) : [];
   return Object.fromEntries(entries.map(([key, each]) => [key.toLowerCase(), each]));
 }
 
-function objectsOf(list: unknown): Fields[] {
+function objectsOf(list: unknown): JsonEntry[] {
   return Array.isArray(list) ? list.filter(isObject).map(fieldsOf) : [];
 }
 

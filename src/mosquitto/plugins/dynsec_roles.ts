@@ -11,18 +11,18 @@ import { covers } from "../../topics/filter.ts";
 import type { AclRoles } from "../roles.ts";
 import type { DynsecClient, DynsecFile, DynsecGroup, DynsecRole } from "./dynsec_file.ts";
 import {
-  type Difference,
   type DynsecRule,
   DynsecRules,
   type Fallback,
   type Permissions,
+  type RuleDifference,
 } from "./dynsec_rules.ts";
 import { mayOverlap } from "./priorities.ts";
 
 /** The roles that stand for a client's roles and groups, and what differs for such a client. */
 export interface Assignment {
   readonly roles: readonly string[];
-  readonly differences: readonly Difference[];
+  readonly differences: readonly RuleDifference[];
 }
 
 type TopicRules = Pick<Permissions, "write" | "read">;

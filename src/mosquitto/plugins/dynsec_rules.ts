@@ -19,7 +19,7 @@ export interface DynsecRule extends RankedRule {
 }
 
 /** A sentence about a rule whose effect is not the same here. It follows the rule's name. */
-export interface Difference {
+export interface RuleDifference {
   readonly rule: Pick<DynsecRule, "named" | "line">;
   readonly says: string;
 }
@@ -29,7 +29,7 @@ export interface Permissions {
   readonly read: readonly DynsecRule[];
   /** True if the plugin accepted a filter of which only a part is readable. */
   readonly narrows: boolean;
-  readonly differences: readonly Difference[];
+  readonly differences: readonly RuleDifference[];
 }
 
 /** The lines of an ACL file for one user, in the order in which mosquitto tries them. */
@@ -42,7 +42,7 @@ const hasWildcard = (filter: string) => /[+#]/.test(filter);
 
 export class DynsecRules {
   /** The differences that a rule has whatever other roles a client has. */
-  readonly differences: Difference[] = [];
+  readonly differences: RuleDifference[] = [];
   readonly #rules = new Map<DynsecRole, RoleRules>();
   /** The filters for the topics that begin with `$`, as far as they are known. */
   readonly #reserved: readonly string[];
@@ -73,7 +73,7 @@ export class DynsecRules {
    */
   of(roles: readonly DynsecRole[], user?: string, fallback?: Fallback): Permissions {
     const { defaults } = this.file;
-    const differences: Difference[] = [];
+    const differences: RuleDifference[] = [];
     const list = (type: "publishClientSend" | "publishClientReceive", verb: string) =>
       withName(user, [
         ...roles.flatMap((role) => this.#rules.get(role)![type]),
@@ -138,7 +138,7 @@ export class DynsecRules {
   }
 
   /** Returns the rules for subscriptions as rules about the topics that a filter can reach. */
-  #subscribing(roles: readonly DynsecRole[], differences: Difference[]): DynsecRule[] {
+  #subscribing(roles: readonly DynsecRole[], differences: RuleDifference[]): DynsecRule[] {
     const refused = new Set<string>();
     const sharing = this.mayShare(roles, true);
     let wildcards = true;
@@ -171,7 +171,7 @@ export class DynsecRules {
    * Adds deny rules where an allow rule begins with `%c`. The plugin never matches such a rule with
    * a topic that begins with `$`, but acl.yaml does if a client calls itself `$SYS`.
    */
-  #confined(rules: readonly DynsecRule[], differences: Difference[]): readonly DynsecRule[] {
+  #confined(rules: readonly DynsecRule[], differences: RuleDifference[]): readonly DynsecRule[] {
     const open = rules.find(({ allow, filter }) => allow && filter.startsWith("%c"));
     if (open === undefined) return rules;
     const allowed = rules.filter(({ allow }) => allow);
@@ -243,7 +243,7 @@ export class DynsecRules {
 function within(
   receiving: readonly DynsecRule[],
   subscribed: readonly DynsecRule[],
-  differences: Difference[],
+  differences: RuleDifference[],
 ): DynsecRule[] {
   return receiving.flatMap((rule) => {
     if (!rule.allow && !subscribed.some(({ filter }) => mayOverlap(filter, rule.filter))) {

@@ -7,11 +7,11 @@ import { AclFile, type AclLine, CLOUD_FILTERS, isEntryName, ruleOf } from "../ac
 import type { MosquittoListener } from "../listeners.ts";
 import type { MosquittoImport, Remark } from "../move.ts";
 import type { Passwords } from "../passwords.ts";
-import { type Check, httpKeys } from "./go_auth_http.ts";
+import { type GoAuthCheck, httpKeys } from "./go_auth_http.ts";
 import { hasherOf, readPasswords } from "./go_auth_passwords.ts";
 import type { AccessPlugin, AclOutput, PluginOptions, PluginPermissions } from "./plugin.ts";
 
-const CHECKS: readonly Check[] = ["user", "superuser", "acl"];
+const CHECKS: readonly GoAuthCheck[] = ["user", "superuser", "acl"];
 
 /** The nginx of Home Assistant's add-on has 64 connections, and needs two for each login. */
 const ADD_ON_REQUESTS = 16;
@@ -26,7 +26,7 @@ export class GoAuth implements AccessPlugin {
   readonly #aclFile: Remark | undefined;
   /** The back end that alone decides about the names with a prefix such as `sensor_`. */
   readonly #prefixes: ReadonlyMap<string, string>;
-  readonly #checksOfFiles: readonly Check[];
+  readonly #checksOfFiles: readonly GoAuthCheck[];
 
   private constructor(
     private readonly options: PluginOptions,
@@ -209,7 +209,7 @@ export class GoAuth implements AccessPlugin {
       (alone === backEnd && this.options.text("strip_prefix") !== "true");
   }
 
-  #checks(backEnd: string): Check[] {
+  #checks(backEnd: string): GoAuthCheck[] {
     const registered = this.options.list(`${backEnd}_register`) ?? CHECKS;
     const superusers = this.options.text("disable_superuser") !== "true";
     return CHECKS.filter((check) =>

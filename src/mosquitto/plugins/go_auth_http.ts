@@ -5,13 +5,17 @@ import type { PluginOptions } from "./plugin.ts";
 const DAY_SECONDS = 86_400;
 
 /** The questions that a back end of mosquitto-go-auth can be registered for. */
-export type Check = "user" | "superuser" | "acl";
+export type GoAuthCheck = "user" | "superuser" | "acl";
 
 /**
  * Returns the keys of `broker.auth.http`, or undefined if the options name no usable address.
  * @param checks the questions that the back end is to be asked
  */
-export function httpKeys(options: PluginOptions, checks: readonly Check[], move: MosquittoImport) {
+export function httpKeys(
+  options: PluginOptions,
+  checks: readonly GoAuthCheck[],
+  move: MosquittoImport,
+) {
   const secure = options.text("http_with_tls") === "true";
   const [host, port] = [options.text("http_host"), options.text("http_port")];
   const paths = {
@@ -19,7 +23,7 @@ export function httpKeys(options: PluginOptions, checks: readonly Check[], move:
     superuser: options.text("http_superuser_uri"),
     acl: options.text("http_aclcheck_uri"),
   };
-  const urlOf = (check: Check) => {
+  const urlOf = (check: GoAuthCheck) => {
     if (!checks.includes(check) || paths[check] === undefined) return undefined;
     const url = host && port &&
       URL.parse(`${secure ? "https" : "http"}://${host}:${port}${paths[check]}`);
