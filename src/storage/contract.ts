@@ -163,7 +163,14 @@ export type RecordRow =
     readonly message: Message;
     offset: Offset;
   }
-  | { readonly kind: "set"; readonly store: LatestStore; readonly message: Message; offset: Offset }
+  | {
+    readonly kind: "set";
+    readonly store: LatestStore;
+    readonly message: Message;
+    /** True in an entry's first row if a full database may use its reserved space for the entry. */
+    readonly usesReserve?: boolean;
+    offset: Offset;
+  }
   | {
     readonly kind: "retain";
     readonly store: LatestStore;

@@ -12,6 +12,7 @@ import { carrier, packExtensionRow } from "./extension_packing.ts";
 import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "./messages.ts";
 import { errorOf, goesOn, type PendingOutcome, type SettleBudget } from "./outcomes.ts";
 import { type Pack, Packer } from "./packing.ts";
+import { USES_RESERVE } from "./reserve.ts";
 
 /** A database message store whose cached offsets and size can be read from the field `state`. */
 export interface StateHolder {
@@ -151,7 +152,8 @@ export class PublishGroup implements PendingOutcome {
       const { packetId, heldAt } = row.hold;
       this.packer.add(message, RowKind.Hold | first, state.index, packetId, size, heldAt);
     } else {
-      this.packer.add(message, KINDS[row.kind] | first, state.index, 0, size, 0n);
+      const extra = row.kind === "set" && row.usesReserve ? USES_RESERVE : 0;
+      this.packer.add(message, KINDS[row.kind] | first, state.index, extra, size, 0n);
     }
   }
 

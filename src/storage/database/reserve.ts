@@ -1,5 +1,17 @@
 import { amqpWriteRelieves } from "./amqp_messages.ts";
-import type { Write } from "./messages.ts";
+import { FIRST_OF_ENTRY, RowKind, type Write } from "./messages.ts";
+
+/** The field `extra` of a serialized `Set` row that may use the reserved space. */
+export const USES_RESERVE = 1;
+
+/**
+ * Returns true if the publish that begins with this row may use the reserved space of a full
+ * database. These are the PUBREL of a QoS 2 publish, and a small change of a run-time user.
+ */
+export function rowMayUseReserve(row: { readonly kind: number; readonly extra: number }): boolean {
+  const kind = row.kind & ~FIRST_OF_ENTRY;
+  return kind === RowKind.Release || kind === RowKind.Set && row.extra === USES_RESERVE;
+}
 
 /**
  * Returns true if a write may use the reserved space of a full database. Publishes cannot fill the

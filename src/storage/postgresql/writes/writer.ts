@@ -9,7 +9,7 @@ import {
   type WriteAnswer,
 } from "../../database/messages.ts";
 import type { Pack } from "../../database/packing.ts";
-import { mayUseReserve } from "../../database/reserve.ts";
+import { mayUseReserve, rowMayUseReserve } from "../../database/reserve.ts";
 import type { Offset } from "../../record.ts";
 import { failedStatement, sqlState } from "../connection.ts";
 import { failureOf, isFaultOfRow } from "../failures.ts";
@@ -88,15 +88,15 @@ export class PostgresqlWriter {
     const offsets = new Float64Array(pack.rows);
     const failures = new Map<number, Failure>();
     const attempt = async (some: PackedRow[][], room: number): Promise<void> => {
-      const releases = some.filter(([first]) => first.kind === RowKind.Release).length;
+      const inReserve = some.filter(([first]) => rowMayUseReserve(first)).length;
       try {
         // A part of the batch waits for locks, because an earlier part may already be stored.
-        await this.#publish(some.flat(), offsets, releases === some.length, some !== entries);
+        await this.#publish(some.flat(), offsets, inReserve === some.length, some !== entries);
       } catch (error) {
         if (error instanceof TableLocked) throw error;
         const full = sqlState(error) === Raised.Full;
         if (full && await this.#makeRoom(room)) return attempt(some, 2 * room);
-        if (some.length > 1 && (isFaultOfRow(error) || full && releases > 0)) {
+        if (some.length > 1 && (isFaultOfRow(error) || full && inReserve > 0)) {
           for (const half of halves(some)) await attempt(half, room);
           return;
         }

@@ -19,7 +19,6 @@ import {
   type PackedPublishes,
   type PublishAnswer,
   type Read,
-  RowKind,
   type Sizes,
   type WorkerReply,
   type Write,
@@ -36,7 +35,12 @@ import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "./reads.ts";
 import { WriteRefused } from "./refused.ts";
 import { openPart } from "./upgrade.ts";
-import { diskReserveShare, mayUseReserve, type ReserveShare } from "../../database/reserve.ts";
+import {
+  diskReserveShare,
+  mayUseReserve,
+  type ReserveShare,
+  rowMayUseReserve,
+} from "../../database/reserve.ts";
 import { Writes } from "./writes.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
 
@@ -285,19 +289,20 @@ export class SqliteWriter {
    * Retries a failed batch of publishes by halving it repeatedly, so that one bad publish does not
    * fail the others.
    *
-   * If the database is full, halving does not help. In that case, only QoS 2 publishes that have
-   * received PUBREL are retried, one by one. They are allowed to use reserved space.
+   * If the database is full, halving does not help. In that case, only the publishes that may use
+   * reserved space are retried, one by one.
    */
   #publishApart(pack: Pack, failure: Failure, touched: Set<StoredChannel>): PublishAnswer {
     const rows = new Unpacker(pack);
     const entries: number[] = [];
-    const releases = new Set<number>();
+    const inReserve = new Set<number>();
     for (let i = 0; rows.next(); i++) {
-      if (rows.kind & FIRST_OF_ENTRY) entries.push(i);
-      if (rows.kind === (RowKind.Release | FIRST_OF_ENTRY)) releases.add(i);
+      if ((rows.kind & FIRST_OF_ENTRY) === 0) continue;
+      entries.push(i);
+      if (rowMayUseReserve(rows)) inReserve.add(i);
     }
     const full = failure.kind === "full";
-    if (full ? releases.size === 0 : entries.length <= 1) {
+    if (full ? inReserve.size === 0 : entries.length <= 1) {
       return { failure, counters: countersOf(touched) };
     }
     entries.push(rows.rows);
@@ -329,7 +334,7 @@ export class SqliteWriter {
     };
     if (full) {
       for (let at = 0; at < entries.length - 1; at++) {
-        if (releases.has(entries[at])) publish(at, at + 1);
+        if (inReserve.has(entries[at])) publish(at, at + 1);
         else failures.set(entries[at], failure);
       }
     } else {
