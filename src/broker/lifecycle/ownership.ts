@@ -29,6 +29,14 @@ export function sessionLapse(session: Session, control: AccessControl): Lapse | 
 }
 
 /**
+ * Returns true if the session's user was a run-time user who has been removed. Nobody resumes such a
+ * session, because a user who is added under the same name is somebody else.
+ */
+export function isOfRemovedUser({ lifetime: { login } }: Session, control: AccessControl): boolean {
+  return login?.source === "users" && control.lapse(login) === USER_REMOVED;
+}
+
+/**
  * Decides whether `user` may connect with the client id of the existing session `held`.
  * @return one of:
  * - "resume": the user may continue the session. Normally only its owner may.
@@ -41,9 +49,7 @@ export function rightTo(
   user: string,
   control: AccessControl,
 ): "resume" | "replace" | "none" {
-  // A run-time user who is added under the name of a removed one is somebody else.
-  const last = held?.lifetime.login;
-  if (last?.source === "users" && control.lapse(last) === USER_REMOVED) return "replace";
+  if (held !== undefined && isOfRemovedUser(held, control)) return "replace";
   if (held === undefined || held.user === "" || held.user === user) return "resume";
   if (control.acl?.shares(held.clientId)) return "resume";
   if (!held.durable && held.link === undefined) return "replace";

@@ -5,7 +5,7 @@ import { logReaders } from "../broadcast/log_reader.ts";
 import type { Context } from "../context.ts";
 import { Reason } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
-import { sessionLapse } from "./ownership.ts";
+import { isOfRemovedUser, sessionLapse } from "./ownership.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { type Sessions, sharedFilters } from "./sessions.ts";
 
@@ -46,12 +46,16 @@ export class Withdrawals {
    * @param user checks only the sessions of this user
    */
   review(user?: string): Promise<void> {
-    return this.#review([...this.sessions.registry.ofUser(user)]);
+    return this.#review([...this.sessions.registry.ofUser(user)], user !== undefined);
   }
 
-  async #review(sessions: readonly Session[]): Promise<void> {
+  /**
+   * @param endsRemoved true to end the sessions of a removed run-time user. A start does not, because
+   *   a wrong `broker.auth.users.storage` makes every user look removed.
+   */
+  async #review(sessions: readonly Session[], endsRemoved = false): Promise<void> {
     const ended = new WithdrawalCounts();
-    await inSlices(this.#checkAll(sessions, ended));
+    await inSlices(this.#checkAll(sessions, ended, endsRemoved));
     await this.#finish(ended);
   }
 
@@ -67,11 +71,15 @@ export class Withdrawals {
     void this.#finish(ended);
   }
 
-  *#checkAll(sessions: readonly Session[], ended: WithdrawalCounts): Steps<void> {
-    for (const session of sessions) yield this.#check(session, ended);
+  *#checkAll(
+    sessions: readonly Session[],
+    ended: WithdrawalCounts,
+    endsRemoved: boolean,
+  ): Steps<void> {
+    for (const session of sessions) yield this.#check(session, ended, endsRemoved);
   }
 
-  #check(session: Session, { counts, writes }: WithdrawalCounts): void {
+  #check(session: Session, { counts, writes }: WithdrawalCounts, endsRemoved = false): void {
     if (session.ended) return;
     const { sessions, deps: { access, wills, subscriptions } } = this;
     const rules = session.access?.rules;
@@ -92,7 +100,9 @@ export class Withdrawals {
       session.outbox.hangUp({ code: Reason.NotAuthorized, reason });
       counts.connections++;
     }
-    if (unkept || (lapse?.userRemains === false && session.durable && holdsUpGroup(session))) {
+    const orphaned = lapse?.userRemains === false && session.durable &&
+      (holdsUpGroup(session) || endsRemoved && isOfRemovedUser(session, access));
+    if (unkept || orphaned) {
       counts.sessions++;
       inTurn(async () => session.link ?? await sessions.teardown.end(session));
     } else if (rules?.denies("share")) {
