@@ -69,6 +69,8 @@ export interface LoginSource {
    * Expiry is checked elsewhere.
    */
   lapse?(login: Identity): Lapse | undefined;
+  /** Returns why a client certificate or a trusted proxy may not give this name now. */
+  lapseOfProved?(user: string): Lapse | undefined;
   /**
    * Returns the user's rights at this moment. If a source has this method, its logins carry no
    * rights of their own. Return `NO_RIGHTS` for a user who is gone.

@@ -102,10 +102,10 @@ export class LoginSources {
     return this.inPasswordFile(user) || this.#open.get("users")?.knows?.(user) === true;
   }
 
-  /** Returns why a login that a source admitted is no longer valid, or undefined if it still is. */
+  /** Returns why the sources no longer accept a login, or undefined if they still do. */
   lapse(login: Identity): Lapse | undefined {
     const { source: name, expiresAt = Infinity } = login;
-    if (name === undefined) return undefined;
+    if (name === undefined) return this.#open.get("users")?.lapseOfProved?.(login.user);
     const source = this.#open.get(name);
     if (source === undefined) return SOURCE_REMOVED;
     if (name !== "users" && this.#isTaken(login.user)) return NAME_TAKEN;

@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { type Lapse, USER_REMOVED } from "../login.ts";
 import type { StoredUser } from "./user.ts";
 
-const DISABLED: Lapse = { why: "the user was disabled", userRemains: true };
+export const DISABLED: Lapse = { why: "the user was disabled", userRemains: true };
 const NEW_PASSWORD: Lapse = { why: "the password was changed", userRemains: true };
 const OTHER_ID: Lapse = { why: "the user is pinned to another client id", userRemains: false };
 

@@ -15,7 +15,7 @@ import type {
   SourceHost,
 } from "../source.ts";
 import { UserDirectory } from "./directory.ts";
-import { lapseOfMark, markOf } from "./mark.ts";
+import { DISABLED, lapseOfMark, markOf } from "./mark.ts";
 import { UserStore } from "./store.ts";
 import { rightsOfUser, type StoredUser } from "./user.ts";
 
@@ -88,6 +88,10 @@ export class UserSource implements LoginSource {
       (this.isShadowed(user) ? SHADOWED : undefined);
   }
 
+  lapseOfProved(name: string): Lapse | undefined {
+    return this.directory.get(name)?.disabled && !this.isShadowed(name) ? DISABLED : undefined;
+  }
+
   rightsOf(name: string): LoginRights | undefined {
     const user = this.directory.get(name);
     if (user !== undefined) return rightsOfUser(user);
@@ -146,9 +150,6 @@ export class UserSource implements LoginSource {
         first: roleless,
         role: this.#unknownRolesOf(roleless)[0],
         users: unknownRoles.size,
-        effect: this.roles() === undefined
-          ? "without an acl_file they may do everything"
-          : "such a role grants nothing",
       });
     }
   }
@@ -171,7 +172,7 @@ export class UserSource implements LoginSource {
       shadowed.size > 0 && "A password file has the name of a run-time user; remove one of them",
       unknownRoles.size > 0 && "Run-time users have roles that the ACL file does not define",
       this.directory.unrestored.size > 0 &&
-      "A failed change of a user is not undone in storage yet, and a restart could apply it",
+      "Storage failed at a change of a user, and a restart could enable or change that user",
     ].filter((text) => text !== false).map((text) => ({
       kind: "users",
       severity: "warning",
