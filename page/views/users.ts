@@ -14,7 +14,8 @@ interface UserRow {
   readonly state: "enabled" | "disabled" | "shadowed";
   readonly disabled: boolean;
   readonly has_password: boolean;
-  readonly roles: readonly string[];
+  /** Null if the ACL file's entry for the name decides. */
+  readonly roles: readonly string[] | null;
   readonly unknown_roles: readonly string[];
   readonly client_id: string | null;
 }
@@ -83,9 +84,9 @@ function openForm(form: UserForm): void {
       notify(form.done());
     } catch (error) {
       const { status, message } = error as RouteError;
-      // These answers come from the broker itself, which has then changed nothing.
+      // These answers come from the broker itself, which has then stored nothing.
       failure = status === 503 || status === 507
-        ? `Not done: ${message}.`
+        ? `Not stored: ${message}.`
         : failureText(error as RouteError);
       state.dialog = dialog;
     }
@@ -124,13 +125,23 @@ function textField<Name extends string>(
 /** The browser must not fill in the operator's own password. */
 const PASSWORD = { type: "password", autocomplete: "new-password" };
 
-function roleFields(chosen: Set<string>, values: { role: string }): Content {
+/** `byFile` is true if the ACL file's entry for the name decides while no role is chosen. */
+interface RoleValues {
+  role: string;
+  byFile: boolean;
+}
+
+function chosenRoles(chosen: Set<string>, { byFile }: RoleValues): string[] | null {
+  return chosen.size === 0 && byFile ? null : [...chosen];
+}
+
+function roleFields(chosen: Set<string>, values: RoleValues): Content {
   const known = aclRoles();
   const line = (content: Content) =>
     h("div.field", { key: "roles" }, h("span", null, "Roles"), h("div.roles", null, content));
   if (known === undefined) return line("Reading…");
-  if (known === null && chosen.size === 0) {
-    return line(h("span.quiet", null, "There is no ACL file, so every user may do everything."));
+  if (known === null && chosenRoles(chosen, values) === null) {
+    return line(h("span.quiet", null, "There is no ACL file, so this user may do everything."));
   }
   const searches = (known?.length ?? 0) > MOST_BOXES;
   const found = known?.filter((role) => role.includes(values.role)).slice(0, MOST_BOXES) ?? [];
@@ -157,14 +168,30 @@ function roleFields(chosen: Set<string>, values: { role: string }): Content {
     searches && textField(values, "role", "Find a role"),
     line([
       [...offered].map(box),
-      chosen.size === 0 &&
-      h("p.about", { key: "none" }, "Without roles, the users section of the ACL file decides."),
     ]),
+    chosen.size === 0 && h(
+      "label.field",
+      { key: "byFile" },
+      h("span", null, "Without a role"),
+      h(
+        "select",
+        {
+          name: "byFile",
+          value: values.byFile ? "file" : "nothing",
+          oninput: ({ target }: FieldEvent) => {
+            values.byFile = target.value === "file";
+            state.draw();
+          },
+        },
+        h("option", { value: "nothing" }, "The user may do nothing"),
+        h("option", { value: "file" }, "The ACL file decides by the name"),
+      ),
+    ),
   ];
 }
 
 function addForm(): UserForm {
-  const values = { name: "", password: "", client_id: "", role: "" };
+  const values = { name: "", password: "", client_id: "", role: "", byFile: true };
   const roles = new Set<string>();
   return {
     verb: "add",
@@ -181,14 +208,15 @@ function addForm(): UserForm {
       name: values.name,
       password: values.password,
       client_id: values.client_id || null,
-      roles: [...roles],
+      roles: chosenRoles(roles, values),
     }),
     done: () => `${values.name} was added.`,
   };
 }
 
 function changeForm(user: UserRow): UserForm {
-  const values = { password: "", client_id: user.client_id ?? "", role: "" };
+  const byFile = user.roles === null;
+  const values = { password: "", client_id: user.client_id ?? "", role: "", byFile };
   const roles = new Set(user.roles);
   return {
     verb: "change",
@@ -202,10 +230,11 @@ function changeForm(user: UserRow): UserForm {
     ],
     // A field that was not edited is left out, so that another operator's change of it stays.
     body: () => {
+      const chosen = chosenRoles(roles, values);
       const edited = {
         ...values.password !== "" && { password: values.password },
         ...values.client_id !== (user.client_id ?? "") && { client_id: values.client_id || null },
-        ...JSON.stringify([...roles]) !== JSON.stringify(user.roles) && { roles: [...roles] },
+        ...JSON.stringify(chosen) !== JSON.stringify(user.roles) && { roles: chosen },
       };
       return Object.keys(edited).length === 0 ? undefined : { name: user.name, ...edited };
     },
@@ -236,7 +265,8 @@ function formButton(label: string, form: () => UserForm, tone?: string): Content
 }
 
 function rolesOf({ roles, unknown_roles: unknown }: UserRow): Content {
-  if (roles.length === 0) return "–";
+  if (roles === null) return "–";
+  if (roles.length === 0) return badge("may do nothing", "warn");
   return roles.map((role, i) => [
     i > 0 && ", ",
     unknown.includes(role) ? badge(`${role} (not in the ACL file)`, "warn") : role,
@@ -308,7 +338,7 @@ const USERS: List<UserRow> = {
       confirmation(
         user,
         "Remove",
-        "Its connections end and its Wills are discarded. Its sessions cannot be resumed.",
+        "Its connections end and its Wills are discarded. Its sessions are deleted.",
       ), "danger"),
   ],
 };

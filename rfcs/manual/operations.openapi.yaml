@@ -1173,7 +1173,7 @@ paths:
               properties:
                 name: {type: string}
                 password: {type: string}
-                roles: {type: array, items: {type: string}}
+                roles: {type: [array, "null"], items: {type: string}}
                 disabled: {type: boolean}
                 client_id: {type: [string, "null"]}
               additionalProperties: false
@@ -1195,7 +1195,7 @@ paths:
               properties:
                 name: {type: string}
                 password: {type: string}
-                roles: {type: array, items: {type: string}}
+                roles: {type: [array, "null"], items: {type: string}}
                 disabled: {type: boolean}
                 client_id: {type: [string, "null"]}
               additionalProperties: false
@@ -2067,7 +2067,7 @@ components:
           schema:
             type: object
             required: [reason]
-            properties: {reason: {type: string}, error: {type: string}, done: {type: number}}
+            properties: {reason: {type: string}, error: {type: string}, done: {type: number}, locked_out: {type: boolean}}
         text/plain: {}
     List:
       description: One page of the list.
@@ -2115,6 +2115,6 @@ components:
         state: {type: string, enum: [enabled, disabled, shadowed]}
         disabled: {type: boolean}
         has_password: {type: boolean}
-        roles: {type: array, items: {type: string}}
+        roles: {type: [array, "null"], items: {type: string}}
         unknown_roles: {type: array, items: {type: string}}
         client_id: {type: [string, "null"]}

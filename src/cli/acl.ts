@@ -189,7 +189,7 @@ function readable(explanation: AclExplanation): string {
   const lines = [`user ${quoted(user)}${named}, by ${plain(file)}`];
   if (runTime !== undefined) lines.push(runTimeText(runTime));
   if (entry !== undefined) lines.push(`entry in force: ${entryText(entry)}`);
-  else if (!runTime?.roles.length) lines.push("no pattern matches, so nothing is granted");
+  else if (!runTime?.roles) lines.push("no pattern matches, so nothing is granted");
   for (const other of shadowed) {
     lines.push(`  matches too and contributes nothing: ${entryText(other)}`);
   }
@@ -219,8 +219,10 @@ function readable(explanation: AclExplanation): string {
 }
 
 function runTimeText({ roles, disabled, clientId }: RunTimeUser): string {
-  const own = roles.length === 0
+  const own = roles === null
     ? "no roles of its own"
+    : roles.length === 0
+    ? "no roles, so nothing is granted"
     : `roles ${roles.join(", ")}, in place of those of any entry`;
   const pinned = clientId === undefined ? "" : `; only client id ${quoted(clientId)}`;
   return `run-time user${disabled ? " (disabled)" : ""}: ${own}${pinned}`;

@@ -43,6 +43,13 @@ Deno.test("G3.12 the page adds, changes, disables and removes a user", async () 
   await device.expectClose(0x87);
   assert.equal(await site.code(MAC, { password: "another" }), 0);
   await browser.until("tr", `${MAC}.*sensor, panel`);
+  await press("Change");
+  for (const role of ["sensor", "panel"]) await browser.click(`[name=roles][value=${role}]`);
+  await browser.screenshot(`${SHOTS}users-no-role.png`);
+  await browser.click("#confirm");
+  await browser.until("tr", `${MAC}.*may do nothing`);
+  await site.post("change", MAC, { roles: ["sensor", "panel"] });
+  await browser.until("tr", `${MAC}.*sensor, panel`);
   await press(MAC);
   await browser.until("#grants", "sensor.*write.*panel.*read");
   await browser.screenshot(`${SHOTS}users-details.png`);

@@ -80,7 +80,7 @@ export function explain(
   const subject = { user, clientId };
   const grants: GrantRow[] = [];
   const held: WithheldRow[] = [];
-  const roles = runTime?.roles.length ? acl.rolesNamed(runTime.roles) : entry?.roles;
+  const roles = runTime?.roles ? acl.rolesNamed(runTime.roles) : entry?.roles;
   for (const { name, rules } of roles ?? []) {
     for (const rule of rules) {
       const because = whyWithheld(rule, subject);

@@ -1,6 +1,7 @@
 /**
  * Holds the run-time users in memory and changes them. A change is checked, written to the disk,
- * and only then made in memory, so no login ever sees a change that a power cut could undo.
+ * and only then made in memory, so no login ever sees a change that a power cut could undo. The
+ * exception is disabling, which also takes effect if storage fails.
  */
 import type { Clock } from "../../platform/clock.ts";
 import { KeyedLocks } from "../../platform/keyed_locks.ts";
@@ -17,6 +18,12 @@ const HOLDER = "users";
 /** The memory of one user's objects and map entry, apart from the characters of its texts. */
 const BYTES_PER_USER = 320;
 
+/**
+ * A change that makes a user larger by at most this many bytes also works in a full provider. It is
+ * enough for a new password of a user who had none.
+ */
+const MOST_GROWTH_IN_RESERVE = 256;
+
 /** The fields that a change sets. The others keep their values. */
 export type UserChange = Partial<Omit<UserRecord, "name">>;
 
@@ -24,6 +31,16 @@ export type UserChange = Partial<Omit<UserRecord, "name">>;
 export class UserRefused extends Error {
   constructor(readonly kind: "invalid" | "missing" | "taken" | "full", reason: string) {
     super(reason);
+  }
+}
+
+/** Storage failed to keep that a user is disabled. The running broker refuses the user all the same. */
+export class LockedOutOnly extends Error {
+  constructor(cause: unknown) {
+    super(
+      "the user is locked out now, but a restart may enable it until storage works again: " +
+        errorText(cause),
+    );
   }
 }
 
@@ -48,7 +65,7 @@ export class UserDirectory {
   /** The number of new users that are being written. They count against the limit. */
   #adding = 0;
   #bytes = 0;
-  /** The names whose failed change may still be in storage. */
+  /** The names for which storage may differ from memory, because a write failed. */
   readonly unrestored = new Set<string>();
   /** The number of changes since the start that were stored, and that storage failed to keep. */
   readonly changes = { stored: 0, failed: 0 };
@@ -79,9 +96,9 @@ export class UserDirectory {
   }
 
   /** Returns those of `roles` that the ACL file does not define. */
-  unknownRoles(roles: readonly string[]): string[] {
+  unknownRoles(roles: readonly string[] | null): string[] {
     const known = this.options.roles();
-    return roles.filter((role) => known?.has(role) !== true);
+    return roles?.filter((role) => known?.has(role) !== true) ?? [];
   }
 
   /** @throws UserRefused or StorageFailure, and then nothing has changed */
@@ -89,7 +106,7 @@ export class UserDirectory {
     const { name } = record;
     const { maxUsers } = this.options;
     return this.#inTurn(name, async () => {
-      const user = withNewId(record);
+      const user = withNewId({ ...record, roles: this.#rolesAfter(null, record.roles) });
       this.#check(user, undefined);
       if (this.#users.has(name)) throw new UserRefused("taken", "this user exists already");
       if (this.options.inPasswordFile(name)) {
@@ -105,13 +122,16 @@ export class UserDirectory {
     });
   }
 
-  /** @throws UserRefused or StorageFailure, and then nothing has changed */
+  /**
+   * @throws UserRefused or StorageFailure, and then nothing has changed
+   * @throws LockedOutOnly if storage failed and the change disables the user
+   */
   change(name: string, change: UserChange): Promise<StoredUser> {
     return this.#inTurn(name, async () => {
       const before = this.#existing(name);
-      const user = { ...before, ...change };
+      const user = { ...before, ...change, roles: this.#rolesAfter(before.roles, change.roles) };
       this.#check(user, before);
-      await this.#write(name, user);
+      await this.#write(name, user, change.disabled ? { ...before, disabled: true } : undefined);
       return user;
     });
   }
@@ -140,11 +160,17 @@ export class UserDirectory {
     throw new UserRefused("missing", `there is no such user${more}`);
   }
 
+  /** Without an ACL file there are no roles to choose, so an empty list takes nothing away. */
+  #rolesAfter(before: UserRecord["roles"], asked = before): UserRecord["roles"] {
+    const isChoice = before !== null || asked?.length !== 0 || this.options.roles() !== undefined;
+    return isChoice ? asked : null;
+  }
+
   #check(user: StoredUser, before: StoredUser | undefined): void {
     const fault = userFault(user);
     if (fault !== undefined) throw new UserRefused("invalid", fault);
     // A role that a reload has removed must not stand in the way of disabling its user.
-    const unknown = this.unknownRoles(user.roles).find((role) => !before?.roles.includes(role));
+    const unknown = this.unknownRoles(user.roles).find((role) => !before?.roles?.includes(role));
     if (unknown !== undefined) {
       throw new UserRefused(
         "invalid",
@@ -160,29 +186,37 @@ export class UserDirectory {
     }
   }
 
-  async #write(name: string, user: StoredUser | undefined): Promise<void> {
+  /** @param lockedOut the user that holds in memory if the write fails */
+  async #write(name: string, user: StoredUser | undefined, lockedOut?: StoredUser): Promise<void> {
     try {
       await this.#store(name, user);
     } catch (error) {
       this.changes.failed++;
-      this.options.log.error("cannot store a change of a user; nothing was changed", {
-        name,
-        error: errorText(error),
-      });
+      const fields = { name, error: errorText(error) };
+      if (lockedOut === undefined) {
+        this.options.log.error("cannot store a change of a user; nothing was changed", fields);
+      } else {
+        this.options.log.error("cannot store that a user is disabled; it is locked out", fields);
+        await this.#apply(name, lockedOut);
+      }
       await this.#restore(name);
-      throw error;
+      throw lockedOut === undefined ? error : new LockedOutOnly(error);
     }
     this.changes.stored++;
     this.unrestored.delete(name);
+    await this.#apply(name, user);
+  }
+
+  async #apply(name: string, user: StoredUser | undefined): Promise<void> {
     const before = this.#users.get(name);
     this.#remember(name, user);
     await this.options.changed(name, before);
   }
 
   #store(name: string, user: StoredUser | undefined): Promise<void> {
-    return user === undefined
-      ? this.store.remove(name)
-      : this.store.put([user], this.options.clock.wall());
+    if (user === undefined) return this.store.remove(name);
+    const growth = bytesOf(user) - bytesOf(this.#users.get(name));
+    return this.store.put([user], this.options.clock.wall(), growth <= MOST_GROWTH_IN_RESERVE);
   }
 
   /**
@@ -194,10 +228,11 @@ export class UserDirectory {
     try {
       const stored = await this.store.get(name);
       if (JSON.stringify(stored) !== JSON.stringify(user)) await this.#store(name, user);
+      else await this.store.provider.flush?.();
       this.unrestored.delete(name);
     } catch (error) {
       if (!this.unrestored.has(name)) {
-        this.options.log.error("cannot undo a failed change of a user yet; trying again", {
+        this.options.log.error("storage may hold another state of a user; trying again", {
           name,
           error: errorText(error),
         });
@@ -220,7 +255,7 @@ export class UserDirectory {
 function bytesOf(user: StoredUser | undefined): number {
   if (user === undefined) return 0;
   const { name, hash = "", clientId = "", roles } = user;
-  return roles.reduce(
+  return (roles ?? []).reduce(
     (sum, role) => sum + 24 + role.length,
     BYTES_PER_USER + name.length + hash.length + clientId.length,
   );

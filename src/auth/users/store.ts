@@ -48,10 +48,14 @@ export class UserStore {
 
   /**
    * Stores users in one transaction, and resolves once that is on the disk.
+   * @param usesReserve true to use the space that a full provider keeps back from publishes
    * @throws StorageFailure. If only the flush failed, the transaction has been committed.
    */
-  async put(users: readonly StoredUser[], now: Nanoseconds): Promise<void> {
-    const rows = users.map((user) => noteRow(this.values, topicOf(user.name), user, now));
+  async put(users: readonly StoredUser[], now: Nanoseconds, usesReserve = false): Promise<void> {
+    const rows = users.map((user) => ({
+      ...noteRow(this.values, topicOf(user.name), user, now),
+      usesReserve,
+    }));
     const stored = storeRows(this.provider, rows);
     this.provider.hurry?.();
     await stored;
@@ -84,7 +88,7 @@ function isUser(value: unknown): value is StoredUser {
   const { name, id, hash, disabled, roles, clientId } = Object(value);
   const isText = (text: unknown) => typeof text === "string";
   return [name, id, hash ?? "", clientId ?? ""].every(isText) && typeof disabled === "boolean" &&
-    Array.isArray(roles) && roles.every(isText);
+    (roles === null || Array.isArray(roles) && roles.every(isText));
 }
 
 /**

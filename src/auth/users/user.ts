@@ -12,8 +12,11 @@ export interface UserRecord {
    */
   readonly hash?: string | undefined;
   readonly disabled: boolean;
-  /** Names of roles in the ACL file. */
-  readonly roles: readonly string[];
+  /**
+   * Names of roles in the ACL file. An empty list allows nothing, so that removing the last role
+   * cannot give more. With null, the ACL file's entry for the name decides.
+   */
+  readonly roles: readonly string[] | null;
   /** The only MQTT client id with which the user may connect. Undefined allows every id. */
   readonly clientId?: string | undefined;
 }
@@ -38,11 +41,12 @@ export function withNewId(user: UserRecord): StoredUser {
 
 /** Returns the user's own rights, or undefined if the ACL file's entry for the name decides. */
 export function rightsOfUser({ roles }: UserRecord): LoginRights | undefined {
-  return roles.length === 0 ? undefined : { roles };
+  return roles === null ? undefined : { roles };
 }
 
 /** Returns why a record cannot be stored, as a sentence that shows no part of the hash. */
 export function userFault({ name, hash, roles, clientId }: UserRecord): string | undefined {
+  roles ??= [];
   if (roles.length > MOST_ROLES) return `a user can have at most ${MOST_ROLES} roles`;
   const read = hash === undefined ? undefined : readHash(hash);
   if (read !== undefined && "fault" in read) return `the user ${read.fault.split(";")[0]}`;

@@ -3,7 +3,7 @@
  * the body and never in the path, because clients and proxies rewrite paths with `..` or `%2F`.
  */
 import { scopesReach, USERS } from "../../auth/scopes.ts";
-import { type UserChange, UserRefused } from "../../auth/users/directory.ts";
+import { LockedOutOnly, type UserChange, UserRefused } from "../../auth/users/directory.ts";
 import type { UserSource } from "../../auth/users/source.ts";
 import { LONGEST_PASSWORD_BYTES, MOST_ROLES, type StoredUser } from "../../auth/users/user.ts";
 import {
@@ -57,6 +57,10 @@ export function userRoutes(users: UserSource, gate: Actions, clock: Clock): [str
           Object.assign(logged, loggedFields(change));
           return response;
         } catch (error) {
+          if (error instanceof LockedOutOnly) {
+            logged.disabled = "true";
+            return jsonResponse(503, { reason: error.message, locked_out: true });
+          }
           return error instanceof UserRefused
             ? jsonResponse(STATUS_OF_REFUSAL[error.kind], { reason: error.message })
             : failureResponse(error);
@@ -77,7 +81,7 @@ export function userRoutes(users: UserSource, gate: Actions, clock: Clock): [str
     }),
     changing("add", FIELDS, async (name, fields) => {
       if (!("hash" in fields)) throw new HttpError(400, "the body needs password as a text");
-      return shown(201, await directory.add({ name, disabled: false, roles: [], ...fields }));
+      return shown(201, await directory.add({ name, disabled: false, roles: null, ...fields }));
     }),
     changing("change", FIELDS, (name, fields) => {
       if (Object.keys(fields).length > 0) return change(name, fields);
@@ -144,7 +148,7 @@ async function listUsers(
       user,
       name: user.name,
       state: stateOf(users, user),
-      roles: user.roles.join(" "),
+      roles: user.roles?.join(" "),
       client_id: user.clientId,
     };
     listing.total++;
@@ -193,12 +197,13 @@ async function changeIn(body: UserBody, users: UserSource): Promise<UserChange> 
   };
 }
 
-function rolesIn(roles: unknown): string[] {
+function rolesIn(roles: unknown): string[] | null {
+  if (roles === null) return null;
   if (
     Array.isArray(roles) && roles.length <= MOST_ROLES &&
     roles.every((role) => typeof role === "string")
   ) return [...new Set(roles)];
-  throw new HttpError(400, `roles is a list of at most ${MOST_ROLES} role names`);
+  throw new HttpError(400, `roles is a list of at most ${MOST_ROLES} role names, or null`);
 }
 
 async function hashIn(body: UserBody, users: UserSource): Promise<string> {
@@ -215,7 +220,7 @@ async function hashIn(body: UserBody, users: UserSource): Promise<string> {
 function loggedFields(change: UserChange): Record<string, string> {
   return {
     ..."hash" in change && { new_password: "true" },
-    ...change.roles !== undefined && { roles: change.roles.join(",") },
+    ...change.roles !== undefined && { roles: change.roles?.join(",") ?? "(by the ACL file)" },
     ...change.disabled !== undefined && { disabled: String(change.disabled) },
     ..."clientId" in change && { client_id: change.clientId ?? "" },
   };

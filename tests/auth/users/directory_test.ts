@@ -4,7 +4,7 @@ import { hashPassword, type PasswordHash, writeHash } from "../../../src/auth/ha
 import { PasswordChecker } from "../../../src/auth/password_checker.ts";
 import type { SourceHost } from "../../../src/auth/source.ts";
 import { LoginSources } from "../../../src/auth/sources.ts";
-import { UserDirectory } from "../../../src/auth/users/directory.ts";
+import { LockedOutOnly, UserDirectory } from "../../../src/auth/users/directory.ts";
 import { UserSource } from "../../../src/auth/users/source.ts";
 import { UserStore } from "../../../src/auth/users/store.ts";
 import { withNewId } from "../../../src/auth/users/user.ts";
@@ -16,7 +16,7 @@ import { testProvider } from "../../storage/sqlite/support/provider.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
 import { until } from "../../support/wait.ts";
 
-Deno.test("G3.10 a change counts only after its flush, and a failed flush is undone", async () => {
+Deno.test("G3.10 a change counts only after its flush, and only disabling outlasts a failure", async () => {
   const { directory: folder, database } = temporaryPlace();
   let flush = () => Promise.resolve();
   const { provider, stop } = testProvider(database, {
@@ -36,10 +36,10 @@ Deno.test("G3.10 a change counts only after its flush, and a failed flush is und
     roles: () => undefined,
     changed: () => Promise.resolve(),
   });
-  const ada = { name: "ada", disabled: false, roles: [] };
+  const ada = { name: "ada", disabled: false, roles: null };
   const changes = [
     () => users.add(ada),
-    () => users.change("ada", { disabled: true }),
+    () => users.change("ada", { clientId: "one" }),
     () => users.remove("ada"),
   ];
   try {
@@ -61,6 +61,16 @@ Deno.test("G3.10 a change counts only after its flush, and a failed flush is und
       assert.deepEqual(await store.get("ada"), users.get("ada"));
     }
     assert.deepEqual(users.changes, { stored: 3, failed: 3 });
+
+    await users.add(ada);
+    const { put } = store;
+    store.put = () => Promise.reject(new StorageFailure("failed", "the card is read-only"));
+    await assert.rejects(users.change("ada", { disabled: true, clientId: "two" }), LockedOutOnly);
+    assert.deepEqual([users.get("ada")!.disabled, users.get("ada")!.clientId], [true, undefined]);
+    assert.deepEqual([...users.unrestored], ["ada"]);
+    store.put = put;
+    await until("the retry", () => users.unrestored.size === 0);
+    assert.deepEqual(await store.get("ada"), users.get("ada"));
   } finally {
     timers.stop();
     await stop();

@@ -97,8 +97,9 @@ export class Site implements AsyncDisposable {
     return body;
   }
 
+  /** Adds a user. Without roles, the ACL file's entry for the name decides. */
   add(name: string, ...roles: string[]) {
-    return this.post("add", name, { password: PASSWORD, roles });
+    return this.post("add", name, { password: PASSWORD, ...roles.length > 0 && { roles } });
   }
 
   async names(query = ""): Promise<string[]> {

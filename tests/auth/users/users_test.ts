@@ -5,6 +5,7 @@ import { AmqpClient } from "../../amqp/support/client.ts";
 import { USER_CATALOGUE } from "../../operations/catalogue.ts";
 import { ShortStart } from "../../operations/short_start.ts";
 import { configurationText, runToEnd } from "../../support/broker_process.ts";
+import { Certified } from "../../support/certificates.ts";
 import {
   left,
   nothingBeforeMarker,
@@ -15,6 +16,8 @@ import {
 } from "../../support/clients.ts";
 import { basic } from "../../support/http.ts";
 import { Metrics } from "../../support/metrics.ts";
+import { packet, text, two } from "../../support/mqtt_pieces.ts";
+import { freePort } from "../../support/ports.ts";
 import { WireClient } from "../../support/wire.ts";
 import { cheapHash } from "../cheap_hash.ts";
 import { PASSWORD, Site } from "./site.ts";
@@ -44,6 +47,12 @@ Deno.test("run-time users", async (t) => {
       const { body } = await site.ask(`/v1/users/user?name=${encodeURIComponent(name)}`);
       assert.deepEqual([body.name, body.state, body.roles], [name, "enabled", ["sensor"]]);
     }
+    using old = await WireClient.open(broker.port, 4);
+    const login = [text("old"), text(names[0]), text(PASSWORD)];
+    await old.send(packet(0x10, text("MQIsdp"), [3, 0xc2], two(0), ...login));
+    await old.expectConnack();
+    await site.post("disable", names[0]);
+    await old.expectClose();
     assert.equal(await site.code("constructor"), BAD_LOGIN);
     assert.equal(await site.code(undefined), BAD_LOGIN);
     assert.deepEqual(await site.names("page=2&page_size=3"), names.toSorted().slice(3, 6));
@@ -122,15 +131,27 @@ Deno.test("run-time users", async (t) => {
     await nothingBeforeMarker(hub, writer, "plant/will");
   });
 
-  await t.step("G3.4 without roles the ACL file's entry for the name decides", async () => {
-    await site.add("guest-1");
-    await site.add("stranger");
-    using guest = await site.connected("guest-1");
-    await published(guest, "lobby/door", "open");
-    using stranger = await site.connected("stranger");
-    await stranger.publish({ topic: "lobby/door", qos: 1, packetId: 7 });
-    await stranger.expectPuback(7, NOT_AUTHORIZED);
-  });
+  await t.step(
+    "G3.4 the ACL file's entry decides only for a user whose roles are null",
+    async () => {
+      await site.add("guest-1");
+      await site.add("stranger");
+      using guest = await site.connected("guest-1");
+      await published(guest, "lobby/door", "open");
+      using stranger = await site.connected("stranger");
+      await stranger.publish({ topic: "lobby/door", qos: 1, packetId: 7 });
+      await stranger.expectPuback(7, NOT_AUTHORIZED);
+      for (const roles of [["sensor"], []]) {
+        await site.post("change", "guest-1", { roles });
+        await guest.publish({ topic: "lobby/door", qos: 1, packetId: 7 });
+        await guest.expectPuback(7, NOT_AUTHORIZED);
+        assert.equal(await site.posted("guest-1", "lobby/door"), 403);
+      }
+      assert.deepEqual((await site.ask("/v1/operations/acl?user=guest-1")).body.grants, []);
+      assert.equal((await site.post("change", "guest-1", { roles: null })).roles, null);
+      await published(guest, "lobby/door", "open");
+    },
+  );
 
   await t.step(
     "G3.5 disabling, a new password and removing end connections and Wills",
@@ -163,6 +184,19 @@ Deno.test("run-time users", async (t) => {
       assert.equal(await resumes("press-remove"), false, "a new user of the name starts afresh");
     },
   );
+
+  await t.step("G3.5 removing a user deletes its sessions, and no others", async () => {
+    const sessions = async () =>
+      (await site.ask("/v1/operations/sessions/list?filter=quitter")).body.matched;
+    await site.add("quitter", "panel");
+    await left(await site.connected("quitter", kept("quitter-away")));
+    await left(await site.connected("hub", kept("quitter-of-hub")));
+    using here = await site.connected("quitter", kept("quitter-here"));
+    assert.equal(await sessions(), 3);
+    await site.post("remove", "quitter");
+    assert.equal(await sessions(), 1);
+    await here.expectClose(NOT_AUTHORIZED);
+  });
 
   await t.step("G3.5 fewer roles act on an open AMQP connection", async () => {
     await site.add("lathe", "worker");
@@ -205,6 +239,10 @@ Deno.test("run-time users", async (t) => {
       assert.equal(await site.posted("app", "plant/x"), 403);
       await site.post("disable", "app");
       assert.equal(await site.posted("app", "plant/x"), 401);
+      await site.post("change", "app", { disabled: false, roles: ["sensor"] });
+      assert.equal(await site.posted("app", "plant/x"), 202);
+      await site.post("change", "app", { password: "new secret" });
+      assert.equal(await site.posted("app", "plant/x"), 401, "the old password is not remembered");
     },
   );
 
@@ -326,7 +364,7 @@ Deno.test("run-time users", async (t) => {
     assert.match(body.reason, /actions: true/);
   });
 
-  await t.step("G3.2 a full provider refuses a new user, and still removes one", async () => {
+  await t.step("G3.2 a full provider refuses a new user, and still locks one out", async () => {
     await broker.kill();
     broker.configure((place) =>
       site.text(place, { providerKeys: "max_bytes: 400KiB", limits: "max_message_size: 8KiB" })
@@ -339,7 +377,14 @@ Deno.test("run-time users", async (t) => {
     }
     assert.equal(answer?.status, 503);
     assert.equal((await site.ask(`/v1/users/user?name=${name}`)).status, 404);
+    const thieves = await site.names("filter=nnnn&page_size=20");
+    for (const thief of thieves) {
+      await site.post("change", thief, { disabled: true, password: "new", roles: ["panel"] });
+    }
     await site.post("remove", "kiln");
+    await broker.kill();
+    await broker.startAgain();
+    assert.deepEqual(await site.names("filter=nnnn+disabled"), thieves);
     assert.equal(await site.code("kiln"), BAD_LOGIN);
   });
 
@@ -359,6 +404,40 @@ Deno.test("run-time users", async (t) => {
   });
 });
 
+Deno.test("G3.5 disabling a user locks out a client certificate of its name", async () => {
+  const authority = Certified.authority("plant");
+  const { cert, key } = authority.issue({ commonName: "pump" });
+  const server = authority.issue({ commonName: "broker", dns: ["localhost"] });
+  const folder = Deno.makeTempDirSync();
+  const files = { cert_file: server.cert, key_file: server.key, client_ca_file: authority.cert };
+  const tls = Object.entries(files).map(([name, text]) => {
+    Deno.writeTextFileSync(`${folder}/${name}`, text);
+    return `${name}: ${folder}/${name}`;
+  });
+  const port = freePort();
+  await using site = await Site.open({
+    acl: false,
+    listen: `tcp: {address: "127.0.0.1:${port}", tls: {${tls.join(", ")}}}`,
+  }, (site) => site.ask("/v1/users").then(({ status }) => status === 200, () => false));
+  Deno.removeSync(folder, { recursive: true });
+  const connecting = async () => {
+    const options = { hostname: "localhost", port, caCerts: [authority.cert], cert, key };
+    const client = WireClient.over(await Deno.connectTls(options));
+    await client.connect();
+    return client;
+  };
+  await site.add("pump");
+  using open = await connecting();
+  await open.expectConnack();
+  await site.post("disable", "pump");
+  using refused = await connecting();
+  await refused.expectConnack(BAD_LOGIN);
+  await open.expectClose(NOT_AUTHORIZED);
+  await site.post("enable", "pump");
+  using admitted = await connecting();
+  await admitted.expectConnack();
+});
+
 Deno.test("G3.3 the start link manages users only where there are no operators", async () => {
   await using start = await ShortStart.open("auth: {users: {max_users: 1}}");
   const user = { name: "first", password: PASSWORD };
@@ -367,7 +446,7 @@ Deno.test("G3.3 the start link manages users only where there are no operators",
   assert.equal(anybody.status, 403);
   const refused = await start.ask("users/add", { ...user, roles: ["sensor"] });
   assert.match((await refused.json()).reason, /roles need an ACL file/);
-  assert.equal(await start.status("users/add", user), 201);
+  assert.equal(await start.status("users/add", { ...user, roles: [] }), 201);
   assert.equal(await start.status("users/add", { ...user, name: "second" }), 507);
   using first = await WireClient.connected(start.port, { userName: "first", password: PASSWORD });
   await published(first, "any/topic", "allowed");
@@ -377,9 +456,9 @@ Deno.test("G3.3 the start link manages users only where there are no operators",
 
   const { directory, configurationPath } = start.broker;
   Deno.writeTextFileSync(`${directory}/operators`, `ada:${cheapHash(PASSWORD)}\n`);
-  const text = Deno.readTextFileSync(configurationPath);
+  const written = Deno.readTextFileSync(configurationPath);
   start.broker.configure(() =>
-    text.replace("operations: {", `$&password_file: ${directory}/operators, `)
+    written.replace("operations: {", `$&password_file: ${directory}/operators, `)
   );
   await start.restart();
   assert.equal(await start.status("operations/sessions"), 200);
