@@ -121,6 +121,10 @@ for (const key of SCHEMA.filter(({ kind }) => isScalarKind(kind) || kind.of === 
       // What a rule of the key refuses is not printed either.
       if ("findings" in loading) continue;
       const written = writeOut(loading.settings);
+      if (key.path === "broker.auth.jwt.secret") {
+        assert.match(Object(load(written)).findings, /is what --output prints for a secret/);
+        continue;
+      }
       assert.equal(resolved(written), resolved(document), written);
       assert.equal(output(written), written);
     }

@@ -19,6 +19,8 @@ const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "broker.share.dead_letter_channel": { max_attempts: "1" },
   "channels.*.retry.backoff": { backoff_base: "1s" },
   "channels.*.retry.backoff_base": { backoff: "linear" },
+  "broker.auth.jwt.cert_file": { key_file: "/x" },
+  "broker.auth.jwt.key_file": { cert_file: "/x" },
   "broker.auth.http.body": { dialect: "emqx" },
   "broker.auth.http.cert_file": { key_file: "/x" },
   "broker.auth.http.key_file": { cert_file: "/x" },
@@ -76,6 +78,7 @@ function sample(key: Key): string {
   switch (kind.of) {
     case "text":
       if (/^broker\.auth\.http\..*url$/.test(key.path)) return "https://logins.example/user";
+      if (key.path.endsWith(".jwks_url")) return "https://login.example/keys";
       if (key.path.endsWith(".url")) return "postgresql://user@db.example/plant";
       if (key.path.endsWith(".signing_secret")) return `whsec_${"A".repeat(32)}`;
       if (key.path.endsWith(".proxy")) return "http://proxy.example:3128";
@@ -103,7 +106,7 @@ function sample(key: Key): string {
     case "texts":
       return '["https://a.example"]';
     case "pairs":
-      return '{accept: text/plain}';
+      return "{accept: text/plain}";
     case "columns":
       return "{sample: TEXT}";
     case "levels":
@@ -160,7 +163,22 @@ export function documentWith(
   if (/^broker\.share\.(max_attempts|dead_letter_channel)$/.test(key.path)) {
     root.set("channels", "{failed: {type: append}, narrow: {type: append, filter: a/+}}");
   }
+  if (key.path.startsWith("broker.auth.jwt.")) completeTokens(root, tree, last);
   return write(root, 0);
+}
+
+/** Gives the block of tokens exactly one source of keys, which suits the key under test. */
+function completeTokens(root: Tree, jwt: Tree, tested: string): void {
+  if (!/^(secret|secret_file|public_key_file|jwks_file|jwks_url)$/.test(tested) || jwt.size === 0) {
+    if (/^(secret_encoding|jwks_url)$/.test(tested)) jwt.set("secret_file", "/secret");
+    else jwt.set("jwks_url", "https://login.example/keys");
+  }
+  for (const name of ["issuer", "audience"]) if (name !== tested) jwt.set(name, "sample");
+  if (/^(issuer|audience)$/.test(tested)) {
+    jwt.delete("jwks_url");
+    jwt.set("secret_file", "/secret");
+  }
+  if (tested === "roles_claim") (root.get("broker") as Tree).set("mqtt", "{acl_file: /acl}");
 }
 
 /** Adds what must stand under `node`. */

@@ -10,7 +10,11 @@ export function checkJwt(broker: Block, findings: Findings): void {
   if (jwt === undefined || jwt.blamed) return;
   const has = (key: string) => jwt.settings.get(key)?.written === true;
   const refuse = (key: string, says: string) => {
-    if (has(key)) findings.add(jwt.placeOf(key), `${jwt.path}.${key}`, says);
+    // `--output` writes every default, and what it writes must load again.
+    const setting = jwt.settings.get(key);
+    if (has(key) && setting!.text !== setting!.key.default) {
+      findings.add(jwt.placeOf(key), `${jwt.path}.${key}`, says);
+    }
   };
   const [source, ...others] = KEY_SOURCES.filter(has);
   if (source === undefined) {

@@ -24,6 +24,13 @@ function algorithmFault(name: string): string | undefined {
     : `is no signature algorithm; write one of ${ALGORITHMS.join(", ")}`;
 }
 
+const HIDDEN = "***";
+
+/** A copy of what `--output` prints must not start a broker whose secret everybody knows. */
+function secretFault(secret: string): string | undefined {
+  return secret === HIDDEN ? "is what --output prints for a secret; write the secret" : undefined;
+}
+
 function urlFault(written: string): string | undefined {
   const url = URL.parse(written);
   if (url === null || !/^https?:$/.test(url.protocol)) {
@@ -43,8 +50,8 @@ export const JWT_KEYS = [
   },
   {
     path: "broker.auth.jwt.secret",
-    kind: text,
-    shown: () => "***",
+    kind: { of: "text", fault: secretFault },
+    shown: () => HIDDEN,
     doc: "The shared secret of tokens that are signed with HS256, HS384 or HS512.",
   },
   {
