@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { acl, cheapHash, PLANT } from "../auth/support.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
+import { Certified } from "../support/certificates.ts";
 import { seeded } from "../support/random.ts";
 import { dynsecFiles, DynsecModel, FILTERS, NAMES, SECRET, TOPICS } from "./dynsec_model.ts";
 import { translated } from "./translated.ts";
@@ -193,4 +194,19 @@ Deno.test("G4.2 dynamic security grants nothing behind a file plugin that is ask
   );
   assert.equal(users.size, 0);
   assert.match(said, /conf:4: plugin is a listener's second plugin/);
+});
+
+Deno.test("G4.2 a client that a certificate names keeps its roles, unless it is disabled", () => {
+  const root = Certified.authority("root");
+  const server = root.issue({ commonName: "localhost", dns: ["localhost"] });
+  const { acl } = moved(
+    {
+      roles: [role("all", "publishClientSend allow #", "subscribePattern allow #")],
+      clients: [client("ann", "all"), { ...client("off", "all"), disabled: true }],
+    },
+    `${PLUGIN}\nlistener 8883\ncafile ca\ncertfile cert\nkeyfile key\nrequire_certificate true
+use_identity_as_username true`,
+    { ca: root.cert, cert: server.cert, key: server.key },
+  );
+  assert.deepEqual(acl.users, { "*": [], ann: ["all"], off: [] });
 });
