@@ -7,6 +7,8 @@
  * 2. That record is retried until the remote broker accepts it.
  * 3. The other skipped records are read from the log and sent.
  * 4. The main reader handles the topic again.
+ *
+ * A held presence event also holds the same client's other event topic.
  */
 import { createHash } from "node:crypto";
 import { BRIDGE_NOTES } from "../../config/bridges.ts";
@@ -15,6 +17,7 @@ import { memory } from "../../platform/memory/account.ts";
 import { Serial } from "../../platform/serial.ts";
 import { noted, noteRow, retainedText, storeRows } from "../../storage/notes.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
+import { otherEventOf } from "../../topics/presence_order.ts";
 import { BRIDGE_MEMORY, type BridgeLane, HOLD_BYTES, type Parcel } from "./lane.ts";
 import type { Readable } from "./log_source.ts";
 import type { HeldRecords, HoldState, PeerRefusal, TopicHold } from "./parking.ts";
@@ -145,6 +148,10 @@ export class HeldTopics {
     }
   }
 
+  #holding(topic: string): HeldTopic | undefined {
+    return this.#topics.get(topic) ?? this.#topics.get(otherEventOf(topic) ?? topic);
+  }
+
   #add(note: HeldNote): HeldTopic {
     const fresh = { joined: false, trimmed: false, running: false, refusal: undefined };
     const held = { ...note, ...fresh, hold: undefined };
@@ -195,7 +202,7 @@ export class HeldTopics {
    * topic, the bridge keeps that topic's records and sends them later.
    */
   #needs(topic: string, offset: Offset): boolean {
-    const held = this.#topics.get(topic);
+    const held = this.#holding(topic);
     return held !== undefined && offset >= held.offset && offset <= held.last;
   }
 
@@ -205,7 +212,7 @@ export class HeldTopics {
    * itself.
    */
   takes(topic: string, offset: Offset): boolean {
-    const held = this.#topics.size === 0 ? undefined : this.#topics.get(topic);
+    const held = this.#topics.size === 0 ? undefined : this.#holding(topic);
     if (held === undefined) return false;
     // After a crash, the main reader meets records again that it has handed over before.
     if (offset <= held.last) return true;
@@ -229,11 +236,11 @@ export class HeldTopics {
     accepted: readonly Offset[],
     refusal: PeerRefusal,
   ): boolean {
-    if (!this.#topics.has(topic) && !this.#hasRoom) return false;
+    const before = this.#holding(topic);
+    if (before === undefined && !this.#hasRoom) return false;
     const { offset, timestamp } = unsent;
-    const before = this.#topics.get(topic);
     if (before?.joined && before.records === 0) this.#remove(before);
-    const held = this.#topics.get(topic) ?? this.#add({
+    const held = this.#holding(topic) ?? this.#add({
       topic,
       offset,
       last: offset - 1,
@@ -365,15 +372,17 @@ export class HeldTopics {
    */
   async #read(held: HeldTopic, most: number): Promise<StoredRecord[]> {
     const { store } = this.log.channel;
+    const other = otherEventOf(held.topic);
+    const topics = other && this.rule.carries(other) ? [held.topic, other] : [held.topic];
     while (held.offset <= held.last && this.#isCurrent(held)) {
-      const page = await store.readMatching(held.offset, [held.topic], most, READ_BYTES);
+      const page = await store.readMatching(held.offset, topics, most, READ_BYTES);
       if (page.belowFloor) {
         held.trimmed = true;
         held.offset = page.floor;
         continue;
       }
       const records = page.records.filter(({ offset, message }) =>
-        offset <= held.last && message.topic === held.topic && !held.accepted.includes(offset)
+        offset <= held.last && topics.includes(message.topic) && !held.accepted.includes(offset)
       );
       const next = Math.min(Math.max(page.next, held.offset + 1), held.last + 1);
       held.offset = records[0]?.offset ?? next;

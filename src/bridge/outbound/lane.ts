@@ -1,6 +1,8 @@
 import { Fifo } from "../../platform/fifo.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
+import { PRESENCE_EVENTS } from "../../topics/filter.ts";
+import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { BridgeContext } from "../context.ts";
 import type { HoldOwner, Parking, PeerRefusal, TopicHold } from "./parking.ts";
 
@@ -69,9 +71,15 @@ export function aheadOf(parcel: Parcel): Parcel | undefined {
   return parcel.ahead;
 }
 
+/** Returns a text that is equal for the messages of one topic, and for the events of one client. */
+export function orderKeyIn({ message: { topic, localTopic = topic } }: Parcel): string {
+  return localTopic.startsWith(PRESENCE_EVENTS) ? orderKeyOf(localTopic) : topic;
+}
+
 /** The queued and in-flight messages of one topic. */
 interface TopicWindow {
-  readonly topic: string;
+  /** What `orderKeyIn` returns for these messages. */
+  readonly key: string;
   /**
    * The topic's messages that are ready to send or already sent, oldest first. They all have the
    * same QoS, because the remote broker keeps the order only within one QoS level.
@@ -167,17 +175,17 @@ export class BridgeLane implements HoldOwner {
     return count;
   }
 
-  /** Returns the number of messages that wait behind the in-flight messages of a topic. */
-  waitingOn(topic: string): number {
-    return this.#lines.get(topic)?.waiting?.length ?? 0;
+  /** Returns the number of messages that wait behind the in-flight ones of a parcel's topic. */
+  waitingOn(parcel: Parcel): number {
+    return this.#lines.get(orderKeyIn(parcel))?.waiting?.length ?? 0;
   }
 
   add(parcel: Parcel): void {
-    const { topic } = parcel.message;
-    let line = this.#lines.get(topic);
+    const key = orderKeyIn(parcel);
+    let line = this.#lines.get(key);
     if (line === undefined) {
       line = {
-        topic,
+        key,
         out: new Fifo(),
         open: 0,
         waiting: undefined,
@@ -185,7 +193,7 @@ export class BridgeLane implements HoldOwner {
         refused: undefined,
         hold: undefined,
       };
-      this.#lines.set(topic, line);
+      this.#lines.set(key, line);
       return this.#letOut(line, parcel);
     }
     (line.waiting ??= new Fifo()).push(parcel);
@@ -217,7 +225,7 @@ export class BridgeLane implements HoldOwner {
    */
   finish(parcel: Parcel): void {
     if (parcel.finished) return;
-    const line = this.#lines.get(parcel.message.topic)!;
+    const line = this.#lines.get(orderKeyIn(parcel))!;
     parcel.finished = true;
     while (line.out.peek()?.finished) line.out.shift();
     if (line.hold !== undefined) this.parking.release(line.hold, parcel.accepted === true);
@@ -229,7 +237,7 @@ export class BridgeLane implements HoldOwner {
   /** Sends a message again, after all in-flight messages of its topic have been answered. */
   resend(parcel: Parcel): void {
     if (parcel.finished) return;
-    const line = this.#lines.get(parcel.message.topic)!;
+    const line = this.#lines.get(orderKeyIn(parcel))!;
     if (!line.rewinding) this.#withdraw(line);
     line.rewinding = true;
     this.#closed(line);
@@ -249,7 +257,7 @@ export class BridgeLane implements HoldOwner {
   /** Pauses the topic of a message until a retry, even if the message is only in memory. */
   pause(parcel: Parcel, refusal: PeerRefusal): void {
     if (parcel.finished) return;
-    this.#lines.get(parcel.message.topic)!.refused ??= { parcel, refusal };
+    this.#lines.get(orderKeyIn(parcel))!.refused ??= { parcel, refusal };
     this.resend(parcel);
   }
 
@@ -259,7 +267,7 @@ export class BridgeLane implements HoldOwner {
       const parcel = this.ready.shift()!;
       // A finished message is left over from before `clear`, so `line` does not count it.
       if (parcel.finished) continue;
-      if (parcel.message.topic === line.topic) line.open--;
+      if (orderKeyIn(parcel) === line.key) line.open--;
       else this.ready.push(parcel);
     }
   }
@@ -269,7 +277,7 @@ export class BridgeLane implements HoldOwner {
     if (--line.open === 0 && line.rewinding) this.#rewind(line);
     if (line.hold !== undefined) this.#makeWay(line);
     this.#advance(line);
-    if (line.open === 0 && line.hold === undefined) this.#lines.delete(line.topic);
+    if (line.open === 0 && line.hold === undefined) this.#lines.delete(line.key);
   }
 
   #rewind(line: TopicWindow): void {
@@ -287,7 +295,7 @@ export class BridgeLane implements HoldOwner {
       }
     }
     line.waiting = unsent;
-    if (refused !== undefined && !taken) this.#hold(line, refused.refusal);
+    if (refused !== undefined && !taken) this.#hold(line, refused.parcel, refused.refusal);
     else if (line.hold !== undefined && !taken) this.#letOut(line, unsent.shift()!);
     else if (line.hold !== undefined) {
       this.parking.forget(line.hold);
@@ -299,9 +307,9 @@ export class BridgeLane implements HoldOwner {
    * Pauses a topic that the remote broker has refused. The topic's unsent messages stay in memory
    * until the next retry.
    */
-  #hold(line: TopicWindow, refusal: PeerRefusal): void {
+  #hold(line: TopicWindow, { message }: Parcel, refusal: PeerRefusal): void {
     if (line.hold !== undefined) return this.parking.refused(line.hold, refusal);
-    line.hold = this.parking.hold(this, line.topic, {
+    line.hold = this.parking.hold(this, message.topic, {
       count: () => line.open + line.waiting!.length,
       retry: () => {
         const first = line.waiting!.peek()!;
@@ -333,7 +341,8 @@ export class BridgeLane implements HoldOwner {
     const value = waiting.peek();
     if (line.open > 0 || value?.replacedBy === undefined) return;
     const behind = Array.from({ length: waiting.length - 1 }, (_, at) => waiting.at(at + 1)!);
-    if (behind.some(({ message }) => value.replacedBy!(message))) {
+    const { topic } = value.message;
+    if (behind.some(({ message }) => message.topic === topic && value.replacedBy!(message))) {
       this.deps.unsent.superseded++;
       return this.#giveUp(line, 1);
     }
@@ -352,7 +361,7 @@ export class BridgeLane implements HoldOwner {
     this.parking.release(line.hold!, false);
     line.hold = undefined;
     this.#advance(line);
-    if (line.open === 0) this.#lines.delete(line.topic);
+    if (line.open === 0) this.#lines.delete(line.key);
     for (const parcel of parcels) {
       parcel.finished = true;
       parcel.done();

@@ -4,6 +4,7 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
+import { orderKeyOf } from "../../topics/presence_order.ts";
 import { HeldTopics } from "./held_topics.ts";
 import type { BridgeLane } from "./lane.ts";
 import type { PeerRefusal } from "./parking.ts";
@@ -276,7 +277,7 @@ export class LogSource implements BridgeSource {
    */
   #hold(topic: string, refusal: PeerRefusal): boolean {
     const records = Array.from({ length: this.#open.length }, (_, at) => this.#open.at(at)!)
-      .filter((each) => each.topic === topic);
+      .filter((each) => orderKeyOf(each.topic) === orderKeyOf(topic));
     const unsent = records.filter(({ done }) => !done);
     const accepted = records.filter(({ done, offset }) => done && offset > unsent[0].offset);
     if (!this.held.hold(topic, unsent[0], accepted.map(({ offset }) => offset), refusal)) {

@@ -13,7 +13,7 @@ import { type PeerAcknowledgement, refusalText } from "../client/server_packets.
 import type { BridgeContext } from "../context.ts";
 import { SpeedAdvice } from "./advice.ts";
 import { AnswerOrder, type OrderedPublish } from "./answer_order.ts";
-import { aheadOf, BRIDGE_MEMORY, BridgeLane, type Parcel } from "./lane.ts";
+import { aheadOf, BRIDGE_MEMORY, BridgeLane, orderKeyIn, type Parcel } from "./lane.ts";
 import { PublishIds, QOS_1_IDS } from "./packet_ids.ts";
 import { Parking, type PeerRefusal } from "./parking.ts";
 import { PublishRate } from "./publish_rate.ts";
@@ -353,7 +353,7 @@ export class BridgeOutbox {
     if (deps.skipping) {
       deps.skipping = deps.context.clock.monotonic() - this.#skippedAt < SKIPPING_MS;
     } else if (this.#order !== undefined) {
-      const waiting = lane.waitingOn(parcel.message.topic);
+      const waiting = lane.waitingOn(parcel);
       this.advice.acknowledged(waiting, this.#flights.size, this.#link!.terms.window);
     }
     lane.finish(parcel);
@@ -535,5 +535,5 @@ export class BridgeOutbox {
 }
 
 function sameTopic(a: Flight, b: Flight): boolean {
-  return a.lane === b.lane && a.parcel.message.topic === b.parcel.message.topic;
+  return a.lane === b.lane && orderKeyIn(a.parcel) === orderKeyIn(b.parcel);
 }

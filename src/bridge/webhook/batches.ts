@@ -9,7 +9,7 @@ import type { WebhookConfiguration } from "../../config/webhooks.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
 import { recordSize } from "../../storage/record.ts";
 import { type BridgeContext, UNREADABLE } from "../context.ts";
-import { BRIDGE_MEMORY, BridgeLane, type Parcel } from "../outbound/lane.ts";
+import { BRIDGE_MEMORY, BridgeLane, orderKeyIn, type Parcel } from "../outbound/lane.ts";
 import { Parking, type PeerRefusal } from "../outbound/parking.ts";
 import type { WebhookOutcome } from "./outcome.ts";
 import {
@@ -163,7 +163,7 @@ export class WebhookBatches {
     lane.pause(parcel, refusal);
     // The topic's later records must not overtake this one, so they go back to their lane.
     this.#keepOnly((later) => {
-      if (later.lane !== lane || later.parcel.message.topic !== parcel.message.topic) return true;
+      if (later.lane !== lane || orderKeyIn(later.parcel) !== orderKeyIn(parcel)) return true;
       lane.resend(later.parcel);
       return false;
     });

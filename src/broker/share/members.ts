@@ -1,4 +1,5 @@
 import { slice } from "../../topics/partition.ts";
+import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { Session } from "../session/session.ts";
 import type { Member } from "./member.ts";
 
@@ -68,7 +69,7 @@ export class Members {
   }
 
   sliceOf(topic: string): number {
-    return this.ordered ? slice(topic, SLICES) : 0;
+    return this.ordered ? slice(orderKeyOf(topic), SLICES) : 0;
   }
 
   /**
