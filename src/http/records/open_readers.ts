@@ -7,6 +7,11 @@ const HOLDER = "http_readers";
 /** An estimate of the objects of one reader and its answer. */
 const READER_BYTES = 4 * 1024;
 
+/** A record of this size is larger than what a reader normally keeps. */
+const LARGE_RECORD_BYTES = 256 * 1024;
+/** What all readers together may keep while memory is short. One large record may exceed it. */
+const BYTES_WHILE_SHORT = 16 * 1024 * 1024;
+
 const readers = new Set<RecordReader>();
 
 memory.add({
@@ -22,7 +27,7 @@ memory.add({
   giveUp() {
     for (const reader of readers) {
       const { user } = reader.rights.caller;
-      if (reader.midRecord && memory.isLarge(HOLDER, "user", user)) reader.abandon();
+      if (reader.midRecord && memory.isLarge(HOLDER, "user", user)) reader.cutOff();
     }
   },
 });
@@ -31,6 +36,14 @@ memory.add({
 export function admitReader(user: string): void {
   if (memory.admitsReceiver(HOLDER, READER_BYTES, "user", user)) return;
   throw new ReadRefusal("unavailable", NO_MEMORY);
+}
+
+/** Returns a refusal if a reader may not keep a record of this size until its socket has taken it. */
+export function noRoomFor(bytes: number): ReadRefusal | undefined {
+  if (bytes < LARGE_RECORD_BYTES || !memory.short) return undefined;
+  const kept = readers.values().reduce((sum, each) => sum + (each.midRecord ? each.bytes : 0), 0);
+  if (kept === 0 || kept + bytes <= BYTES_WHILE_SHORT) return undefined;
+  return new ReadRefusal("unavailable", NO_MEMORY);
 }
 
 export function readerOpened(reader: RecordReader): void {

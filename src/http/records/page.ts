@@ -5,7 +5,6 @@
 import { Buffer } from "node:buffer";
 import type { Context } from "../../broker/context.ts";
 import type { HttpResponse } from "../../listeners/http/message.ts";
-import { NO_MEMORY } from "../../platform/memory/account.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import { readerClosed, readerOpened } from "./open_readers.ts";
 import type { RecordReader } from "./reader.ts";
@@ -73,7 +72,8 @@ async function* pagePieces(
     // The page keeps what it has. The request for the next page meets the error at its start.
     refusalFor(error, name, log);
   }
-  if (reader.abandoned) throw new Error(`a page of records was cut off: ${NO_MEMORY}`);
+  // The JSON stays incomplete, so the caller cannot take it for a page.
+  if (reader.abandoned) return;
   const more = reader.behind;
   reader.release();
   const next = await reader.cursor();

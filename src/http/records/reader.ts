@@ -16,6 +16,7 @@ import {
   type RecordCursor,
   signed,
 } from "./cursor.ts";
+import { noRoomFor } from "./open_readers.ts";
 import { messageAt } from "./range.ts";
 import { badPosition, ReadRefusal } from "./refusals.ts";
 import type { ReadRights } from "./rights.ts";
@@ -151,6 +152,18 @@ export class RecordReader {
     this.release();
   }
 
+  /** Gives up in the middle of a record, because the broker needs its memory. */
+  cutOff(): void {
+    this.context.log.warn(
+      "cut off an HTTP reader that held a large record while memory was short",
+      {
+        channel: this.channel.name,
+        client: this.rights.caller.name,
+      },
+    );
+    this.abandon();
+  }
+
   /** The cursor behind the last record that was taken. It exists once a record has been taken. */
   get lastCursor(): string {
     const known = this.#known!;
@@ -181,6 +194,8 @@ export class RecordReader {
       else if (verdict === "stop") this.#obstacle = Promise.resolve(this.#denied(offset));
       else if (verdict !== "send") this.#obstacle = verdict;
       else {
+        const refusal = noRoomFor(message.payload.length);
+        if (refusal !== undefined) return void (this.#obstacle = Promise.resolve(refusal));
         this.#moveTo(offset + 1);
         this.#known = { after: offset, checksum: checksumOfReceived(message) };
         this.#atFloor = false;
