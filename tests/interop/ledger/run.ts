@@ -15,7 +15,7 @@ export const STANDSTILL_MS = patient(60_000);
 const POLL_MS = 20;
 
 /** For so many other publishes, one is added on a stream of the HTTP features. */
-const PUBLISHES_FOR_ONE_OF_HTTP = 6;
+const PUBLISHES_FOR_ONE_OF_HTTP = 8;
 
 type Hook = () => void | Promise<void>;
 

@@ -15,18 +15,15 @@ export async function overLink<T>(step: Promise<T>): Promise<T> {
 
 export class Requests implements Socket {
   readonly #abort = new AbortController();
-  readonly #pool = Deno.createHttpClient({});
 
   constructor(private readonly run: Run, private readonly user = TRUSTED_USER) {}
 
   /** @throws TurnedAway if the connection breaks */
   fetch(path: string, init: RequestInit & { headers?: Record<string, string> } = {}) {
-    if (this.#abort.signal.aborted) throw new TurnedAway("the client has cut its connections");
     return overLink(fetch(`http://127.0.0.1:${this.run.httpPort}${path}`, {
       ...init,
       headers: { ...init.headers, authorization: `Basic ${btoa(`${this.user}:${PASSWORD}`)}` },
       signal: this.#abort.signal,
-      client: this.#pool,
     }));
   }
 
@@ -35,9 +32,7 @@ export class Requests implements Socket {
   }
 
   [Symbol.dispose](): void {
-    if (this.#abort.signal.aborted) return;
     this.#abort.abort();
-    this.#pool.close();
   }
 }
 
@@ -50,7 +45,9 @@ export abstract class HttpClient extends Client<Requests> {
     return this.run.httpRandom;
   }
 
-  protected override open(): Promise<Requests> {
-    return Promise.resolve(new Requests(this.run, this.user));
+  protected override async open(): Promise<Requests> {
+    // While the broker is down, this is much cheaper to repeat than a request.
+    (await Deno.connect({ hostname: "127.0.0.1", port: this.run.httpPort })).close();
+    return new Requests(this.run, this.user);
   }
 }

@@ -88,18 +88,21 @@ export class EventStreamReader extends HttpClient implements Consumer {
 export function pageReader(run: Run, options: RecordOptions): () => Promise<void> {
   const offsets = new Offsets(run, options);
   let from = "0";
-  return async () => {
+  const read = async () => {
     using requests = new Requests(run, options.user);
     for (let more = true; more;) {
       const response = await requests.fetch(
         `${pathOf(options)}&limit=${PAGE_RECORDS}&from=${from}`,
       );
-      // The run polls again, so a database that is not back yet only delays the page.
-      if (response.status === 503) return;
       if (response.status !== 200) refused(response.status, await response.text());
       const page = await response.json();
       for (const record of page.records) offsets.receive(record);
       [from, more] = [page.next, page.more];
     }
   };
+  // The run polls again, so a database that is not back yet only delays a page.
+  return () =>
+    read().catch((error) => {
+      if (!(error instanceof TurnedAway)) throw error;
+    });
 }
