@@ -52,6 +52,11 @@ export interface ApplicationRoute {
    * because the id of `HttpCall.caller` has not been checked.
    */
   readonly namesClientIds?: true;
+  /**
+   * Returns what to send in the place of a 503 that the route itself has not caused, as when the
+   * login cannot be checked. The caller may not be logged in.
+   */
+  unavailable?(request: HttpRequest, reason: string): HttpResponse;
   /** @throws HttpError or StorageFailure, which become a JSON response with a `reason` */
   answer(call: HttpCall): HttpResponse | Promise<HttpResponse>;
 }

@@ -37,6 +37,8 @@ export class ApplicationRouter {
     busy?: string,
   ): Promise<HttpResponse> {
     const path = this.#paths.find((path) => parameterIn(path, request.path) !== undefined);
+    const wanted = request.method === "HEAD" ? "GET" : request.method;
+    const route = this.routes.find((route) => route.path === path && route.method === wanted);
     const admitted = admitsPage(request.head, this.allowedOrigins());
     let response: HttpResponse;
     try {
@@ -49,9 +51,14 @@ export class ApplicationRouter {
       if (busy !== undefined) {
         throw this.logins.refuse(entrance, { code: Reason.ServerBusy, reason: busy });
       }
-      response = await this.#route(path, request, entrance);
+      response = route === undefined
+        ? this.#withoutRoute(path, request)
+        : await this.#call(route, request, entrance);
     } catch (error) {
       response = errorResponse(error);
+      if (response.status === 503) {
+        response = route?.unavailable?.(request, (error as Error).message) ?? response;
+      }
     }
     const statuses = this.answered.get(path ?? "none") ?? new Map<number, number>();
     statuses.set(response.status, (statuses.get(response.status) ?? 0) + 1);
@@ -62,23 +69,16 @@ export class ApplicationRouter {
     return { ...response, headers, closes };
   }
 
-  async #route(
-    path: string | undefined,
+  async #call(
+    route: ApplicationRoute,
     request: HttpRequest,
     entrance: HttpEntrance,
   ): Promise<HttpResponse> {
-    if (path === undefined) {
-      throw new HttpError(404, `there is no such route; there are ${this.#paths.join(", ")}`);
-    }
-    const wanted = request.method === "HEAD" ? "GET" : request.method;
-    if (path === OPENAPI_PATH && wanted === "GET") return openApiResponse();
-    const route = this.routes.find((route) => route.path === path && route.method === wanted);
-    if (route === undefined) return this.#otherMethod(path, request);
     checkQuery(request, route.query);
     if (listed(request.head, "content-encoding").some((coding) => coding !== "identity")) {
       throw new HttpError(415, "send the body without a Content-Encoding");
     }
-    const parameter = percentDecoded(parameterIn(path, request.path)!, "the path");
+    const parameter = percentDecoded(parameterIn(route.path, request.path)!, "the path");
     const { broker, logins } = this;
     const as = (clientId: string) => logins.logIn(request, entrance, clientId);
     const clientId = request.query.get("client_id") ?? "";
@@ -88,7 +88,11 @@ export class ApplicationRouter {
     return await route.answer({ broker, request, caller, parameter, as });
   }
 
-  #otherMethod(path: string, { method, head }: HttpRequest): HttpResponse {
+  #withoutRoute(path: string | undefined, { method, head }: HttpRequest): HttpResponse {
+    if (path === undefined) {
+      throw new HttpError(404, `there is no such route; there are ${this.#paths.join(", ")}`);
+    }
+    if (path === OPENAPI_PATH && (method === "GET" || method === "HEAD")) return openApiResponse();
     const own = this.routes.filter((route) => route.path === path).map(({ method }) => method);
     const methods = (path === OPENAPI_PATH ? ["GET"] : own).join(", ").replace("GET", "GET, HEAD");
     if (method === "OPTIONS") return preflightResponse(head, methods);

@@ -8,6 +8,7 @@ import { acl, EVERYTHING, SECRET } from "../support/guarded.ts";
 import { basic } from "../support/http.ts";
 import { until } from "../support/wait.ts";
 import { Gateway, headOf } from "./gateway.ts";
+import { Records } from "./records/reading.ts";
 
 const PANEL = "https://panel.example.com";
 const USERS = ["ann", "bob", "dev", "slow", "plain"];
@@ -185,6 +186,8 @@ Deno.test("callers of a listener without users", async (test) => {
     const { status, headers, json } = await gateway.get("/v1/topics/log/a");
     assert.deepEqual([status, headers.get("connection")], [503, "close"]);
     assert.match(json.reason, /max_connections/);
+    await using events = await new Records(gateway, "log").stream();
+    assert.equal((await events.last()).error, "unavailable");
   });
 
   await test.step("H1.10 a stop answers the request in progress", async () => {

@@ -29,12 +29,17 @@ export interface RecordQuery {
   readonly limit: number;
 }
 
+/** Returns true if the request asks for server-sent events. */
+export function wantsEvents(head: RequestHead): boolean {
+  return listed(head, "accept").some((type) =>
+    /^text\/event-stream\s*(;|$)/.test(type) && !/;\s*q=0(\.0*)?\s*$/.test(type)
+  );
+}
+
 /** @throws ReadRefusal */
 export function readRecordQuery(head: RequestHead, limits: Limits, now: Nanoseconds): RecordQuery {
   const query = queryOf(head.target);
-  const follows = listed(head, "accept").some((type) =>
-    /^text\/event-stream\s*(;|$)/.test(type) && !/;\s*q=0(\.0*)?\s*$/.test(type)
-  );
+  const follows = wantsEvents(head);
   // An empty parameter counts as absent.
   const [from, to, limit] = ["from", "to", "limit"].map((name) => query.get(name) || undefined);
   if (follows && limit !== undefined) throw malformed("limit is for pages; end a stream with to");

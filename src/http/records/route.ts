@@ -1,13 +1,13 @@
 /** `GET /v1/channels/<name>/records`: a range of an `append` channel, as a page or as events. */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
-import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
+import { type HttpRequest, type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { QUEUE_FORM } from "../../topics/queue_filter.ts";
 import type { ApplicationRoute, HttpCall } from "../route.ts";
 import { errorEvent, eventResponse, RecordEvents } from "./event_stream.ts";
 import { admitReader } from "./open_readers.ts";
 import { pageResponse } from "./page.ts";
-import { readRecordQuery, type ReadStart, type RecordQuery } from "./parameters.ts";
+import { readRecordQuery, type ReadStart, type RecordQuery, wantsEvents } from "./parameters.ts";
 import { endOffset, startOffset } from "./range.ts";
 import { RecordReader } from "./reader.ts";
 import { ReadRefusal, refusalFor } from "./refusals.ts";
@@ -17,22 +17,25 @@ export const RECORDS_ROUTE: ApplicationRoute = {
   method: "GET",
   path: "/v1/channels/{name}/records",
   query: ["filter", "from", "to", "limit"],
+  unavailable,
   async answer(call) {
-    const { limits, clock, log } = call.broker.context;
-    let query: RecordQuery | undefined;
+    const { broker: { context: { limits, clock, log } }, request } = call;
     try {
-      query = readRecordQuery(call.request.head, limits, clock.wall());
-      return await answerQuery(call, query);
+      return await answerQuery(call, readRecordQuery(request.head, limits, clock.wall()));
     } catch (error) {
       const refusal = refusalFor(error, call.parameter, log);
-      const response = jsonResponse(refusal.status, refusal.body);
-      if (refusal.word !== "unavailable") return response;
-      // An EventSource gives up for good at any status but 200, and this failure will pass.
-      if (query?.follows) return eventResponse(errorEvent(refusal));
-      return { ...response, headers: [["Retry-After", "2"]] };
+      if (refusal.word === "unavailable") return unavailable(request, refusal.message);
+      return jsonResponse(refusal.status, refusal.body);
     }
   },
 };
+
+function unavailable({ head }: HttpRequest, reason: string): HttpResponse {
+  const refusal = new ReadRefusal("unavailable", reason);
+  // An EventSource gives up for good at any status but 200, and this failure will pass.
+  if (wantsEvents(head)) return eventResponse(errorEvent(refusal));
+  return { ...jsonResponse(refusal.status, refusal.body), headers: [["Retry-After", "2"]] };
+}
 
 async function answerQuery(call: HttpCall, query: RecordQuery): Promise<HttpResponse> {
   const { context } = call.broker;

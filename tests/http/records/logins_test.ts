@@ -68,6 +68,11 @@ Deno.test("H2.11 streams follow the rights of tokens and of a back end", async (
     const { event, status } = await events.last();
     assert.deepEqual([event, status], ["error", 503]);
     assert.equal((await log.page(`from=${events.lastId}`)).status, 503);
+    // An EventSource would never come back after a 503, which is what a page gets.
+    const newcomer = new Records(gateway, "log", "heidi");
+    assert.equal((await newcomer.page()).status, 503);
+    await using postponed = await newcomer.stream();
+    assert.equal((await postponed.last()).error, "unavailable");
     down = false;
     const page = await until("the back end to be asked again", async () => {
       const page = await log.page(`from=${events.lastId}`);
