@@ -22,6 +22,8 @@ const TOKEN = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 const REQUEST_LINE = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+) ([!-~]+) HTTP\/(\d\.\d)$/;
 // deno-lint-ignore no-control-regex
 const FORBIDDEN = /[\x00-\x08\x0a-\x1f\x7f]/;
+/** The look behind keeps a long run of inner spaces from being searched once for each of them. */
+const OUTER_SPACES = /^[ \t]+|(?<![ \t])[ \t]+$/g;
 
 const CR = 0x0d;
 const LF = 0x0a;
@@ -54,7 +56,7 @@ export function parseRequestHead(head: Uint8Array): RequestHead | BadRequest {
   for (const field of lines) {
     const colon = field.indexOf(":");
     const name = field.slice(0, Math.max(colon, 0));
-    const value = field.slice(colon + 1).replace(/^[ \t]+|[ \t]+$/g, "");
+    const value = field.slice(colon + 1).replace(OUTER_SPACES, "");
     if (!TOKEN.test(name) || FORBIDDEN.test(value)) return bad("a header field is malformed");
     const key = name.toLowerCase();
     const values = fields.get(key);

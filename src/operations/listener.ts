@@ -55,6 +55,8 @@ export class OperationsListener extends HttpListener<OperationsListenerConfigura
       timers,
       log,
       staysOpenAfterBody: false,
+      // An operator needs the actions most when memory is full, and the connections are few.
+      limitsBodyMemory: false,
       admit: () => this.open < MOST_CONNECTIONS || this.closeIdle() ? { answer } : undefined,
       failed: (error) =>
         log.error("a request of the operations listener failed on an internal error", {

@@ -75,6 +75,7 @@ export class HttpService {
         timers,
         log,
         staysOpenAfterBody: true,
+        limitsBodyMemory: true,
         handshakeMs: limits.connectTimeoutMs,
         rate: new ConnectRate(limits.maxConnectRate, clock),
         onRefused: (code, address, reason) => refusedHandshake(context, address, { code, reason }),

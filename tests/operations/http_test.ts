@@ -7,6 +7,8 @@ import {
   LONGEST_HEAD_BYTES,
 } from "../../src/listeners/http/connection.ts";
 import { textResponse } from "../../src/listeners/http/message.ts";
+import { parseRequestHead } from "../../src/listeners/request_head.ts";
+import { memory } from "../../src/platform/memory/account.ts";
 import { ask, RawHttp } from "../support/http.ts";
 import { sleep, until } from "../support/wait.ts";
 import { openListener, ROUTES } from "./listener.ts";
@@ -227,4 +229,32 @@ Deno.test("connections that have ended leave their places to others, however man
     assert.equal((await http.answer()).status, 200);
     await http.closed();
   }
+});
+
+Deno.test("an operator's request is read although memory is full, because it may free some", async () => {
+  const routes = new Map(ROUTES).set("/body", {
+    methods: ["POST"],
+    open: true,
+    answer: async (request) => {
+      const body = await request.body();
+      return textResponse("status" in body ? body.status : 200, "");
+    },
+  });
+  using listener = openListener(undefined, {}, routes);
+  using http = await RawHttp.open(listener.where);
+  const { admits } = memory;
+  memory.admits = () => false;
+  try {
+    await http.write("POST /body HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\n{}");
+    assert.equal((await http.answer()).status, 200);
+  } finally {
+    memory.admits = admits;
+  }
+});
+
+Deno.test("the spaces inside a header cost no more than its other characters", () => {
+  // If the work grew with the square of the length, this would take many minutes.
+  const value = `a${" ".repeat(1_000_000)}b`;
+  const head = parseRequestHead(new TextEncoder().encode(`GET / HTTP/1.1\r\nA: ${value} \r\n\r\n`));
+  assert.ok("fields" in head && head.fields.get("a")![0] === value);
 });

@@ -25,6 +25,8 @@ export interface BodyConnection {
   readonly input: HttpInput;
   /** The client's address without its port. The body's memory is reported under this name. */
   readonly host: string;
+  /** If false, the body is read however short memory is. It is still counted. */
+  readonly limitsMemory: boolean;
   write(bytes: Uint8Array): Promise<void>;
   /** Restarts the connection's timeout. */
   progress(): void;
@@ -69,13 +71,13 @@ export class RequestBody {
   }
 
   #count(): void {
-    const { host, cut } = this.connection;
+    const { host, limitsMemory, cut } = this.connection;
     this.#unregister = memory.add({
       name: HOLDER,
       measure: (report) => report(this.#bytes.length, "client", host),
       giveUp: () => {
         const isLarge = this.#bytes.length > FIRST_BYTES && memory.isLarge(HOLDER, "client", host);
-        if (isLarge && !this.complete) cut();
+        if (limitsMemory && isLarge && !this.complete) cut();
       },
     });
   }
@@ -121,8 +123,9 @@ export class RequestBody {
 
   #grow(most: number): boolean {
     const size = Math.min(most, Math.max(FIRST_BYTES, 4 * this.#length));
-    if (!memory.admits(HOLDER, size, "client", this.connection.host)) return false;
-    if (size > FIRST_BYTES && !memory.hasRoom(size, 0)) return false;
+    if (!this.connection.limitsMemory) memory.grew(size);
+    else if (!memory.admits(HOLDER, size, "client", this.connection.host)) return false;
+    else if (size > FIRST_BYTES && !memory.hasRoom(size, 0)) return false;
     const grown = new Uint8Array(size);
     grown.set(this.#bytes);
     this.#bytes = grown;

@@ -45,6 +45,8 @@ export interface HttpOptions {
   readonly address: string;
   /** If true, another request may follow one whose body was read to its end. */
   readonly staysOpenAfterBody: boolean;
+  /** If true, a request body is refused or cut off when memory is short. */
+  readonly limitsBodyMemory: boolean;
   /** If true, the connection is over a limit, and is kept only to answer its first request. */
   readonly refused: boolean;
   readonly answer: (request: HttpRequest) => Promise<HttpResponse>;
@@ -102,6 +104,7 @@ export class HttpConnection {
 
   /** Serves one request. Returns false if the connection must close. */
   async #serveOne(): Promise<boolean> {
+    this.#input.skipLineBreaks();
     this.#idle = this.#input.empty;
     this.#within(this.#idle && !this.on.refused ? IDLE_MS : HEAD_MS);
     const head = await this.#input.head(() => {
@@ -148,6 +151,7 @@ export class HttpConnection {
     return {
       input: this.#input,
       host: this.on.address.replace(/:\d+$/, ""),
+      limitsMemory: this.on.limitsBodyMemory,
       write: (bytes) => this.link.write(bytes),
       progress,
       cut: () => this.cut(),

@@ -8,6 +8,7 @@ import { type BadRequest, headEnd, parseRequestHead, type RequestHead } from "..
 export const LONGEST_HEAD_BYTES = 16 * 1024;
 const FIRST_BUFFER_BYTES = 1_024;
 
+const CR = 0x0d;
 const LF = 0x0a;
 
 /** Reads the requests of one HTTP connection, and keeps the bytes that arrived ahead of their use. */
@@ -28,9 +29,17 @@ export class HttpInput {
   }
 
   /**
+   * Drops the line breaks that stand before a request (RFC 9112, section 2.2). Small devices often
+   * send one after a body.
+   */
+  skipLineBreaks(): void {
+    while (!this.empty && [CR, LF].includes(this.#buffer[this.#start])) this.#start++;
+  }
+
+  /**
    * Reads and parses the request line and headers. Returns undefined if the connection closes
    * first.
-   * @param arrived called after each read from the socket
+   * @param arrived called whenever a part of the request has arrived
    */
   async head(arrived: () => void): Promise<RequestHead | BadRequest | undefined> {
     if (this.empty && this.#buffer.length > FIRST_BUFFER_BYTES) {
@@ -45,7 +54,8 @@ export class HttpInput {
         return { status: 431, reason: `a head may have ${LONGEST_HEAD_BYTES} bytes` };
       }
       if (!await this.#fill()) return undefined;
-      arrived();
+      this.skipLineBreaks();
+      if (!this.empty) arrived();
     }
   }
 

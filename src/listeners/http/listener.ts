@@ -18,6 +18,8 @@ export interface HttpServing {
   readonly log: Log;
   /** If true, another request may follow one that had a body. */
   readonly staysOpenAfterBody: boolean;
+  /** If true, a request body is refused or cut off when memory is short. */
+  readonly limitsBodyMemory: boolean;
   readonly handshakeMs?: number;
   readonly rate?: ConnectRate;
   /** Called when a TLS or PROXY handshake refuses a connection. */
@@ -101,7 +103,7 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
   async #serve(
     accepted: AcceptedSocket,
     admitted: AdmittedHttpSocket,
-    { clock, timers, staysOpenAfterBody, failed }: HttpServing,
+    { clock, timers, staysOpenAfterBody, limitsBodyMemory, failed }: HttpServing,
   ): Promise<void> {
     const carried = await this.#handshakes!.carry(accepted);
     if (carried === undefined) return;
@@ -111,6 +113,7 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
       timers,
       address: carried.address,
       staysOpenAfterBody,
+      limitsBodyMemory,
       refused: admitted.refused === true,
       answer: (request) => admitted.answer(request, carried),
       failed: (error) => failed(error instanceof Error ? error.stack ?? error.message : `${error}`),
