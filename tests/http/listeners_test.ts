@@ -1,7 +1,9 @@
 /** The listeners of `broker.http`: their configuration, TLS, proxies, and what lies behind them. */
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
+import { once } from "node:events";
 import { request as httpsRequest } from "node:https";
+import { connect as connectTls } from "node:tls";
 import { boundQueue } from "../amqp/support/site.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { Receiver } from "../bridge/receiver.ts";
@@ -116,6 +118,31 @@ http:
       403,
     ]);
     assert.equal(await status("own/press-7", others.issue({ commonName: "press-7" })), "refused");
+  });
+
+  await test.step("H1.10 a reload renews the certificate, and keeps a listener that it lacks", async () => {
+    const renewed = servers.issue({ commonName: "renewed", dns: ["localhost"] });
+    Deno.writeTextFileSync(`${broker.directory}/ecdsa.crt`, renewed.cert);
+    Deno.writeTextFileSync(`${broker.directory}/ecdsa.key`, renewed.key);
+    const file = `${broker.directory}/saguin.yaml`;
+    const text = Deno.readTextFileSync(file);
+    Deno.writeTextFileSync(file, text.replace(/^ {2}http:\n( {4}.*\n)+/m, ""));
+    broker.signal("SIGHUP");
+    await broker.line(/waits for a restart.*broker\.http/);
+    await broker.line(/msg="?reloaded/);
+    const { cert, key } = devices.issue({ commonName: "press-7" });
+    const socket = connectTls(secure, "127.0.0.1", {
+      servername: "localhost",
+      ca: servers.cert,
+      cert,
+      key,
+    });
+    await once(socket, "secureConnect");
+    const { subject } = socket.getPeerCertificate();
+    socket.destroy();
+    assert.equal(subject.CN, "renewed");
+    assert.equal((await post("a", basic("ann", SECRET))).status, 202);
+    assert.equal((await post("a", {})).status, 401);
   });
 
   await test.step("H1.10 a Unix socket serves, and a trusted proxy gives the address", async () => {

@@ -50,6 +50,11 @@ export class Browser implements AsyncDisposable {
     return this.#ask("open", { width: 1280, height: 900, scheme: "light", ...opening });
   }
 
+  /** Goes to another address with the same profile. */
+  go(url: string): Promise<void> {
+    return this.#ask("go", { url });
+  }
+
   heard(): Promise<{ readonly complaints: string[]; readonly requests: string[] }> {
     return this.#ask("heard");
   }

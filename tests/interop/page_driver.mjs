@@ -37,6 +37,9 @@ const commands = {
     const response = await page.goto(url);
     return response.status();
   },
+  async go({ url }) {
+    await page.goto(url);
+  },
   /** What the page complained of since it was opened, and what it asked for. */
   heard: () => ({ complaints, requests }),
   text: ({ selector }) => page.locator(selector).first().innerText(),
