@@ -11,6 +11,10 @@ const text = (bytes: Uint8Array | undefined) => new TextDecoder().decode(bytes);
 Deno.test("publishes and values over HTTP", async (test) => {
   await using gateway = await Gateway.start({}, {
     provider: "sqlite",
+    channels: `log: {type: append}
+state: {type: latest}
+jobs: {type: queue}
+small: {type: append, max_bytes: ${2 * LARGEST}}`,
     limits: `max_message_size: ${LARGEST}\nmax_header_count: 3`,
     mqtt: "sys_interval: 10s",
     ingest: 'routes: ["rows/#:readings"]',
@@ -36,6 +40,14 @@ Deno.test("publishes and values over HTTP", async (test) => {
   await test.step("H1.1 a table has the row when the publish is answered", async () => {
     assert.equal((await gateway.post("/v1/topics/rows/a", '{"t": 21.5}')).status, 200);
     assert.match((await gateway.operations("/v1/operations/ingest/readings")).body, /21\.5/);
+  });
+
+  await test.step("H1.1 a full channel refuses with 507", async () => {
+    const statuses = [];
+    for (let i = 0; i < 4; i++) {
+      statuses.push((await gateway.post("/v1/topics/small/a", "x".repeat(50_000))).status);
+    }
+    assert.deepEqual(statuses, [200, 200, 507, 507]);
   });
 
   await test.step("H1.1 a publish that nobody takes gets 202", async () => {
@@ -247,6 +259,15 @@ Deno.test("publishes and values over HTTP", async (test) => {
     assert.equal((await http.answer()).status, 413);
   });
 
+  await test.step("H1.9 a line break after a body, as println sends it, is no request", async () => {
+    using http = await gateway.open();
+    const post = headOf("POST", "/v1/topics/state/line", { headers: { "Content-Length": "1" } });
+    for (const body of ["a", "b"]) {
+      await http.write(`${post}${body}\r\n`);
+      assert.equal((await http.answer()).status, 200);
+    }
+  });
+
   await test.step("H1.9 a body that is badly framed or cut off publishes nothing", async () => {
     const chunked = { "Transfer-Encoding": "chunked" };
     for (
@@ -285,14 +306,4 @@ Deno.test("publishes and values over HTTP", async (test) => {
     );
     for (const [name, type] of HTTP_CATALOGUE) assert.ok(body.includes(`# TYPE ${name} ${type}\n`));
   });
-});
-
-Deno.test("H1.1 a full channel refuses with 507", async () => {
-  const channels = "small: {type: append, filter: small/#, max_bytes: 4KiB}";
-  await using gateway = await Gateway.start({}, { channels, limits: "max_message_size: 2KiB" });
-  const statuses = [];
-  for (let i = 0; i < 5; i++) {
-    statuses.push((await gateway.post("/v1/topics/small/a", "x".repeat(1_500))).status);
-  }
-  assert.deepEqual(statuses, [200, 200, 507, 507, 507]);
 });

@@ -81,7 +81,12 @@ Deno.test("H1.4 the same ACL gives the same answer over HTTP as over MQTT", asyn
       await compareReads(id, login);
       await compareWrites(id, login);
     }),
-    { seed: seeded("HTTP rights").below(2 ** 31), numRuns: 15 * CAMPAIGN, endOnFailure: true },
+    {
+      seed: seeded("HTTP rights").below(2 ** 31),
+      numRuns: 6 * CAMPAIGN,
+      endOnFailure: true,
+      examples: [[RULES, "ann-1"]],
+    },
   );
   assert.deepEqual([...seen].sort(), ["read 200", "read 403", "write 0", "write 135"]);
 

@@ -1,10 +1,12 @@
 /** Bad requests, bounds, slow readers and restarts. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { HEARTBEAT_MS } from "../../../src/http/records/event_stream.ts";
 import { PAGE_BYTES } from "../../../src/http/records/page.ts";
 import { example } from "../../manual/pages.ts";
 import { published } from "../../support/clients.ts";
 import { acl } from "../../support/guarded.ts";
+import { encodePublish } from "../../support/mqtt_bytes.ts";
 import { ANSWER_MS, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Gateway } from "../gateway.ts";
@@ -136,7 +138,8 @@ Deno.test("H2.6 a page that finds nothing ends early, and its cursor has moved o
     }, "wide_filters: narrow"),
   });
   using writer = await gateway.guarded.client("plant");
-  for (let n = 0; n < 35_000; n++) await writer.publish({ topic: "log/secret", payload: "" });
+  const hidden = encodePublish({ topic: "log/secret", payload: "" });
+  await writer.send(Buffer.concat(Array(35_000).fill(hidden)));
   await published(writer, "log/open", "found");
   const pages = await new Records(gateway, "log", "guest").pages();
   assert.deepEqual([pages[0].records, pages[0].more], [[], true]);
@@ -161,15 +164,14 @@ Deno.test("H2.9 an EventSource goes on through a stop and a kill, and a restored
       cursor = lastEventId;
     };
     await until("the first position", () => cursor !== "");
-    assert.deepEqual(await broker.stop(), { code: 0, signal: null });
-    await broker.startAgain();
     await write(5);
-    await until("the records after the stop", () => got.length >= 5);
+    await until("the first records", () => got.length >= 5);
     backupCursor = cursor;
-    await broker.stop();
+    assert.deepEqual(await broker.stop(), { code: 0, signal: null });
     Deno.copyFileSync(broker.database, `${broker.database}.backup`);
     await broker.startAgain();
     await write(5);
+    await until("the records after the stop", () => got.length >= 10);
     await broker.kill();
     await broker.startAgain();
     await write(5);

@@ -1,6 +1,7 @@
 /** One ACL file gives the same records over MQTT, in pages and in event streams. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
+import { CAMPAIGN } from "../../support/campaign.ts";
 import { published } from "../../support/clients.ts";
 import { acl, type Guarded } from "../../support/guarded.ts";
 import { seeded } from "../../support/random.ts";
@@ -74,7 +75,7 @@ Deno.test("H2.10 HTTP readers have the rights of an MQTT subscriber", async (tes
     const { seed } = seeded("records and the ACL");
     await fc.assert(fc.asyncProperty(files, check), {
       seed,
-      numRuns: 25,
+      numRuns: 10 * CAMPAIGN,
       endOnFailure: true,
       examples: [[[READS, false]], [[[marker.replace("z/z/z", "a/#")], true]], [[
         [READS[1]],
