@@ -8,6 +8,7 @@ import { fill, lookUp, mappings, outsideFile, put, scalar, section, textAt } fro
 import type { Findings, Place } from "./finding.ts";
 import type { Overrides } from "./overrides.ts";
 import { DEFAULT_PORTS, LOOPBACK_HOST } from "./table/listeners.ts";
+import { LOGIN_SOURCES } from "./table/auth.ts";
 
 type Service = "mqtt" | "amqp" | "http" | "operations";
 
@@ -140,8 +141,15 @@ export class DefaultListeners {
   #hasLogin(service: Service, listener: MapNode): boolean {
     const shared = lookUp(this.root, "broker", service === "operations" ? service : "mqtt");
     if (lookUp(listener, "password_file") ?? lookUp(shared, "password_file")) return true;
+    if (service !== "operations" && this.#hasLoginSource(listener)) return true;
     return lookUp(listener, "tls", "client_ca_file") !== undefined &&
       textAt(listener, "tls", "require_certificate")?.toLowerCase() !== "false";
+  }
+
+  #hasLoginSource(listener: MapNode): boolean {
+    const chosen = lookUp(listener, "login_sources");
+    if (chosen?.form === "empty" || chosen?.form === "list" && !chosen.items.length) return false;
+    return LOGIN_SOURCES.some((name) => lookUp(this.root, "broker", "auth", name) !== undefined);
   }
 
   #refuseBind(says: string): void {

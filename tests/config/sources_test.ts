@@ -103,6 +103,10 @@ Deno.test("02b 20.3 SAGUIN_BIND opens listeners only with a login or a choice of
     const anonymous = (value) => ({ ...open, SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS: value });
     assert.equal(addresses(text, anonymous("TRUE")), "0.0.0.0:1883|0.0.0.0:5672|127.0.0.1:9883");
     assert.match(refusal(text, anonymous("false")), /admits nobody/);
+    const users = { ...open, SAGUIN_BROKER__AUTH__USERS: "{}" };
+    assert.equal(addresses(text, users), "0.0.0.0:1883|0.0.0.0:5672|127.0.0.1:9883");
+    const unasked = { ...users, SAGUIN_BROKER__MQTT__LISTEN__TCP__LOGIN_SOURCES: "[]" };
+    assert.match(refusal(text, unasked), /no login/);
   }
   const address = { SAGUIN_BROKER__MQTT__LISTEN__TCP__ADDRESS: ":1883" };
   assert.match(refusal(undefined, address), /no login/);
