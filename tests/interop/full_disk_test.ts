@@ -1,5 +1,6 @@
 /** Brokers on file systems that are really full. */
 import assert from "node:assert/strict";
+import { Site } from "../auth/users/site.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { rule, to } from "../bridge/sites.ts";
 import { type BrokerOptions, BrokerProcess, configurationText } from "../support/broker_process.ts";
@@ -215,3 +216,15 @@ for (const newSessions of [false, true]) {
     using _hub = await drain(broker, accepted);
   });
 }
+
+Deno.test("G3.2 a user is locked out durably on a full disk", async () => {
+  await using disk = await SmallDisk.mount("16m");
+  await using site = await Site.open({ disk });
+  await site.add("nnnn-thief");
+  disk.fill();
+  await site.fill();
+  const thieves = await site.lockOutSome();
+  await site.broker.kill();
+  await site.broker.startAgain();
+  assert.deepEqual(await site.names("filter=nnnn+disabled"), thieves);
+});

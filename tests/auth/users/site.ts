@@ -9,6 +9,7 @@ import {
 import { basic } from "../../support/http.ts";
 import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
+import type { SmallDisk } from "../../support/small_disk.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { cheapHash } from "../cheap_hash.ts";
@@ -33,7 +34,13 @@ const OPERATORS = {
   runner: ":/v1,/v1/actions,/api",
 };
 
-export type SiteOptions = BrokerOptions & { actions?: boolean; acl?: false; users?: string };
+export type SiteOptions = BrokerOptions & {
+  actions?: boolean;
+  acl?: false;
+  users?: string;
+  /** Holds the database. */
+  disk?: SmallDisk;
+};
 
 export class Site implements AsyncDisposable {
   broker!: BrokerProcess;
@@ -48,6 +55,7 @@ export class Site implements AsyncDisposable {
     ready?: (site: Site) => Promise<boolean>,
   ): Promise<Site> {
     const site = new Site();
+    const { disk } = options;
     site.broker = await BrokerProcess.start(
       (place) => {
         const line = (name: string, scopes = "") => `${name}:${cheapHash(PASSWORD)}${scopes}\n`;
@@ -55,10 +63,11 @@ export class Site implements AsyncDisposable {
         Deno.writeTextFileSync(`${place.directory}/operators`, operators.join(""));
         Deno.writeTextFileSync(`${place.directory}/passwd`, line("hub"));
         Deno.writeTextFileSync(`${place.directory}/acl.yaml`, ACL);
-        return site.text(place, options);
+        const database = disk === undefined ? place.database : `${disk.path}/broker.db`;
+        return site.text({ ...place, database }, options);
       },
       undefined,
-      undefined,
+      disk && (() => disk.command()),
       ready && (() => ready(site)),
     );
     return site;
@@ -100,6 +109,28 @@ export class Site implements AsyncDisposable {
   /** Adds a user. Without roles, the ACL file's entry for the name decides. */
   add(name: string, ...roles: string[]) {
     return this.post("add", name, { password: PASSWORD, ...roles.length > 0 && { roles } });
+  }
+
+  /** Adds large users until storage refuses one. Returns the name of that user. */
+  async fill(): Promise<string> {
+    for (let i = 0; i < 2_000; i++) {
+      const name = `${i}`.padEnd(1_024, "n");
+      const user = { name, password: PASSWORD, client_id: "c".repeat(1_024) };
+      const { status } = await this.ask("/v1/users/add", user);
+      if (status === 503) return name;
+      assert.equal(status, 201);
+    }
+    assert.fail("storage never became full");
+  }
+
+  /** Disables some of the users that `fill` added, by a change that makes each of them larger. */
+  async lockOutSome(): Promise<string[]> {
+    const names = await this.names("filter=nnnn&page_size=20");
+    assert.notEqual(names.length, 0);
+    for (const name of names) {
+      await this.post("change", name, { disabled: true, password: "new", roles: ["panel"] });
+    }
+    return names;
   }
 
   async names(query = ""): Promise<string[]> {

@@ -370,17 +370,8 @@ Deno.test("run-time users", async (t) => {
       site.text(place, { providerKeys: "max_bytes: 400KiB", limits: "max_message_size: 8KiB" })
     );
     await broker.startAgain();
-    const long = { password: PASSWORD, client_id: "c".repeat(1_024) };
-    let answer, name = "";
-    for (let i = 0; i < 2_000 && (answer?.status ?? 201) === 201; i++) {
-      answer = await site.ask("/v1/users/add", { name: name = `${i}`.padEnd(1_024, "n"), ...long });
-    }
-    assert.equal(answer?.status, 503);
-    assert.equal((await site.ask(`/v1/users/user?name=${name}`)).status, 404);
-    const thieves = await site.names("filter=nnnn&page_size=20");
-    for (const thief of thieves) {
-      await site.post("change", thief, { disabled: true, password: "new", roles: ["panel"] });
-    }
+    assert.equal((await site.ask(`/v1/users/user?name=${await site.fill()}`)).status, 404);
+    const thieves = await site.lockOutSome();
     await site.post("remove", "kiln");
     await broker.kill();
     await broker.startAgain();

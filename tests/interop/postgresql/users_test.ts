@@ -8,7 +8,7 @@ import { findingsIn } from "./support/subject.ts";
 
 const server = await serverOfFile();
 
-Deno.test("G3.10 users move into PostgreSQL, and a standby takes over with the latest ones", async () => {
+Deno.test("G3.10 users move into PostgreSQL and back, and a standby takes over with the latest ones", async () => {
   await using old = await Site.open();
   for (const name of ["AA:BB:CC:00:11:22", "removed", "disabled"]) await old.add(name, "sensor");
   await old.broker.stop();
@@ -38,4 +38,27 @@ Deno.test("G3.10 users move into PostgreSQL, and a standby takes over with the l
   assert.deepEqual(await Promise.all(names.map((name) => two.code(name))), [0, 0, 0x86, 0x86]);
   await two.broker.stop();
   assert.deepEqual(await findingsIn(server, schema), []);
+
+  const file = `${old.broker.directory}/back.db`;
+  const commands = [
+    ["--postgresql-to-sqlite", server.url, file, "--schema", schema],
+    ["--restore", file, old.broker.database],
+  ];
+  for (const command of commands) {
+    const { code, stdout, stderr } = await runToEnd(command);
+    assert.equal(code, 0, stdout + stderr);
+  }
+  await old.broker.startAgain();
+  assert.deepEqual((await old.ask("/v1/users")).body.rows, rows);
+  assert.deepEqual(await Promise.all(names.map((name) => old.code(name))), [0, 0, 0x86, 0x86]);
+});
+
+Deno.test("G3.2 PostgreSQL at its max_bytes still locks a user out", async () => {
+  await using site = await Site.open({
+    url: server.url,
+    providerKeys: `schema: ${server.schema()}\nmax_bytes: 64KiB`,
+    limits: "max_message_size: 8KiB\nmax_header_bytes: 8KiB",
+  });
+  await site.fill();
+  assert.deepEqual(await site.lockOutSome(), await site.names("filter=nnnn+disabled"));
 });
