@@ -4,6 +4,8 @@ import type { Timer } from "../../platform/timers.ts";
 import { type LatestStore, type Provider, StorageFailure } from "../../storage/contract.ts";
 import { retainedText } from "../../storage/notes.ts";
 import { NO_PROPERTIES } from "../../storage/record.ts";
+import { otherEventOf } from "../../topics/presence_order.ts";
+import { eraseValues } from "../channels/erasing.ts";
 import type { Context } from "../context.ts";
 import { type AttachedNote, OwnPublish } from "../publishing/own_publish.ts";
 import type { Publisher } from "../publishing/publish.ts";
@@ -249,11 +251,11 @@ export class PresenceWriter {
   /** Publishes the client's oldest event. Returns a refusal if it has to be tried again. */
   async #writeEvent(record: ClientRecord): Promise<Refusal | undefined> {
     const [report] = record.events;
-    const publish = record.attempted ??= this.#publishOf(
-      eventTopicOf(report),
-      eventPayloadOf(report),
-      false,
-    );
+    const topic = eventTopicOf(report);
+    const publish = record.attempted ??= this.#publishOf(topic, eventPayloadOf(report), false);
+    const channel = this.storage.publisher.destinations.routes.holder(topic);
+    // A new subscriber gets the values of a `latest` channel in no particular order.
+    if (channel?.kind === "latest") await eraseValues(channel.store, otherEventOf(topic)!);
     const refusal = publish.noRoom() ?? await this.#attemptEvent(record, publish, report);
     if (refusal?.storageAway) return refusal;
     record.events.shift();

@@ -53,3 +53,21 @@ Deno.test("H4.10 an ordered group gives both events of a client to one member", 
     assert.deepEqual(heard().filter(({ length }) => length > 0), [["connected", "normal"]]);
   }
 });
+
+Deno.test("H4.10 a latest channel that has both events keeps only the last one of each client", async () => {
+  await using broker = await BrokerProcess.start((place) =>
+    configurationText(place, {
+      broker: "presence: true",
+      channels: 'last: {type: latest, filter: "$SYS/brokers/#"}',
+    })
+  );
+  using early = await Watcher.at(broker.port, `${EVENTS}#`);
+  await (await WireClient.connected(broker.port, { clientId: "pump" })).disconnect();
+  await early.expectEvents("pump", ["connected", "normal"]);
+  using _back = await WireClient.connected(broker.port, { clientId: "pump" });
+  await early.expectEvents("pump", ["connected", "normal", "connected"]);
+  using late = await Watcher.at(broker.port, `${EVENTS}#`);
+  using _last = await WireClient.connected(broker.port, { clientId: "zero" });
+  await late.expectEvents("zero", ["connected"]);
+  await late.expectEvents("pump", ["connected"]);
+});
