@@ -9,6 +9,7 @@ import {
   type StorageFailure,
 } from "../../storage/contract.ts";
 import { type Message, type Offset, ownedMessage, recordSize } from "../../storage/record.ts";
+import { isSystem } from "../../topics/filter.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
 import type { Copies, Release } from "./copies.ts";
 import type { BroadcastLog, Recipient } from "../broadcast/log.ts";
@@ -474,7 +475,7 @@ export class BroadcastPublication extends LoggedPublication {
   }
 
   protected answered(logged: boolean): void {
-    if (this.unmatched) this.publisher.countUnmatched();
+    if (this.unmatched && !isSystem(this.message.topic)) this.publisher.countUnmatched();
     if (this.#ahead) return this.#valueWritten?.(this.required!.offset);
     if (this.#place === undefined) return this.#deliver(this.message, logged);
     // Copy the payload, because the read buffer may be reused while this waits for an earlier

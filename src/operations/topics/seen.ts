@@ -1,6 +1,7 @@
 import type { AcceptedMessage } from "../../broker/publishing/pipeline.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { isSystem } from "../../topics/filter.ts";
 import { visitAll } from "../lists/listing.ts";
 import { PREVIEW_BYTES } from "../lists/payload.ts";
 
@@ -143,7 +144,10 @@ export class SeenTopics {
   }
 
   published({ topic, payload, qos, retain }: AcceptedMessage, clientId: string): void {
-    const seen = this.topics.get(topic) ?? this.#admit(topic);
+    const known = this.topics.get(topic);
+    // Presence has three topics for each client, which would leave no room for those of users.
+    if (known === undefined && isSystem(topic)) return;
+    const seen = known ?? this.#admit(topic);
     if (seen === undefined) return this.#makeRoom();
     const { now } = this;
     if (seen.at !== now) {
@@ -168,6 +172,7 @@ export class SeenTopics {
    * instead. Returns false if the topic is new and there is no memory for it.
    */
   stored(topic: string, payload: Uint8Array, ageSeconds: number): boolean {
+    if (isSystem(topic)) return true;
     const seen = this.topics.get(topic) ?? this.#admit(topic);
     if (seen?.messages === 0) {
       seen.at = this.now - Math.round(ageSeconds);

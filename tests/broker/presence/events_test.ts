@@ -224,6 +224,16 @@ operations:
     }
     assert.equal(metrics.sum("saguin_presence_events_dropped_total"), 0);
   });
+
+  await t.step("H4.13 presence is neither in the page's topics nor unmatched", async () => {
+    const read = async (path: string) =>
+      await (await fetch(`http://127.0.0.1:${operations}${path}`, { headers: login })).text();
+    const topics = await read("/v1/operations/topics");
+    assert.match(topics, /"end"/);
+    assert.doesNotMatch(topics, /SYS/);
+    // The broker's first client came and went before anybody had subscribed.
+    assert.equal(Metrics.parse(await read("/metrics")).sum("saguin_broadcast_unmatched_total"), 0);
+  });
 });
 
 Deno.test("H4.7 H4.8 a reload switches presence, and offline states are bounded", async () => {
