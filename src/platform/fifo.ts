@@ -40,6 +40,11 @@ export class Fifo<T> {
     return this.#items[this.#head + place];
   }
 
+  /** Yields the items from the front. The queue must not change meanwhile. */
+  *values(): Generator<T> {
+    for (let at = this.#head; at < this.#items.length; at++) yield this.#items[at]!;
+  }
+
   shift(): T | undefined {
     if (this.length === 0) return undefined;
     const item = this.#items[this.#head];

@@ -14,6 +14,12 @@ export interface TopicQuestion {
   readonly empty?: boolean;
 }
 
+/** Whoever has kept a message for which an answer is missing. */
+export interface WaitingReader {
+  /** Called when it is worth checking again. */
+  roomMade(): void;
+}
+
 export interface AskedRights {
   /**
    * Returns undefined if the check can be made now. Otherwise asks the back end, and resolves to
@@ -30,6 +36,8 @@ export interface AskedRights {
    * Resolves to undefined if the back end has failed.
    */
   hold(questions: Iterable<TopicQuestion>): Promise<(() => void) | undefined>;
+  /** Keeps the answer that a check has just used known, until the result is called. */
+  keep(access: TopicAccess, topic: string): () => void;
   /** Returns true if it is not known whether the client may read `topic`. It asks nothing. */
   undecided(topic: string, channel: string | undefined): boolean;
   /**
@@ -40,7 +48,12 @@ export interface AskedRights {
   awaitsRead(
     topic: string,
     channel: string | undefined,
-    reader: { roomMade(): void },
+    reader: WaitingReader,
     ahead: boolean,
   ): boolean;
+  /**
+   * Asks about the first few of the topics that are due next, so that a backlog does not wait for
+   * one answer after another.
+   */
+  askAhead(topics: Iterable<string>, channelOf: (topic: string) => string | undefined): void;
 }

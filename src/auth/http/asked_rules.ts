@@ -1,4 +1,9 @@
-import type { AskedRights, TopicAccess, TopicQuestion } from "../acl/asked_rights.ts";
+import type {
+  AskedRights,
+  TopicAccess,
+  TopicQuestion,
+  WaitingReader,
+} from "../acl/asked_rights.ts";
 import type { ClientRules } from "../acl/client_rules.ts";
 import type { Feature, Verb } from "../acl/document.ts";
 import type { WholeLevels } from "../acl/key_patterns.ts";
@@ -11,6 +16,9 @@ const MOST_AHEAD = 16;
 
 /** The most questions that one client has open about messages. */
 const MOST_READS = 32;
+
+/** How many messages of a backlog are searched for topics that can be asked about early. */
+const MOST_SEARCHED = 64;
 
 /**
  * The rights of a user of the back end who is no superuser. The ACL file comes first: what it grants
@@ -25,6 +33,7 @@ export class AskedRules implements ClientRules, AskedRights {
   readonly listed = true;
   /** The topics whose messages wait for an answer, or for the end of the pause after a failure. */
   #reads: Set<string> | undefined;
+  #readers: Set<WaitingReader> | undefined;
   #failed = false;
 
   /** @param file what the ACL file grants to the user, which is nothing if there is no such file */
@@ -92,6 +101,11 @@ export class AskedRules implements ClientRules, AskedRights {
     return failed ? void release() : release;
   }
 
+  keep(access: TopicAccess, topic: string): () => void {
+    const { answers, asker } = this;
+    return answers.keep(asker, access, topic, answers.allows(asker, access, topic));
+  }
+
   undecided(topic: string, channel: string | undefined): boolean {
     return this.#mustAsk("read", topic, channel);
   }
@@ -99,25 +113,44 @@ export class AskedRules implements ClientRules, AskedRights {
   awaitsRead(
     topic: string,
     channel: string | undefined,
-    reader: { roomMade(): void },
+    reader: WaitingReader,
     ahead: boolean,
   ): boolean {
     if (!this.undecided(topic, channel)) return false;
+    (this.#readers ??= new Set()).add(reader);
+    if (ahead ? this.#mayAskAhead : (this.#reads?.size ?? 0) < MOST_READS) this.#askRead(topic);
+    return true;
+  }
+
+  askAhead(topics: Iterable<string>, channelOf: (topic: string) => string | undefined): void {
+    let searched = 0;
+    for (const topic of topics) {
+      if (!this.#mayAskAhead || searched++ === MOST_SEARCHED) return;
+      if (this.undecided(topic, channelOf(topic))) this.#askRead(topic);
+    }
+  }
+
+  /** A back end that fails is asked only about the messages that are due. */
+  get #mayAskAhead(): boolean {
+    return !this.#failed && (this.#reads?.size ?? 0) < MOST_AHEAD;
+  }
+
+  #askRead(topic: string): void {
     const reads = this.#reads ??= new Set();
-    // A back end that fails gets one question at a time from each client.
-    const most = this.#failed ? Number(!ahead) : ahead ? MOST_AHEAD : MOST_READS;
-    if (reads.size >= most || reads.has(topic)) return true;
+    if (reads.has(topic)) return;
     reads.add(topic);
+    // Every reader is woken, because one may wait only for a place among the open questions.
     const checkAgain = () => {
       reads.delete(topic);
-      reader.roomMade();
+      const readers = this.#readers ?? [];
+      this.#readers = undefined;
+      for (const reader of readers) reader.roomMade();
     };
     void this.answers.ask(this.asker, "read", topic).then((allowed) => {
       this.#failed = allowed === undefined;
       if (this.#failed) this.answers.afterPause(checkAgain);
       else checkAgain();
     });
-    return true;
   }
 
   // ---------------------------------------------------------------------------------------- checks

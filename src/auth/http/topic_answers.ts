@@ -23,7 +23,7 @@ export interface AskedAbout {
 }
 
 export class TopicAnswers {
-  /** The number of questions that were not sent, because their answer was known. */
+  /** The number of checks that used a remembered answer. */
   hits = 0;
   readonly cache: AnswerCache<boolean>;
   readonly #asking = new Map<string, Promise<boolean | undefined>>();
@@ -35,15 +35,15 @@ export class TopicAnswers {
   }
 
   knows(asker: AskedAbout, access: TopicAccess, topic: string): boolean {
-    const known = this.cache.get(keyOf(asker, access, topic)) !== undefined;
-    if (known) this.hits++;
-    return known;
+    return this.cache.get(keyOf(asker, access, topic)) !== undefined;
   }
 
   /** Returns true only if the back end has said yes. */
   allows(asker: AskedAbout, access: TopicAccess, topic: string): boolean {
     const key = keyOf(asker, access, topic);
-    return this.cache.get(key, GRACE_MS) ?? this.#held.get(key)?.allowed ?? false;
+    const remembered = this.cache.get(key, GRACE_MS);
+    if (remembered !== undefined) this.hits++;
+    return remembered ?? this.#held.get(key)?.allowed ?? false;
   }
 
   /** Resolves to the answer, or to undefined if the back end has failed. It never rejects. */
@@ -90,11 +90,14 @@ export class TopicAnswers {
     access: TopicAccess,
     topic: string,
   ): Promise<(() => void) | undefined> {
+    const allowed = this.cache.get(keyOf(asker, access, topic)) ??
+      await this.ask(asker, access, topic);
+    return allowed === undefined ? undefined : this.keep(asker, access, topic, allowed);
+  }
+
+  /** Keeps an answer known until the result is called. */
+  keep(asker: AskedAbout, access: TopicAccess, topic: string, allowed: boolean): () => void {
     const key = keyOf(asker, access, topic);
-    const allowed = this.knows(asker, access, topic)
-      ? this.allows(asker, access, topic)
-      : await this.ask(asker, access, topic);
-    if (allowed === undefined) return undefined;
     const held = this.#held.get(key) ?? { allowed, holders: 0 };
     held.allowed = allowed;
     held.holders++;

@@ -1,5 +1,5 @@
 import type { LatestStore, Scan, ScanFilter } from "../../storage/contract.ts";
-import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { type Message, type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { heldAhead } from "../held_ahead.ts";
 
@@ -189,6 +189,12 @@ export class LatestScan {
       this.#pageAt++;
     }
     return undefined;
+  }
+
+  /** Yields the values that are in memory and have not been passed. It reads nothing. */
+  *upcoming(): Generator<Message> {
+    for (let at = this.#pageAt; at < this.#page.length; at++) yield this.#page[at].message;
+    for (const page of this.#ahead.values()) for (const { message } of page) yield message;
   }
 
   /** Advances the scan to the next value. */

@@ -1,6 +1,7 @@
 import { type Message, NO_HEADERS, type Offset, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
+import { askAhead } from "../session/ask_ahead.ts";
 import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { shedAtOnce, shedForRoom } from "../session/shed.ts";
 import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
@@ -234,10 +235,11 @@ export class LiveQueue implements DeliverySource, Borrower {
     for (let sent = 0; sent < QUANTUM && this.length > 0; sent++) {
       const { session } = this;
       const { message, qos, bytes, logEnd, filterVersion } = this.#waiting.peek()!;
-      if (
-        !this.#mayLeave(message, qos, bytes, logEnd) ||
-        (filterVersion !== session.filterVersion && session.awaitsRead(message.topic, undefined))
-      ) return session.outbox.park(this);
+      if (!this.#mayLeave(message, qos, bytes, logEnd)) return session.outbox.park(this);
+      if (filterVersion !== session.filterVersion && session.awaitsRead(message.topic, undefined)) {
+        askAhead(session, this.#waiting.values().map((queued) => queued.message));
+        return session.outbox.park(this);
+      }
       this.#sendWaiting(this.#take());
     }
     if (this.length > 0) this.session.outbox.wait(this);

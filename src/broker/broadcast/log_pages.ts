@@ -62,6 +62,19 @@ export class LogPages {
     return typeof payload === "object" ? withPayload(message, payload) : payload;
   }
 
+  /**
+   * Yields the messages at `offsets`, up to the first that is not in memory. It reads nothing, so a
+   * large payload may be missing.
+   */
+  *upcoming(offsets: Iterable<Offset>): Generator<Message> {
+    for (const offset of offsets) {
+      const record = this.broadcastLog.tail.at(offset) ??
+        this.#page?.records.find((each) => each.offset === offset);
+      if (record === undefined) return;
+      yield record.message;
+    }
+  }
+
   #inPage(offset: Offset): Message | "gone" | undefined {
     const page = this.#page;
     if (page === undefined || offset < page.from || offset >= (page.floor ?? page.end)) {

@@ -8,6 +8,7 @@ import type { BroadcastLog, Recipient } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
 import { LogWindow } from "./log_window.ts";
 import { charged, type Owed, OWED_BYTES, OwedList } from "./owed.ts";
+import { askAhead } from "../session/ask_ahead.ts";
 import type { Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
@@ -256,6 +257,7 @@ export class LogReader implements DeliverySource, Recipient, Borrower {
   #hand(owed: Owed, message: Message): SendOutcome {
     const { session } = this;
     if (session.awaitsRead(message.topic, undefined)) {
+      askAhead(session, this.#pages?.upcoming(this.#due.offsets()) ?? []);
       session.outbox.park(this);
       return "later";
     }

@@ -123,6 +123,15 @@ export class OwedList {
     this.push(owed);
   }
 
+  /** Yields the offsets in order. The list must not change meanwhile. */
+  *offsets(): Generator<Offset> {
+    let from = this.#head;
+    for (const piece of this.#pieces) {
+      for (let at = from; at < piece.length; at += 2) yield piece[at];
+      from = 0;
+    }
+  }
+
   values(): Owed[] {
     const values: Owed[] = [];
     let from = this.#head;

@@ -12,6 +12,7 @@ import { LatestScan } from "./latest_scan.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
+import { askAhead } from "../session/ask_ahead.ts";
 import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
 import type { WindowEntry } from "../session/window.ts";
@@ -246,6 +247,7 @@ class RetainedValues implements DeliverySource, OfflineSearch {
     const now = clock.wall();
     if (grant === undefined || isExpired(message, now)) return true;
     if (session.awaitsRead(message.topic, undefined)) {
+      askAhead(session, this.#requests.peek()?.scan.upcoming() ?? []);
       session.outbox.park(this);
       return false;
     }

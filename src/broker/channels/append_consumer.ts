@@ -3,6 +3,7 @@ import { type Message, type Offset, recordSize, type StoredRecord } from "../../
 import type { Context } from "../context.ts";
 import type { Delivery } from "../session/link.ts";
 import { Reason } from "../refusals/reason.ts";
+import { askAhead } from "../session/ask_ahead.ts";
 import type { Session, SubscriptionGrant } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
@@ -325,7 +326,10 @@ export class AppendConsumer implements DeliverySource {
       this.#stepTo(Math.max(open, record.offset + 1));
       return true;
     }
-    if (this.session.awaitsRead(record.message.topic, this.channel.name)) return this.#park();
+    if (this.session.awaitsRead(record.message.topic, this.channel.name)) {
+      askAhead(this.session, this.#cursor.upcoming());
+      return this.#park();
+    }
     if (!this.session.mayRead(record.message.topic, this.channel.name)) {
       if (this.session.access?.rules.asked === undefined) return this.#stopAt(record);
       // A back end may allow a filter and deny some of its topics, which are then left out.

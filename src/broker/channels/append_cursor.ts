@@ -1,7 +1,7 @@
 import { type AppendStore, StorageFailure } from "../../storage/contract.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 import { matchesAny } from "../../storage/index/selector.ts";
-import type { Offset, StoredRecord } from "../../storage/record.ts";
+import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import { readAhead, type ReadPage } from "../read_ahead.ts";
 import type { Tail } from "../tail.ts";
 
@@ -93,6 +93,20 @@ export class AppendCursor {
       if (record === undefined) return undefined;
       const filters = this.filters();
       if (filters === undefined || matchesAny(filters, record.message.topic)) return record;
+    }
+  }
+
+  /** Yields the next matching messages that are in memory. It does not move the cursor. */
+  *upcoming(): Generator<Message> {
+    const records = this.#page?.records ?? [];
+    for (let at = this.#pageAt; at < records.length; at++) {
+      if (records[at].message.topic !== ERASED_TOPIC) yield records[at].message;
+    }
+    const filters = this.filters();
+    for (let at = Math.max(this.#at, this.#page?.end ?? 0);; at++) {
+      const message = this.channel.tail.at(at)?.message;
+      if (message === undefined) return;
+      if (filters === undefined || matchesAny(filters, message.topic)) yield message;
     }
   }
 

@@ -1,5 +1,5 @@
 import { Fifo } from "../../platform/fifo.ts";
-import type { StoredRecord } from "../../storage/record.ts";
+import type { Message, StoredRecord } from "../../storage/record.ts";
 import { heldAhead } from "../held_ahead.ts";
 import type { Session } from "../session/session.ts";
 
@@ -52,6 +52,11 @@ export class GroupLane {
     if (!returned) return this.#fresh.push(open);
     this.#returned.push(open);
     this.#sorted = false;
+  }
+
+  /** Yields the messages that have not been sent to any member yet. */
+  upcoming(): Iterable<Message> {
+    return this.#fresh.values().map(({ record }) => record.message);
   }
 
   /** Removes the oldest record from the queue. */

@@ -6,6 +6,7 @@ import { type Offset, recordSize, type StoredRecord } from "../../storage/record
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "../session/link.ts";
+import { askAhead } from "../session/ask_ahead.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { type Feed, lagSeconds, type ShareGroup } from "../share/group.ts";
@@ -315,7 +316,10 @@ export class GroupReader implements Feed, WindowSource {
       member.session.mightRead(message.topic, this.channel.name) &&
       member.takes(this.#delivery(member, record));
     const member = members.choose(lane.slice, suits, ({ session, qos }) => {
-      if (session.awaitsRead(message.topic, this.channel.name)) return false;
+      if (session.awaitsRead(message.topic, this.channel.name)) {
+        askAhead(session, lane.upcoming(), true);
+        return false;
+      }
       if (members.ordered && lane.out > 0 && lane.holder !== session) return false;
       if (!this.#attempts.admits(session)) return false;
       const sentAt = this.channel.qosFor(qos, message);
@@ -396,6 +400,7 @@ export class GroupReader implements Feed, WindowSource {
    */
   #skipOrHold(record: StoredRecord): boolean {
     const { offset, message } = record;
+    if (this.group.members.awaitAnswers(message)) return false;
     const sessions = this.group.members.all.map(({ session }) => session);
     const mayRead = (session: Session) => session.mightRead(message.topic, this.channel.name);
     // Where filters are narrowed, any client may join, so only members that may read the channel

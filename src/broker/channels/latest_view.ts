@@ -12,6 +12,7 @@ import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { ClientLink } from "../session/link.ts";
 import { Reason } from "../refusals/reason.ts";
+import { askAhead } from "../session/ask_ahead.ts";
 import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
@@ -426,6 +427,7 @@ export class LatestView implements DeliverySource {
     if (granted === undefined && this.channel.isPast(message)) return "skipped";
     const qos = Math.min(grant.qos, message.qos) as 0 | 1 | 2;
     if (session.awaitsRead(message.topic, this.channel.name)) {
+      askAhead(session, (this.#scan ?? this.#waiting).upcoming());
       session.outbox.park(this);
       return "blocked";
     }

@@ -1,4 +1,4 @@
-import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { type Message, type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 
 /**
  * The estimated memory overhead of a queued value in bytes. It is counted in addition to the size
@@ -42,6 +42,11 @@ export class WaitingValues {
   first(): WaitingValue | undefined {
     for (const value of this.#values.values()) return value;
     return undefined;
+  }
+
+  /** Yields the values in the order in which they will be sent. */
+  *upcoming(): Generator<Message> {
+    for (const { record } of this.#values.values()) yield record.message;
   }
 
   /**

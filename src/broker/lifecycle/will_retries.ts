@@ -18,6 +18,8 @@ export interface RetriedWill {
    * destination: one Will is tried first, and the others follow if it succeeds.
    */
   readonly destination: string;
+  /** True if this Will can fail while others of its destination succeed. */
+  readonly failsAlone?: boolean;
   readonly bytes: number;
   /** Tries to publish the Will. Resolves to true if no further attempt is needed. */
   attempt(): Promise<boolean>;
@@ -102,6 +104,11 @@ export class WillRetries {
     const byDestination = Map.groupBy(this.#entries.values(), ({ will }) => will.destination);
     await Promise.all([...byDestination.values()].map(async ([first, ...others]) => {
       if (await this.#try(first)) await Promise.all(others.map((entry) => this.#try(entry)));
+      else if (first.will.failsAlone && this.#entries.get(first.will.clientId) === first) {
+        // Another Will is tried first in the next round.
+        this.#entries.delete(first.will.clientId);
+        this.#entries.set(first.will.clientId, first);
+      }
     }));
     this.#timer = undefined;
     this.#schedule();

@@ -161,6 +161,7 @@ export class Wills {
     const queued = refusal.storageAway === true && this.retries.add({
       clientId,
       destination: refusal === UNDECIDED ? "$back end" : place,
+      failsAlone: refusal === UNDECIDED,
       bytes: willCharge(will) + RETRY_ENTRY_BYTES,
       attempt: async () => {
         // A late "offline" would overwrite the "online" that the client has published since.

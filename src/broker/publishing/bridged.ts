@@ -71,11 +71,16 @@ export class BridgedPublisher {
     const refusal = steps.refusal(relayed, steps.destinations.routes.route(topic), rules);
     if (refusal !== undefined) return steps.refuse(relayed, clientId, callback, token, refusal);
     const newerAtArrival = this.#newerChange(relayed, clientId);
+    // The rules are checked again when the message's turn comes, and cannot wait for a back end then.
+    const release = rules?.asked?.keep("write", topic);
     steps.relays.take(
       callback,
       relayed,
       arrival,
-      (refusal) => callback.answered(token, refusal),
+      (refusal) => {
+        release?.();
+        callback.answered(token, refusal);
+      },
       (answer) => {
         // The topic may have changed while the message waited for the message before it.
         const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;

@@ -207,6 +207,11 @@ export class Backlog implements Flushable, Borrower {
     }
   }
 
+  /** Yields the next messages that are in memory. */
+  upcoming(): Iterable<Message> {
+    return this.#pages.upcoming(this.#owed.offsets());
+  }
+
   hasBelow(offset: Offset): boolean {
     return offset > 0 && (this.#first?.offset ?? offset) < offset;
   }

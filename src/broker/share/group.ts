@@ -13,6 +13,7 @@ import type { BroadcastLog, Recipient } from "../broadcast/log.ts";
 import type { HandingGroup } from "../broadcast/handing.ts";
 import type { LogWindow } from "../broadcast/log_window.ts";
 import type { Owed } from "../broadcast/owed.ts";
+import { askAhead } from "../session/ask_ahead.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { Backlog, type BacklogOwner, type DueDelivery } from "./backlog.ts";
@@ -375,8 +376,12 @@ export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
    * message is dropped, because it would block the messages behind it.
    */
   #isForbidden(message: Message): boolean {
-    return this.members.all.length > 0 &&
-      !this.members.all.some((member) => member.mayReceive(message));
+    const { all } = this.members;
+    if (all.some((member) => member.session.outbox.connected && member.mayReceive(message))) {
+      return false;
+    }
+    if (this.connected && this.members.awaitAnswers(message)) return false;
+    return all.length > 0 && !all.some((member) => member.mayReceive(message));
   }
 
   /**
@@ -402,7 +407,11 @@ export class ShareGroup implements Recipient, HandingGroup, BacklogOwner {
 
   #fits(member: Member, message: Message, bytes: number): boolean {
     const { session } = member;
-    if (member.awaitsAnswer(message)) return false;
+    if (member.awaitsAnswer(message)) {
+      askAhead(session, this.#live.upcoming(), true);
+      askAhead(session, this.backlog.upcoming(), true);
+      return false;
+    }
     if (Math.min(member.qos, message.qos) === 0) {
       return !logReaders.of(session)?.window.storing;
     }

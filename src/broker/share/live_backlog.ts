@@ -48,6 +48,11 @@ export class LiveBacklog implements Borrower {
     return this.#waiting.peek();
   }
 
+  /** Yields the waiting messages in order. */
+  upcoming(): Iterable<Message> {
+    return this.#waiting.values().map(({ message }) => message);
+  }
+
   add(offered: LiveEntry): void {
     this.#waiting.push(offered);
     this.#charge(offered);

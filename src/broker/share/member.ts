@@ -65,10 +65,17 @@ export class Member implements DeliverySource {
     return identifier === undefined ? NO_IDENTIFIERS : [identifier];
   }
 
-  /** Returns true while a back end is being asked whether the member may receive the message. */
+  /**
+   * Returns true while a back end is being asked whether the member may receive the message. The
+   * answer wakes the group, even if the member is not connected.
+   */
   awaitsAnswer({ topic }: Message): boolean {
-    const { session, session: { access } } = this;
-    return access?.rules.asked !== undefined && session.awaitsRead(topic, access.channelOf(topic));
+    const { access } = this.session;
+    return access?.rules.asked?.awaitsRead(topic, access.channelOf(topic), this, false) === true;
+  }
+
+  roomMade(): void {
+    this.group.pumpSoon();
   }
 
   /** Also true while a back end has yet to decide, so that the message is kept for the member. */

@@ -1,3 +1,4 @@
+import type { Message } from "../../storage/record.ts";
 import { slice } from "../../topics/partition.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { Session } from "../session/session.ts";
@@ -100,6 +101,17 @@ export class Members {
       return member;
     }
     return undefined;
+  }
+
+  /**
+   * Asks a login back end about every member that it has not decided, and returns true if there is
+   * one. A message that all of them are denied can then be left out, without waiting for members
+   * that are away.
+   */
+  awaitAnswers(message: Message): boolean {
+    let awaits = false;
+    for (const member of this.#all) awaits = member.awaitsAnswer(message) || awaits;
+    return awaits;
   }
 
   /** Returns the index of the first member whose client id sorts after `clientId`. */

@@ -156,6 +156,79 @@ Deno.test("a back end that decides topics", async (t) => {
     }
   });
 
+  await t.step("G2.5 a publish at QoS 0 outlasts the connection that brought it", async () => {
+    using watcher = await guarded.client("root", { clientId: "watcher" });
+    await guarded.subscribe(watcher, "once/#");
+    {
+      using _ = backEnd.hold(({ fields }) => fields.topic === "once/a");
+      using ann = await guarded.client("ann");
+      await ann.publish({ topic: "once/a", payload: "a" });
+      await ann.disconnect();
+      ann.close();
+      await asked({ topic: "once/a" });
+    }
+    assert.deepEqual(await received(watcher, 1), ["a"]);
+  });
+
+  await t.step("G2.11 the topics of a backlog are asked about together", async () => {
+    const names = Array.from({ length: 40 }, (_, i) => `${i}`);
+    const backlogs: typeof readers = [
+      ...readers.map(([filter, below, options]): typeof readers[0] => [
+        filter.replace(below, below.replace(/^(log\/|state\/)?/, "$&many-")),
+        below.replace(/^(log\/|state\/)?/, "$&many-"),
+        options,
+      ]),
+      ["many-retained/#", "many-retained", {}],
+      ["state/many-before/#", "state/many-before", {}],
+    ];
+    for (const [filter, below, options] of backlogs) {
+      const retain = /retained|before/.test(below);
+      const publish = async () => {
+        for (const [i, name] of names.entries()) {
+          const topic = `${below}/${name}`;
+          await root.publish({ topic, payload: name, qos: 1, packetId: i + 1, retain });
+        }
+        for (const i of names.keys()) await root.expectPuback(i + 1);
+      };
+      const open = () => backEnd.questions.filter(isHeld).length;
+      let isHeld = (each: Question) => isRead(each) && `${each.fields.topic}`.startsWith(below);
+      using client = await guarded.client("ann", { ...options, clientId: below });
+      let hold = backEnd.hold(isHeld);
+      try {
+        if (retain) await publish();
+        await guarded.subscribe(client, filter);
+        if (!retain) await publish();
+        await until(`questions about several topics of ${filter}`, () => open() >= 8);
+        assert.ok(open() <= 32, filter);
+        // The topics that found no place among the first questions are asked together too.
+        const [first, earlier] = [hold, new Set(backEnd.questions)];
+        const matches = isHeld;
+        isHeld = (each) => matches(each) && !earlier.has(each);
+        hold = backEnd.hold(isHeld);
+        first[Symbol.dispose]();
+        await until(`further questions about ${filter}`, () => open() >= 4);
+      } finally {
+        hold[Symbol.dispose]();
+      }
+      const payloads = await received(client, names.length);
+      assert.deepEqual(retain ? payloads.sort((a, b) => +a - +b) : payloads, names, filter);
+    }
+  });
+
+  await t.step("G2.11 a denied message does not wait for a member that is away", async () => {
+    for (const below of ["away", "log/away"]) {
+      const filter = `$share/g/${below}/#`;
+      using away = await guarded.client("ann", { ...DURABLE, clientId: `${below}-gone` });
+      await guarded.subscribe(away, filter);
+      await away.disconnect();
+      await away.expectClose();
+      using here = await guarded.client("ann", { ...DURABLE, clientId: `${below}-here` });
+      await guarded.subscribe(here, filter);
+      await publishAll(guarded, root, below, ["no", "1"]);
+      assert.deepEqual(await received(here, 1), ["1"], filter);
+    }
+  });
+
   await t.step("G2.6 stored and unacknowledged messages outlast a kill and a failure", async () => {
     const durable = readers.filter(([, , options]) => options === DURABLE);
     for (const [, below] of durable) await publishAll(guarded, root, below, ["4", "no", "5"]);
@@ -190,16 +263,22 @@ Deno.test("a back end that decides topics", async (t) => {
     await guarded.refused(NOT_AUTHORIZED, "ann", will("will/no"));
     await guarded.subscribe(root, "will/#");
     const revoked = await guarded.client("ann", will("will/revoked"));
+    const broken = await guarded.client("ann", will("will/broken"));
     const kept = await guarded.client("ann", will("will/kept"));
     await guarded.reload({});
     backEnd.decide = (each) => each.fields.topic === "will/revoked" ? status(403) : decide(each);
     revoked.close();
     await broker.line(/a Will could not be published.*will\/revoked/);
     backEnd.fails = () => true;
+    broken.close();
+    await broker.line(/a Will waits for the login back end.*will\/broken/);
     kept.close();
-    await broker.line(/a Will waits for the login back end/);
-    backEnd.fails = undefined;
+    await broker.line(/a Will waits for the login back end.*will\/kept/);
+    // A question that always fails must not hold up the Wills of other clients.
+    backEnd.fails = ({ fields }) => fields.topic === "will/broken";
     assert.deepEqual(await received(root, 1), ["will/kept"]);
+    backEnd.fails = undefined;
+    assert.deepEqual(await received(root, 1), ["will/broken"]);
   });
 
   await t.step("G2.5 messages cross between AMQP and a user whose topics are asked", async () => {
