@@ -30,6 +30,8 @@ export interface LoginAttempt {
   readonly clientId: string | undefined;
   /** The peer's address as the log shows it, such as `10.0.0.7:50312`. */
   readonly address: string;
+  /** The name in the client's verified certificate, on a listener that does not log in by it. */
+  readonly proved?: string | undefined;
   readonly listener: string;
   readonly protocol: LoginProtocol;
   /** Returns true once the client has left, so that waiting work can be skipped. */

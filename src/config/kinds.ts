@@ -6,7 +6,7 @@ import { addressFault } from "./address.ts";
 import type { DocumentNode } from "./document.ts";
 import { itemOf, pairsOf, readColumns, readIndexes, readLevels } from "./ingest_items.ts";
 import { COLUMN_TYPES } from "./ingest_table.ts";
-import { pairsIn, readPairs } from "./pairs.ts";
+import { pairsIn, type PairValue, readPairs } from "./pairs.ts";
 import {
   checked,
   list,
@@ -117,8 +117,8 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
     takes: () => "mapping of names to strings",
     readItems: readPairs,
     yaml(key, setting) {
-      const lines = pairsIn(items(setting)).map(({ name, shown }) =>
-        `${yamlKey(name)}: ${yamlText(shown)}`
+      const lines = pairsIn<PairValue>(items(setting)).map(({ name, shown }) =>
+        `${yamlKey(name)}: ${typeof shown === "string" ? yamlText(shown) : JSON.stringify(shown)}`
       );
       return lines.length === 0 ? [`${key}: {}`] : headed(`${key}:`, lines);
     },

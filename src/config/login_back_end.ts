@@ -1,14 +1,14 @@
 /** Checks and resolves `broker.auth.http`. */
 import { type Fields, fieldsOf } from "./fields.ts";
 import type { Findings } from "./finding.ts";
-import { HIDDEN, type Pair, pairsIn } from "./pairs.ts";
+import { HIDDEN, mapTexts, type Pair, pairsIn, type PairValue } from "./pairs.ts";
 import { hasPlaceholder } from "./request_template.ts";
 import type { Block } from "./settings.ts";
 
 export interface LoginBackEndConfiguration extends Fields<"broker.auth.http"> {
   readonly headers: readonly Pair[];
   /** Undefined if the file has no `body`. */
-  readonly body: readonly Pair[] | undefined;
+  readonly body: readonly Pair<PairValue>[] | undefined;
 }
 
 const ONLY_WITH = {
@@ -37,9 +37,7 @@ export function checkLoginBackEnd(block: Block, findings: Findings): void {
     if (has(key) && dialect !== only) refuse(key, `goes only with dialect ${only}; remove it`);
   }
   for (const key of ["url", "superuser_url", "acl_url", "headers", "body"]) {
-    const values = key.endsWith("url")
-      ? [block.text(key) ?? ""]
-      : pairsIn(block.texts(key)).map(({ value }) => value);
+    const values = key.endsWith("url") ? [block.text(key) ?? ""] : textsIn(block.texts(key));
     if (dialect === "go-auth" && key !== "body" && values.some(hasPlaceholder)) {
       refuse(key, "has a placeholder, which only dialect emqx fills in; remove it");
     }
@@ -60,4 +58,16 @@ export function checkLoginBackEnd(block: Block, findings: Findings): void {
   for (const key of ["ca_file", "cert_file"].filter(has)) {
     refuse(key, "has no effect without TLS; write an https:// address, or remove it");
   }
+}
+
+/** Returns the texts among the values of pairs, at any depth. */
+function textsIn(pairs: readonly string[]): string[] {
+  const texts: string[] = [];
+  for (const { value } of pairsIn<PairValue>(pairs)) {
+    mapTexts(value, (text) => {
+      texts.push(text);
+      return text;
+    });
+  }
+  return texts;
 }

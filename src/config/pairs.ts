@@ -4,17 +4,23 @@
  *
  * A parsed setting cannot hold nested values, so each pair is kept as a JSON array.
  */
-import type { DocumentNode } from "./document.ts";
+import type { DocumentNode, ScalarNode } from "./document.ts";
 import type { RefuseItem } from "./reading.ts";
 import type { KindOf } from "./table/key.ts";
 
 export const HIDDEN = "***";
 
-export interface Pair {
+export type PairValue = string | number | boolean | null | PairValue[] | {
+  [name: string]: PairValue;
+};
+
+export interface Pair<Value = string> {
   readonly name: string;
-  readonly value: string;
-  readonly shown: string;
+  readonly value: Value;
+  readonly shown: Value;
 }
+
+type Read = [value: PairValue, shown: PairValue];
 
 export function readPairs(
   kind: KindOf<"pairs">,
@@ -23,23 +29,72 @@ export function readPairs(
 ): string[] | undefined {
   if (node.form !== "map") return undefined;
   return node.entries.flatMap(({ key: name, value }) => {
-    const says = value.form === "scalar"
-      ? kind.fault?.(name, value.text)
-      : "is not a text; write one, in quotes if it has { or :";
     // An error message quotes the text of the node that it is given.
-    if (says !== undefined) refuse({ form: "empty", place: value.place }, says, name);
-    if (value.form !== "scalar") return [];
-    const isPublic = value.template === undefined && kind.isPublic?.(name, value.text);
-    const onlyVariable = /^(\w+ )?\$\{env:\w+\}$/.test(value.template ?? "");
-    const shown = isPublic ? value.text : onlyVariable ? value.template : HIDDEN;
-    return [JSON.stringify([name, value.text, shown])];
+    const refuseAt = ({ place }: DocumentNode, says: string) =>
+      refuse({ form: "empty", place }, says, name);
+    if (value.form === "scalar" || (kind.nested && value.form !== "empty")) {
+      return [JSON.stringify([name, ...readValue(kind, name, value, refuseAt)])];
+    }
+    refuseAt(value, "is not a text; write one, in quotes if it has { or :");
+    return [];
   });
 }
 
-/** Decodes the value of a setting that `readPairs` has read. */
-export function pairsIn(texts: readonly string[]): Pair[] {
+function readValue(
+  kind: KindOf<"pairs">,
+  name: string,
+  node: DocumentNode,
+  refuse: (node: DocumentNode, says: string) => void,
+): Read {
+  const read = (inner: DocumentNode) => readValue(kind, name, inner, refuse);
+  switch (node.form) {
+    case "empty":
+      return [null, null];
+    case "list": {
+      const items = node.items.map(read);
+      return [items.map(([value]) => value), items.map(([, shown]) => shown)];
+    }
+    case "map": {
+      const entries = node.entries.map(({ key, value }) => [key, read(value)] as const);
+      const side = (at: 0 | 1) => Object.fromEntries(entries.map(([key, it]) => [key, it[at]]));
+      return [side(0), side(1)];
+    }
+    case "scalar": {
+      const { text, template } = node;
+      const says = kind.fault?.(name, text);
+      if (says !== undefined) refuse(node, says);
+      const isPublic = template === undefined && kind.isPublic?.(name, text);
+      const onlyVariable = /^(\w+ )?\$\{env:\w+\}$/.test(template ?? "");
+      const shown = isPublic ? text : onlyVariable ? template! : HIDDEN;
+      return [kind.nested ? typedValue(node) : text, shown];
+    }
+  }
+}
+
+/** Returns a number or a flag that is written without quotes as such, and all else as text. */
+function typedValue({ text, quoted, supplied, template }: ScalarNode): PairValue {
+  if (quoted || supplied || template !== undefined) return text;
+  if (text === "true" || text === "false") return text === "true";
+  return Number.isFinite(Number(text)) && String(Number(text)) === text ? Number(text) : text;
+}
+
+/**
+ * Decodes the value of a setting that `readPairs` has read.
+ * @typeParam Value `PairValue` for a key whose values may be nested
+ */
+export function pairsIn<Value extends PairValue = string>(texts: readonly string[]): Pair<Value>[] {
   return texts.map((text) => {
     const [name, value, shown] = JSON.parse(text);
     return { name, value, shown };
   });
+}
+
+/** Returns a copy of a value in which `change` has replaced every text. Names stay as they are. */
+export function mapTexts(value: PairValue, change: (text: string) => string): PairValue {
+  if (typeof value === "string") return change(value);
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map((item) => mapTexts(item, change));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, inner]) => [name, mapTexts(inner, change)]),
+  );
 }

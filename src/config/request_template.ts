@@ -8,6 +8,7 @@ export const PLACEHOLDERS = [
   "peerhost",
   "peerport",
   "listener",
+  "cert_common_name",
 ] as const;
 
 export type PlaceholderValues = Readonly<Record<typeof PLACEHOLDERS[number], string>>;
@@ -40,4 +41,12 @@ export function fillIn(
   encode: (value: string) => string = (value) => value,
 ): string {
   return template.replace(PLACEHOLDER, (_, name: keyof PlaceholderValues) => encode(values[name]));
+}
+
+/** Returns the path of an address with its placeholders, whose braces `URL` has encoded. */
+export function pathOf({ pathname }: URL): string {
+  return pathname.replace(
+    /\$%7B(\w+)%7D/g,
+    (whole, name) => PLACEHOLDERS.includes(name) ? `\${${name}}` : whole,
+  );
 }

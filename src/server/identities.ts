@@ -158,6 +158,7 @@ export class Identities {
             password,
             clientId,
             address,
+            proved: claimed.proved,
             listener,
             protocol,
             gone,

@@ -1,6 +1,7 @@
 /** The request and the answer of the HTTP authenticator of EMQX 5. */
 import type { LoginBackEndConfiguration } from "../../config/login_back_end.ts";
-import { fillIn, type PlaceholderValues } from "../../config/request_template.ts";
+import { mapTexts } from "../../config/pairs.ts";
+import { fillIn, pathOf, type PlaceholderValues } from "../../config/request_template.ts";
 import type { HttpAnswer } from "../../platform/http/client.ts";
 import { readTopicRules } from "../acl/login_topics.ts";
 import type { LoginRights } from "../source.ts";
@@ -27,7 +28,10 @@ export interface LoginVerdict {
   readonly narrowed?: number;
 }
 
-/** Builds the request. Returns undefined if a value cannot be sent unchanged in its header. */
+/** A level `.` or `..`. Servers such as nginx decode a path before they resolve its dots. */
+const DOT_LEVEL = /(\/|%2F|%5C)(\.|%2E){1,2}($|\/|%2F|%5C|%3B)/i;
+
+/** Builds the request. Returns undefined if a header or the path cannot carry a value unchanged. */
 export function emqxRequest(
   configuration: LoginBackEndConfiguration,
   values: PlaceholderValues,
@@ -43,15 +47,18 @@ export function emqxRequest(
     name,
     value: fillIn(value, values, inHeader),
   }));
-  if (!sendable) return undefined;
-  const fields = body.map(({ name, value }) => [name, fillIn(value, values)] as const);
+  const place = fillIn(pathOf(new URL(url)), values, encodeURIComponent);
+  if (!sendable || DOT_LEVEL.test(place)) return undefined;
+  const fields = body.map(({ name, value }) =>
+    [name, mapTexts(value, (text) => fillIn(text, values))] as const
+  );
   const written = url.includes("?") ? url.slice(url.indexOf("?") + 1) : "";
   const query = [
     fillIn(written, values, encodeURIComponent),
     method === "GET" ? formOf(fields) : "",
   ]
     .filter((part) => part !== "").join("&");
-  const path = new URL(url).pathname + (query === "" ? "" : `?${query}`);
+  const path = place + (query === "" ? "" : `?${query}`);
   return requestOf(configuration, headers, method === "GET" ? undefined : fields, path);
 }
 

@@ -1,4 +1,5 @@
 /** One address of a login back end: its connections, its queue and its health. */
+import { pathOf } from "../../config/request_template.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import { type HttpAnswer, HttpClient, type OutgoingRequest } from "../../platform/http/client.ts";
 import { errorText, type Log } from "../../platform/log.ts";
@@ -67,7 +68,7 @@ export class Endpoint {
 
   /** The address without its query, which may hold a secret. */
   get address(): string {
-    return this.options.url.origin + this.options.url.pathname;
+    return this.options.url.origin + pathOf(this.options.url);
   }
 
   /**

@@ -1,14 +1,17 @@
 /** What the requests and answers of both dialects have in common. */
 import type { LoginBackEndConfiguration } from "../../config/login_back_end.ts";
+import type { PairValue } from "../../config/pairs.ts";
 import type { HttpAnswer } from "../../platform/http/client.ts";
 import type { BackEndRequest } from "./endpoint.ts";
 
 export const FORM_TYPE = "application/x-www-form-urlencoded";
 
-export type RequestFields = readonly (readonly [name: string, value: string | number])[];
+export type RequestFields = readonly (readonly [name: string, value: PairValue])[];
 
+/** A form cannot nest, so a value that is no text is written as JSON. */
 export function formOf(fields: RequestFields): string {
-  return new URLSearchParams(fields.map(([name, value]) => [name, String(value)])).toString();
+  const asText = (value: PairValue) => typeof value === "string" ? value : JSON.stringify(value);
+  return new URLSearchParams(fields.map(([name, value]) => [name, asText(value)])).toString();
 }
 
 /**

@@ -17,10 +17,16 @@ import { emqxRequest, emqxVerdict, type LoginVerdict } from "./emqx.ts";
 import { BackEndFailure, type BackEndRequest, type Endpoint } from "./endpoint.ts";
 import { goAuthRequest, goAuthVerdict } from "./go_auth.ts";
 import { BackEndMetrics } from "./metrics.ts";
+import { Superusers } from "./superusers.ts";
 import { TopicAnswers } from "./topic_answers.ts";
 
 const RIGHTS_CHANGED: Lapse = {
   why: "the dialect or the addresses of the login back end were changed",
+  userRemains: true,
+};
+
+const NO_SUPERUSER: Lapse = {
+  why: "the login back end says that the user is no longer a superuser",
   userRemains: true,
 };
 
@@ -31,6 +37,7 @@ export class BackEndSource implements LoginSource {
   readonly #metrics = new BackEndMetrics();
   readonly #cache: AnswerCache<LoginVerdict>;
   readonly #topics: TopicAnswers;
+  readonly #superusers: Superusers;
   readonly #asking = new Map<string, Promise<LoginVerdict>>();
   /** The key of the digests under which answers are kept. It never leaves the process. */
   #digestKey = randomBytes(32);
@@ -53,6 +60,10 @@ export class BackEndSource implements LoginSource {
     this.#backEnd = this.#open(configuration, readBackEndTls(configuration));
     this.#cache = new AnswerCache(this.#context.clock);
     this.#topics = new TopicAnswers(this.#context, () => this.#backEnd);
+    this.#superusers = new Superusers(host, {
+      everyMs: () => this.#backEnd.configuration.aclCacheTimeMs,
+      ask: (user) => this.#isStillSuperuser(user),
+    });
     host.broker.access.withQuestions = (file, user, clientId) =>
       new AskedRules(file, { user, clientId }, this.#topics);
     this.#report();
@@ -92,17 +103,25 @@ export class BackEndSource implements LoginSource {
 
   async #askEmqx(
     { configuration, login }: BackEnd,
-    { user, clientId = "", address, listener }: LoginAttempt,
+    { user, clientId = "", address, listener, proved = "" }: LoginAttempt,
     password: string,
     full: boolean,
   ): Promise<SourceAnswer> {
     const [, peerhost = "", peerport = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
-    const values = { username: user, password, clientid: clientId, peerhost, peerport, listener };
+    const values = {
+      username: user,
+      password,
+      clientid: clientId,
+      peerhost,
+      peerport,
+      listener,
+      cert_common_name: proved,
+    };
     const request = emqxRequest(configuration, values);
     if (request === undefined) {
       return {
         answer: "refuse",
-        cause: "a header for the back end cannot carry the client's text",
+        cause: "a header or the path of the back end cannot carry the client's text",
       };
     }
     const verdict = await this.#verdict(login, request, emqxVerdict, full);
@@ -132,6 +151,7 @@ export class BackEndSource implements LoginSource {
     if (!await allows(login, { username, password, clientid })) return REFUSED;
     const admitted = { answer: "admit", mark: markOf(configuration) } as const;
     if (superuser !== undefined && await allows(superuser, { username })) {
+      this.#superusers.admitted(username, protocol);
       return { ...admitted, rights: { superuser: true } };
     }
     if (acl === undefined) return admitted;
@@ -142,6 +162,25 @@ export class BackEndSource implements LoginSource {
       hint: "make the user a superuser, or grant it AMQP in acl_file",
     });
     return { answer: "refuse", cause: "acl_url grants no AMQP" };
+  }
+
+  /** Asks whatever the cache says, and replaces its answer. Resolves to undefined on a failure. */
+  async #isStillSuperuser(username: string): Promise<boolean | undefined> {
+    const { configuration, superuser } = this.#backEnd;
+    if (superuser === undefined) return false;
+    const request = goAuthRequest(configuration, { username });
+    const key = this.#keyOf(superuser, request);
+    try {
+      const verdict = await superuser.ask(request, (it) => goAuthVerdict(configuration, it));
+      return this.#remember(key, verdict, true).allowed;
+    } catch (error) {
+      if (!(error instanceof BackEndFailure)) throw error;
+    }
+  }
+
+  #keyOf(endpoint: Endpoint, request: BackEndRequest): string {
+    return createHmac("sha256", this.#digestKey)
+      .update(JSON.stringify([endpoint.options.question, request])).digest("base64");
   }
 
   /**
@@ -155,8 +194,7 @@ export class BackEndSource implements LoginSource {
     read: ReadVerdict,
     full: boolean,
   ): LoginVerdict | Promise<LoginVerdict> {
-    const key = createHmac("sha256", this.#digestKey)
-      .update(JSON.stringify([endpoint.options.question, request])).digest("base64");
+    const key = this.#keyOf(endpoint, request);
     const known = this.#cache.get(key);
     if (known !== undefined) {
       this.#hits++;
@@ -186,10 +224,14 @@ export class BackEndSource implements LoginSource {
     return verdict;
   }
 
-  lapse({ passwordMark }: Identity): Lapse | undefined {
+  lapse({ user, passwordMark, rights }: Identity): Lapse | undefined {
     // A session that was moved here from another broker has no mark.
     const same = passwordMark === undefined || passwordMark === markOf(this.#backEnd.configuration);
-    return same ? undefined : RIGHTS_CHANGED;
+    if (!same) return RIGHTS_CHANGED;
+    const { superuser } = this.#backEnd;
+    return superuser && rights?.superuser && this.#superusers.isFormer(user)
+      ? NO_SUPERUSER
+      : undefined;
   }
 
   /** A reload forgets every answer, so that an operator can make a change count at once. */
@@ -208,6 +250,7 @@ export class BackEndSource implements LoginSource {
         this.#cache.clear();
         this.#topics.cache.clear();
         this.#saidNarrowed = false;
+        this.#superusers.reschedule();
       },
       report: () => this.#report(),
     };
@@ -226,6 +269,7 @@ export class BackEndSource implements LoginSource {
 
   close(): void {
     for (const endpoint of [...this.#retired, ...this.#backEnd.endpoints]) endpoint.close();
+    this.#superusers.close();
     this.#cache.close();
     this.#topics.cache.close();
   }

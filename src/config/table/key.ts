@@ -82,6 +82,8 @@ export type Kind =
    */
   | {
     readonly of: "pairs";
+    /** True if a value may also be a number, a flag, a list or a mapping, as in JSON. */
+    readonly nested?: true;
     readonly fault?: (name: string, value: string) => string | undefined;
     readonly isPublic?: (name: string, value: string) => boolean;
   }

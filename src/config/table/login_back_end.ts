@@ -27,8 +27,8 @@ export const LOGIN_BACK_END_KEYS = [
     kind: url,
     required: true,
     shown: withoutSecrets,
-    doc: "The address that is asked whether a user may log in. With `emqx`, its query may have " +
-      "placeholders such as `${clientid}`.",
+    doc: "The address that is asked whether a user may log in. With `emqx`, its path and query " +
+      "may have placeholders such as `${clientid}`.",
   },
   {
     path: "broker.auth.http.superuser_url",
@@ -67,11 +67,13 @@ export const LOGIN_BACK_END_KEYS = [
     field: false,
     kind: {
       of: "pairs",
+      nested: true,
       fault: (_: string, value: string) => templateFault(value),
       isPublic: (_: string, value: string) => isPlaceholder(value),
     },
     default: { says: "`username`, `password` and `clientid`" },
-    doc: "With `emqx`, the fields of the request. Their values may have placeholders.",
+    doc: "With `emqx`, the fields of the request. Their values may be nested and may have " +
+      "placeholders.",
   },
   {
     path: "broker.auth.http.headers",
@@ -114,7 +116,8 @@ export const LOGIN_BACK_END_KEYS = [
     path: "broker.auth.http.acl_cache_time",
     kind: seconds("1s", "24h"),
     default: "60s",
-    doc: "How long a yes from `acl_url` is remembered. A no is remembered for at most 5 seconds.",
+    doc: "How long a yes from `acl_url` is remembered, and how often `superuser_url` is asked " +
+      "again about a connected superuser. A no is remembered for at most 5 seconds.",
   },
   {
     path: "broker.auth.http.cache_jitter",
@@ -126,9 +129,8 @@ export const LOGIN_BACK_END_KEYS = [
 ] as const satisfies readonly Key[];
 
 function urlFault(text: string): string | undefined {
-  const [address] = text.split("?", 1);
-  if (hasPlaceholder(address)) {
-    return "has a placeholder in its host or path, which no client may choose; move it to the query";
+  if (hasPlaceholder(/^(\w+:\/\/)?[^/?]*/.exec(text)![0])) {
+    return "has a placeholder in its host, which no client may choose; move it to the path or query";
   }
   const url = /^https?:\/\/[^/]/i.test(text) ? URL.parse(text) : null;
   if (url === null) return "is no HTTP address; write one such as http://127.0.0.1:8080/login";

@@ -16,8 +16,10 @@ Deno.test("keys of a back end that contradict each other are refused, and no sec
     [`dialect: emqx, ${URL}, headers: {A: "hush\\nB: c"}`, /line break/],
     [`dialect: emqx, ${URL}, headers: {A: "***"}`, /in place of a secret/],
     [`dialect: emqx, ${URL}, body: {a: "hush\${cert_subject}"}`, /unknown placeholder/],
-    [`dialect: emqx, ${URL}, body: {a: {b: hush}}`, /is not a text/],
-    ['dialect: emqx, url: "http://logins.example/${username}?key=hush"', /host or path/],
+    [`dialect: emqx, ${URL}, headers: {a: {b: hush}}`, /is not a text/],
+    [`dialect: emqx, ${URL}, body: {a: [{b: "hush\${no}"}]}`, /unknown placeholder/],
+    [`dialect: emqx, ${URL}, body: {a: {b: "***"}}`, /in place of a secret/],
+    ['dialect: emqx, url: "http://logins.example${username}/?key=hush"', /in its host/],
     ['dialect: emqx, url: "http://me:hush@logins.example/"', /has a login in it/],
   ];
   for (const [keys, says] of cases) {
@@ -30,10 +32,12 @@ Deno.test("keys of a back end that contradict each other are refused, and no sec
 Deno.test("--output prints a back end's placeholders, and none of its fixed values", () => {
   const loading = withKeys(
     'dialect: emqx, url: "http://logins.example/?c=${clientid}&key=hush", ' +
-      'headers: {Authorization: Bearer hush}, body: {key: hush, name: "${username}"}',
+      'headers: {Authorization: Bearer hush}, body: {key: hush, name: "${username}", ' +
+      'inner: {keys: [hush], id: "${clientid}"}}',
   );
   assert.ok("settings" in loading);
   const output = writeOut(loading.settings);
   assert.doesNotMatch(output, /hush/);
+  assert.match(output, /inner: \{"keys":\["\*\*\*"\],"id":"\$\{clientid\}"\}/);
   assert.match(output, /\?c=\$\{clientid\}&key=\*\*\*.*name: "\$\{username\}"/s);
 });

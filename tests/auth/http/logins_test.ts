@@ -168,6 +168,27 @@ Deno.test("a back end of go-auth", async (t) => {
     guarded.assertDiscreet();
   });
 
+  await t.step("G2.12 a superuser who stays connected is asked about again", async () => {
+    const superusers = new Set(["boss", "admin"]);
+    backEnd.decide = ({ url, fields }) =>
+      status(url.pathname === "/user" || superusers.has(`${fields.username}`) ? 200 : 403);
+    await site.use(
+      `${keys}, superuser_url: "${backEnd.origin}/super", acl_url: "${backEnd.origin}/acl", ` +
+        "cache_time: 1h, acl_cache_time: 1s",
+    );
+    using boss = await guarded.client("boss");
+    using admin = await guarded.client("admin");
+    backEnd.fails = () => true;
+    await until("a failed question", () => backEnd.about({ username: "boss" }, "/super")[1]);
+    await guarded.publish(boss, "any", "1");
+    superusers.delete("boss");
+    backEnd.fails = undefined;
+    await boss.expectClose(NOT_AUTHORIZED);
+    await guarded.publish(admin, "any", "1");
+    using again = await guarded.client("boss");
+    await guarded.publish(again, "any", "1", NOT_AUTHORIZED);
+  });
+
   await t.step("G2.10 HTTPS passes the certificate table of bridges", async () => {
     const ca = `${site.broker.directory}/ca.pem`;
     await checkHttpsCases(async ({ origin, trusted }) => {
@@ -202,6 +223,24 @@ Deno.test("a back end of EMQX", async (t) => {
     }
     assert.equal(backEnd.questions.length, 1);
     assert.doesNotMatch(await site.get("/v1/operations/config") + site.broker.lines, /\bk[12]\b/);
+  });
+
+  await t.step("G2.2 the path takes placeholders, and the body may be nested", async () => {
+    await site.use(
+      `dialect: emqx, timeout: 60s, url: "${backEnd.origin}/auth/\${clientid}/login", ` +
+        'body: {user: {name: "${username}", tags: ["${listener}x", 7, "7"]}, mqtt: true}',
+    );
+    const name = '"},"admin":"${password}';
+    assert.equal(await site.code(name, SECRET, "a/b?c#..%2e"), 0);
+    const { url, body } = backEnd.questions.at(-1)!;
+    assert.equal(url.pathname + url.search, "/auth/a%2Fb%3Fc%23..%252e/login");
+    const { user, mqtt } = JSON.parse(body);
+    assert.deepEqual([user.name, user.tags.slice(1), mqtt], [name, [7, "7"], true]);
+    const before = backEnd.questions.length;
+    for (const id of ["..", ".", "../health", "a/../..", "..\\b"]) {
+      assert.equal(await site.code("ann", SECRET, id), BAD_LOGIN, id);
+    }
+    assert.equal(backEnd.questions.length, before);
   });
 
   await t.step("G2.2 status 200 is no yes, and GET has the fields in its query", async () => {
