@@ -6,7 +6,8 @@
  *
  *     deno run -A bench/reconnect_storm.ts --sessions 10000 --providers sqlite
  *
- * With `--back-end MS`, it compares storms through a login back end that takes so long instead.
+ * It then compares storms through a login back end that takes 50 ms. `--back-end MS` runs only this
+ * comparison, and `--back-end none` leaves it out.
  *
  *     deno run -A bench/reconnect_storm.ts --back-end 50
  */
@@ -19,6 +20,7 @@ import { runStorm, STORM_CHANNELS, type StormResult } from "./support/storm.ts";
 const MIB = 1024 * 1024;
 /** The slowest CONNACK of a storm. */
 const CONNACK_MS = 10_000;
+const BACK_END_MS = 50;
 
 const { values } = parseArgs({
   options: {
@@ -35,13 +37,14 @@ const { values } = parseArgs({
 if (values.help) {
   console.log(
     "bench/reconnect_storm.ts [--sessions 10000] [--publishers 10] [--rate 2000 publishes a second] " +
-      "[--before 5 seconds] [--providers sqlite,memory] [--back-end 50 ms] [--smoke]",
+      "[--before 5 seconds] [--providers sqlite,memory] [--back-end 50 ms|none] [--smoke]",
   );
   Deno.exit(0);
 }
-if (values["back-end"] !== undefined) {
-  const devices = Number(values.sessions ?? (values.smoke ? 100 : 10_000));
-  Deno.exit(await compareBackEnds(devices, Number(values["back-end"])) ? 0 : 1);
+const backEnd = values["back-end"];
+const devices = Number(values.sessions ?? (values.smoke ? 100 : 10_000));
+if (backEnd !== undefined && backEnd !== "none") {
+  Deno.exit(await compareBackEnds(devices, Number(backEnd)) ? 0 : 1);
 }
 const sessions = Number(values.sessions ?? (values.smoke ? 500 : 10_000));
 const beforeMs = Number(values.before ?? (values.smoke ? 0.5 : 5)) * 1_000;
@@ -107,6 +110,7 @@ for (const provider of values.providers.split(",")) {
   );
   if (result.lost > 0 || result.resumed < sessions || connack.worst > CONNACK_MS) broken = true;
 }
+if (backEnd === undefined && !await compareBackEnds(devices, BACK_END_MS)) broken = true;
 if (broken) {
   console.error("\nA session was not resumed, a publish was lost, or a CONNACK took over 10 s.");
   Deno.exit(1);

@@ -41,12 +41,15 @@ async function connectAll(port: number, devices: number) {
 
 async function storm(devices: number, delayMs: number, keys?: (origin: string) => string) {
   let questions = 0;
+  let [open, mostOpen] = [0, 0];
   await using backEnd = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },
     async (request) => {
       const { username, password } = await request.json();
       questions++;
+      mostOpen = Math.max(mostOpen, ++open);
       await sleep(delayMs);
+      open--;
       const allowed = password === `of ${username}`;
       return Response.json({ result: allowed ? "allow" : "deny" }, { status: allowed ? 200 : 403 });
     },
@@ -62,13 +65,14 @@ async function storm(devices: number, delayMs: number, keys?: (origin: string) =
   await broker.line(/msg="?reloaded/);
   if (2 * devices > BURST.connections) await sleep(BURST.ms);
 
-  questions = 0;
+  questions = mostOpen = 0;
   const [began, cpu] = [performance.now(), processorSeconds(broker.pid)];
   const clients = await connectAll(broker.port, devices);
   const result = {
     seconds: (performance.now() - began) / 1_000,
     resumed: clients.filter(({ sessionPresent }) => sessionPresent).length,
     questions,
+    mostOpen,
     cpuMicros: (processorSeconds(broker.pid) - cpu) * 1e6 / devices,
     resident: residentBytes(broker.pid),
   };
@@ -86,16 +90,21 @@ export async function compareBackEnds(devices: number, delayMs: number): Promise
   const [{ seconds: without }] = results;
   console.log(`\n${whole(devices)} devices reconnect, and a back end takes ${delayMs} ms\n`);
   console.log(table(
-    ["", "resumed", "questions", "seconds", "ratio", "cpu us a login", "resident MiB"],
-    results.map(({ name, resumed, questions, seconds, cpuMicros, resident }) => [
+    ["", "resumed", "questions", "at once", "seconds", "ratio", "cpu us a login", "resident MiB"],
+    results.map(({ name, resumed, questions, mostOpen, seconds, cpuMicros, resident }) => [
       name,
       whole(resumed),
       whole(questions),
+      whole(mostOpen),
       seconds.toFixed(2),
       (seconds / without).toFixed(2),
       whole(cpuMicros),
       whole(resident / 1024 ** 2),
     ]),
   ));
+  const paced = Math.max(0, devices / BURST.connections - 1) * BURST.ms / 1_000;
+  console.log(
+    `\nThe default max_connect_rate admits them in ${paced.toFixed(1)} s at the earliest.`,
+  );
   return results.every(({ resumed }) => resumed === devices);
 }

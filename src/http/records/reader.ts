@@ -192,8 +192,10 @@ export class RecordReader {
       const verdict = this.rights.judge(message.topic);
       if (verdict === "skip") this.#moveTo(offset + 1);
       else if (verdict === "stop") this.#obstacle = Promise.resolve(this.#denied(offset));
-      else if (verdict !== "send") this.#obstacle = verdict;
-      else {
+      else if (verdict !== "send") {
+        this.#obstacle = verdict;
+        this.rights.askAhead(this.#log.upcoming());
+      } else {
         const refusal = noRoomFor(message.payload.length);
         if (refusal !== undefined) return void (this.#obstacle = Promise.resolve(refusal));
         this.#moveTo(offset + 1);

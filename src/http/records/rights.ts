@@ -1,6 +1,7 @@
 /** Decides what a caller may read of a channel. The decisions are those for an MQTT subscriber. */
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import type { Routes } from "../../broker/routes.ts";
+import type { Message } from "../../storage/record.ts";
 import { intersection } from "../../topics/intersection.ts";
 import type { HttpCaller } from "../route.ts";
 import { ReadRefusal } from "./refusals.ts";
@@ -62,6 +63,12 @@ export class ReadRights {
     if (rules.asked !== undefined) return rules.mayRead(topic, name) ? "send" : "skip";
     if (rules.narrows && !rules.mayRead(topic, this.routes.holder(topic)?.name)) return "skip";
     return rules.mayRead(topic, name) ? "send" : "stop";
+  }
+
+  /** Lets the login back end decide the next records, while one waits for its answer. */
+  askAhead(upcoming: Iterable<Message>): void {
+    const topics = Iterator.from(upcoming).map(({ topic }) => topic);
+    this.caller.rules.asked?.askAhead(topics, () => this.channel.name);
   }
 
   /** Asks the login back end, if one decides the caller's topics and its answer is not known. */

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { askAt } from "../../http/gateway.ts";
 import { BACK_END_CATALOGUE } from "../../operations/catalogue.ts";
-import type { BrokerProcess } from "../../support/broker_process.ts";
+import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
+import { Certified } from "../../support/certificates.ts";
 import { configuration, type Files, Guarded, SECRET } from "../../support/guarded.ts";
 import { checkHttpsCases } from "../../support/https_cases.ts";
 import { Metrics } from "../../support/metrics.ts";
@@ -288,4 +289,31 @@ Deno.test("a back end of EMQX", async (t) => {
     });
     assert.ok((await expiring.expect("disconnect")).reasonCode >= 0x80);
   });
+});
+
+Deno.test("G2.2 a back end of EMQX is told the name in a client's certificate", async () => {
+  await using backEnd = new TestBackEnd(() => status(204));
+  const authority = Certified.authority("site");
+  const port = freePort();
+  await using broker = await BrokerProcess.start((place) => {
+    const server = authority.issue({ commonName: "broker", dns: ["localhost"] });
+    const files = { cert_file: server.cert, key_file: server.key, client_ca_file: authority.cert };
+    const tls = Object.entries(files).map(([key, text]) => {
+      Deno.writeTextFileSync(`${place.directory}/${key}`, text, { mode: 0o600 });
+      return `${key}: ${place.directory}/${key}`;
+    });
+    return configurationText(place, {
+      broker:
+        `auth: {http: {dialect: emqx, timeout: 60s, url: "${backEnd.origin}/\${cert_common_name}"}}\n` +
+        `amqp: {listen: {tcp: {address: "127.0.0.1:${port}", user_from_certificate: false, ` +
+        `tls: {${tls.join(", ")}}}}}`,
+    });
+  });
+  await broker.line(/listening for AMQP/);
+  const { cert, key } = authority.issue({ commonName: "pump 7" });
+  using client = AmqpClient.over(
+    await Deno.connectTls({ hostname: "localhost", port, caCerts: [authority.cert], cert, key }),
+  );
+  await client.handshake({ user: "ann", password: SECRET });
+  assert.deepEqual(backEnd.questions.map(({ url }) => url.pathname), ["/pump%207"]);
 });

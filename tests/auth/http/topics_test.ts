@@ -6,7 +6,7 @@ import { Gateway } from "../../http/gateway.ts";
 import { acl, EVERYTHING, type Guarded, SECRET } from "../../support/guarded.ts";
 import { text } from "../../support/house.ts";
 import { basic } from "../../support/http.ts";
-import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
+import { type ConnectOptions, encodeDisconnect } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
 import { until, within } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
@@ -163,7 +163,7 @@ Deno.test("a back end that decides topics", async (t) => {
       using _ = backEnd.hold(({ fields }) => fields.topic === "once/a");
       using ann = await guarded.client("ann");
       await ann.publish({ topic: "once/a", payload: "a" });
-      await ann.disconnect();
+      await ann.send(encodeDisconnect());
       ann.close();
       await asked({ topic: "once/a" });
     }
@@ -311,6 +311,20 @@ Deno.test("a back end that decides topics", async (t) => {
     const json = await answer.json();
     const payloads = json.records.map(({ payload }: { payload: string }) => payload);
     assert.deepEqual(payloads, ["1", "2", "3", "4", "5", "6"]);
+  });
+
+  await t.step("G2.11 the topics of an HTTP replay are asked about together", async () => {
+    const isHeld = ({ fields }: Question) => fields.username === "cay" && fields.acc === READ;
+    const records = "/v1/channels/log/records?from=0&filter=log/many-a/%23";
+    let answer;
+    {
+      using _ = backEnd.hold(isHeld);
+      answer = fetch(`http://127.0.0.1:${gateway.port}${records}`, {
+        headers: basic("cay", SECRET),
+      });
+      await until("several questions", () => backEnd.questions.filter(isHeld).length >= 8);
+    }
+    assert.equal((await (await answer).json()).records.length, 40);
   });
 
   await t.step("G2.3 a stop does not wait for the back end", async () => {
