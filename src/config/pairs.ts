@@ -20,7 +20,7 @@ export interface Pair<Value = string> {
   readonly shown: Value;
 }
 
-type Read = [value: PairValue, shown: PairValue];
+type ValueAndShown = [value: PairValue, shown: PairValue];
 
 export function readPairs(
   kind: KindOf<"pairs">,
@@ -45,7 +45,7 @@ function readValue(
   name: string,
   node: DocumentNode,
   refuse: (node: DocumentNode, says: string) => void,
-): Read {
+): ValueAndShown {
   const read = (inner: DocumentNode) => readValue(kind, name, inner, refuse);
   switch (node.form) {
     case "empty":

@@ -130,9 +130,9 @@ export class AskedRules implements ClientRules, AskedRights {
     }
   }
 
-  /** A back end that fails is asked only about the messages that are due. */
+  /** A back end that fails or is busy is asked only about the messages that are due. */
   get #mayAskAhead(): boolean {
-    return !this.#failed && (this.#reads?.size ?? 0) < MOST_AHEAD;
+    return !this.#failed && (this.#reads?.size ?? 0) < MOST_AHEAD && this.answers.hasSpareRequests;
   }
 
   #askRead(topic: string): void {

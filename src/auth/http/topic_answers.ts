@@ -16,6 +16,9 @@ const GRACE_MS = 2_000;
 /** After a failure, a waiting message is asked about again in one to two times this many ms. */
 const PAUSE_MS = 1_000;
 
+/** The part of `max_requests` that questions about messages which are not due may fill. */
+const SHARE_AHEAD = 3 / 4;
+
 /** Who a question is about. The client id is empty for a caller that has none. */
 export interface AskedAbout {
   readonly user: string;
@@ -32,6 +35,12 @@ export class TopicAnswers {
 
   constructor(private readonly context: Context, private readonly backEnd: () => BackEnd) {
     this.cache = new AnswerCache(context.clock);
+  }
+
+  /** True if a further question leaves room for those that other clients wait for. */
+  get hasSpareRequests(): boolean {
+    const { acl } = this.backEnd();
+    return acl !== undefined && acl.open < acl.options.maxRequests * SHARE_AHEAD;
   }
 
   knows(asker: AskedAbout, access: TopicAccess, topic: string): boolean {

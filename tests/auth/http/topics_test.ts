@@ -215,6 +215,18 @@ Deno.test("a back end that decides topics", async (t) => {
     }
   });
 
+  await t.step("G2.11 questions asked early leave room for those of other clients", async () => {
+    using clients = new DisposableStack();
+    using _ = backEnd.hold(({ fields }) => fields.username === "dan" && fields.acc === READ);
+    for (let i = 0; i < 10; i++) {
+      const client = clients.use(await guarded.client("dan", { clientId: `dan-${i}` }));
+      await guarded.subscribe(client, "many-retained/#");
+      await asked({ clientid: `dan-${i}`, acc: READ });
+    }
+    using bob = await guarded.client("bob");
+    await guarded.publish(bob, "p/in-between", "1");
+  });
+
   await t.step("G2.11 a denied message does not wait for a member that is away", async () => {
     for (const below of ["away", "log/away"]) {
       const filter = `$share/g/${below}/#`;
