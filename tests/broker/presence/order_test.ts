@@ -71,3 +71,38 @@ Deno.test("H4.10 a latest channel that has both events keeps only the last one o
   await late.expectEvents("zero", ["connected"]);
   await late.expectEvents("pump", ["connected"]);
 });
+
+Deno.test("H4.10 a refused disconnect holds back the next connect of an MQTT bridge", async () => {
+  const acl = (filter: string) =>
+    `roles: {site: [{topic: "#", allow: [read]}, {topic: "${filter}", allow: [write]}]}
+anonymous: [site]\n`;
+  await using peer = await BrokerProcess.start((place) => {
+    Deno.writeTextFileSync(`${place.directory}/acl.yaml`, acl("site/+/connected"));
+    const mqtt = `acl_file: ${place.directory}/acl.yaml\nallow_anonymous: true`;
+    return configurationText(place, { provider: "memory", mqtt });
+  });
+  using central = await Watcher.at(peer.port, "site/#");
+  const up = {
+    peer: `tcp://127.0.0.1:${peer.port}`,
+    client_id: "site",
+    retry_min: "10ms",
+    topics: [{ direction: "out", filter: `${EVENTS}#`, topic: "site/$#" }],
+  };
+  await using broker = await BrokerProcess.start((place) =>
+    configurationText(place, { broker: "presence: true" }) + `bridges: ${JSON.stringify({ up })}\n`
+  );
+  using watcher = await Watcher.at(broker.port, `${EVENTS}#`);
+  await (await WireClient.connected(broker.port, { clientId: "pump" })).disconnect();
+  using _back = await WireClient.connected(broker.port, { clientId: "pump" });
+  await watcher.expectEvents("pump", ["connected", "normal", "connected"]);
+  using _other = await WireClient.connected(broker.port, { clientId: "other" });
+  await central.expectEvents("other", ["connected"]);
+  await central.expectEvents("pump", ["connected"]);
+
+  await broker.stop();
+  Deno.writeTextFileSync(`${peer.directory}/acl.yaml`, acl("site/#"));
+  peer.signal("SIGHUP");
+  await peer.line(/msg="reloaded/);
+  await broker.startAgain();
+  await central.expectEvents("pump", ["connected", "normal", "connected", "kicked"]);
+});
