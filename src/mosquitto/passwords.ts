@@ -44,6 +44,14 @@ export class Passwords {
   }
 }
 
+/**
+ * mosquitto refuses a `PBKDF2$` hash. mosquitto-auth-plug writes one that looks like those of
+ * mosquitto-go-auth, but does not decode the salt, so no password would match it here.
+ */
+const OF_PLUGIN = {
+  fault: "has no hash where one belongs; set the password again with saguin --passwd add",
+};
+
 /** Returns the hash of each user of a mosquitto password file, and reports the unusable lines. */
 export function usableHashes(file: string, move: MosquittoImport): Map<string, string> {
   const users = new Map<string, string>();
@@ -56,7 +64,7 @@ export function usableHashes(file: string, move: MosquittoImport): Map<string, s
       move.note(at, "has no colon and is left out; add the user with saguin --passwd add");
       continue;
     }
-    const hash = readHash(read.hash);
+    const hash = read.hash.startsWith("PBKDF2$") ? OF_PLUGIN : readHash(read.hash);
     const earlier = hashes.get(read.user) ?? read.hash;
     hashes.set(read.user, earlier === read.hash ? earlier : "");
     if (earlier !== read.hash) users.delete(read.user);

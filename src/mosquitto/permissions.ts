@@ -74,7 +74,9 @@ export class TranslatedAcl {
   }
 
   #assign(listener: MosquittoListener) {
-    const { aclFile, section } = listener;
+    const { section } = listener;
+    const plugin = this.#ofPlugins.get(listener.plugin);
+    const aclFile = plugin?.ignoresAclFile?.(listener) ? undefined : listener.aclFile;
     const features = this.#deniedFeatures(section);
     const open = isOpen(listener);
     this.restricted ||= !open || features.length > 0;
@@ -109,7 +111,6 @@ export class TranslatedAcl {
       [...file?.users ?? []].map(([user, own]) => [user, entry(`user-${user}`, user, own)]),
     );
     users.set("*", entry("others", "", file?.unnamed.filter(({ deny }) => deny)));
-    const plugin = this.#ofPlugins.get(listener.plugin);
     for (const [user, roles] of plugin?.users(listener) ?? []) {
       users.set(user, [...roles, ...features]);
     }

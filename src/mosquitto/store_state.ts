@@ -26,9 +26,9 @@ import { type MessageNumber, type OpenExchange, type SavedSession, unpack } from
 import { planQueues } from "./shared_queues.ts";
 
 /**
- * Writes the sessions and messages from mosquitto to storage. Each session's
- * private copies of queued messages are written first. The queued messages that several
- * sessions share are written last.
+ * Writes the sessions and messages from mosquitto to storage. Each session's private copies of
+ * queued messages are written first. The queued messages that several sessions share are written
+ * last.
  */
 export async function storeCarried(
   carried: ImportedState,

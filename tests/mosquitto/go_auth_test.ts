@@ -152,3 +152,50 @@ Deno.test("G4.4 the plugin's ACL file is read in its own dialect, and prefixes a
     }],
   });
 });
+
+const ADD_ON = [
+  "backends files,http",
+  "files_password_path pw",
+  "files_acl_path acl",
+  "http_host 127.0.0.1",
+  "http_port 80",
+  "http_getuser_uri /authentication",
+  "http_superuser_uri /superuser",
+  "http_aclcheck_uri /acl",
+];
+
+Deno.test("G4.4 Home Assistant's users get everything only if no file may have restricted them", () => {
+  const pw = `homeassistant:${HASH}\naddons:${HASH}\nplug:${HASH}\n`;
+  const acl = "user homeassistant\nuser addons\nuser plug\n";
+  assert.deepEqual(moved(ADD_ON, { pw, acl }).acl.users.plug, ["everything"]);
+  const restricted = moved(ADD_ON, { pw, acl: `${acl}topic a\n` });
+  assert.deepEqual(restricted.acl.users.plug, ["user-plug"]);
+  assert.deepEqual(moved(ADD_ON, { pw }).acl.users, { "*": [] });
+
+  const partial = moved(ADD_ON, { pw, acl }, "include_dir not-copied");
+  assert.deepEqual([partial.acl.users, partial.broker.auth], [{ "*": [] }, undefined]);
+  assert.match(partial.said, /auth_plugin is not translated, because an included file/);
+});
+
+Deno.test("G4.4 an acl_file beside the plugin grants nothing that mosquitto 2.1 left to the plugin", () => {
+  const [options, files] = [["backends http", ...HTTP], { list: "user ann\ntopic a\n" }];
+  const either = moved(options, files, "acl_file list");
+  assert.deepEqual([either.acl.roles, either.broker.auth.http.acl_url], [{}, undefined]);
+  assert.match(either.said, /acl_file .* neither grants.* add auth_opt_http_register user/);
+
+  const older = moved([...options, "http_register user"], files, "acl_file list");
+  assert.deepEqual(older.acl.users.ann, ["user-ann"]);
+
+  const newer = moved(options, files, "plugin acl_file.so\nplugin_opt_acl_file list");
+  assert.deepEqual(newer.acl.roles, {});
+  assert.equal(newer.broker.auth.http.acl_url, "http://auth.example:8443/acl");
+});
+
+Deno.test("G4.1 a PBKDF2 hash outside the plugin's own password file is named and left out", async () => {
+  for (const lines of ["password_file pw", "auth_plugin auth-plug.so\nauth_opt_password_file pw"]) {
+    const conf = `listener 1883\n${lines}`;
+    const { said, text } = translated({ "mosquitto.conf": conf, pw: `ann:${HASH}` });
+    assert.match(said, /pw:1: the line of "ann" is left out: .* set the password again/);
+    assert.deepEqual(await admitted(text("users.passwd")), []);
+  }
+});

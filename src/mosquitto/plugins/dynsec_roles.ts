@@ -95,7 +95,6 @@ export class DynsecRoles {
       given.push(holding);
     }
     const rest = byVerb((verb) => missing(permissions[verb], given.flatMap((each) => each[verb])));
-    // A user without any role would get what acl.yaml gives its name.
     if (count(rest) === 0 && kept.length > 0) return { roles: kept, differences };
     const wanted = [...names, ...fallback ? ["acl_file"] : []].join("+") || "default-access";
     return { roles: [...kept, this.#name(wanted, rest)], differences };

@@ -16,6 +16,13 @@ const CHECKS: readonly GoAuthCheck[] = ["user", "superuser", "acl"];
 /** The nginx of Home Assistant's add-on has 64 connections, and needs two for each login. */
 const ADD_ON_REQUESTS = 16;
 
+/**
+ * The back end of Home Assistant's add-on makes everybody a superuser, unless the add-on's option
+ * `acl_file` is set. mosquitto.conf is the same in both cases, but only with that option does the
+ * plugin's ACL file have rules.
+ */
+type AddOn = "open" | "restricted";
+
 export class GoAuth implements AccessPlugin {
   static readonly besidePasswordFile = false;
   readonly admitsAnonymous = false;
@@ -27,6 +34,8 @@ export class GoAuth implements AccessPlugin {
   /** The back end that alone decides about the names with a prefix such as `sensor_`. */
   readonly #prefixes: ReadonlyMap<string, string>;
   readonly #checksOfFiles: readonly GoAuthCheck[];
+  /** The `*_register` option of each back end that is asked about more than logins. */
+  readonly #registrations: readonly string[];
 
   private constructor(
     private readonly options: PluginOptions,
@@ -35,6 +44,8 @@ export class GoAuth implements AccessPlugin {
   ) {
     this.#prefixes = this.#readPrefixes();
     this.#checksOfFiles = this.#checks("files");
+    this.#registrations = backEnds
+      .filter((name) => this.#checks(name).some((check) => check !== "user")).map(registerOption);
     this.#http = backEnds.includes("http")
       ? httpKeys(options, this.#checks("http"), move)
       : undefined;
@@ -71,6 +82,8 @@ export class GoAuth implements AccessPlugin {
       return move.note(options.line("use_clientid_as_username")!, "has no counterpart");
     }
     if (!backEnds.includes("files") && !backEnds.includes("http")) return undefined;
+    // Only a password file has hashes.
+    if (!backEnds.includes("files")) hasherOf(options);
     // The log and the place of the cache are the broker's own.
     for (const name of ["log_level", "log_dest", "log_file", "cache_type", "cache_reset"]) {
       options.line(name);
@@ -87,20 +100,25 @@ export class GoAuth implements AccessPlugin {
   permissions(listeners: readonly MosquittoListener[], output: AclOutput): PluginPermissions {
     const { move } = this;
     const http = this.#http;
-    const ownFiles = listeners.flatMap(({ aclFile }) => aclFile ?? []);
-    if (http !== undefined && ownFiles.length > 0) {
-      // These answers would outrank the file. With them gone, they count on no listener.
+    const file = this.#checksOfFiles.includes("acl") && this.#aclFile
+      ? move.read(
+        this.#aclFile,
+        "it grants nothing",
+        (path) => new AclFile(path, move, output.systemTopics, "go-auth"),
+      )
+      : undefined;
+    const addOn = this.#addOn(file);
+    const deciders = new Map(
+      listeners.map((listener) => [listener, this.#decider(listener.aclFile, addOn)]),
+    );
+    const byPlugin = (listener: MosquittoListener) => deciders.get(listener) === "plugin";
+    if (http !== undefined && !listeners.every(byPlugin)) {
+      // These answers would outrank mosquitto's ACL file. With them gone, they count on no listener.
       Object.assign(http, {
         superuser_url: undefined,
         acl_url: undefined,
         acl_cache_time: undefined,
       });
-    }
-    for (const line of ownFiles) {
-      move.note(
-        line,
-        "decides alone about topics, as in mosquitto 2.0, so the back ends of the plugin are asked only about logins; write superuser_url and acl_url in broker.auth.http to have them asked",
-      );
     }
     for (const { section, namedByCertificate } of http?.acl_url === undefined ? [] : listeners) {
       if (!namedByCertificate) continue;
@@ -109,25 +127,58 @@ export class GoAuth implements AccessPlugin {
         "names its clients by certificate, and the HTTP back end is not asked about those; give them roles in acl.yaml",
       );
     }
-    this.#noteBackEnd();
-    const users = ownFiles.length < listeners.length ? this.#entries(output) : new Map();
-    return { narrows: true, users: ({ aclFile }) => aclFile === undefined ? users : new Map() };
+    this.#noteBackEnd(addOn);
+    const users = listeners.some(byPlugin) ? this.#entries(file, addOn, output) : new Map();
+    return {
+      narrows: true,
+      users: (listener) => byPlugin(listener) ? users : new Map(),
+      ignoresAclFile: (listener) => deciders.get(listener) !== "acl_file",
+    };
   }
 
-  #entries(output: AclOutput): Map<string, readonly string[]> {
+  /**
+   * Returns what decides about a listener's topics. mosquitto 2.0 asks its own ACL file and never the
+   * plugin, and 2.1 asks the plugin and never that file. No file says which version ran.
+   */
+  #decider(
+    aclFile: Remark | undefined,
+    addOn: AddOn | undefined,
+  ): "plugin" | "acl_file" | "neither" {
+    const { move } = this;
+    if (aclFile === undefined) return "plugin";
+    // Only 2.1 takes that file as the option of a plugin, and only with 2.1 can the add-on restrict.
+    if (aclFile.key !== "acl_file" || addOn === "restricted") {
+      move.note(aclFile, "is passed over, because mosquitto asked only mosquitto-go-auth");
+      return "plugin";
+    }
+    if (addOn === "open" || this.#filesPermitAll() || this.#registrations.length === 0) {
+      move.note(
+        aclFile,
+        "decides alone about topics, as in mosquitto 2.0, so the back ends of the plugin are asked only about logins; mosquitto 2.1 ignored it, so remove the line and run the command again if you ran that version",
+      );
+      return "acl_file";
+    }
+    const lines = this.#registrations.map((name) => `auth_opt_${name} user`).join(" and ");
+    move.note(
+      aclFile,
+      `decides alone about topics in mosquitto 2.0, and the plugin does in 2.1, so neither grants anything here; for 2.1 remove this line, for 2.0 add ${lines} below the plugin, and run the command again`,
+    );
+    return "neither";
+  }
+
+  #filesPermitAll(): boolean {
+    return this.#checksOfFiles.includes("acl") && this.#aclFile === undefined &&
+      this.backEnds.length === 1;
+  }
+
+  #entries(
+    file: AclFile | undefined,
+    addOn: AddOn | undefined,
+    output: AclOutput,
+  ): Map<string, readonly string[]> {
     const { move } = this;
     const { roles, systemTopics } = output;
-    const asked = this.#checksOfFiles.includes("acl");
-    if (asked && this.#aclFile === undefined && this.backEnds.length === 1) {
-      return new Map([["*", output.everything()]]);
-    }
-    const file = asked && this.#aclFile
-      ? move.read(
-        this.#aclFile,
-        "it grants nothing",
-        (path) => new AclFile(path, move, systemTopics, "go-auth"),
-      )
-      : undefined;
+    if (this.#filesPermitAll()) return new Map([["*", output.everything()]]);
     const role = (name: string, lines: readonly AclLine[]) =>
       roles.add(name, lines.flatMap((line) => withReserved(line, systemTopics)).map(ruleOf));
     const common = role("patterns", file?.patterns ?? []);
@@ -138,14 +189,14 @@ export class GoAuth implements AccessPlugin {
       entries.set(user, [...role(`user-${user}`, lines), ...common]);
     }
     const { superuser_url, acl_url } = this.#http ?? {};
-    if (acl_url !== undefined && file !== undefined) {
+    if (acl_url !== undefined && file !== undefined && addOn === undefined) {
       for (const { at, deny } of [file.patterns, ...file.users.values()].flat()) {
         if (deny) {
           move.note(at, "also outranks a yes of the HTTP back end here; narrow it in acl.yaml");
         }
       }
     }
-    if (superuser_url !== undefined && this.#isHomeAssistant()) {
+    if (superuser_url !== undefined && addOn === "open") {
       for (const user of this.#logins().keys()) {
         if (isEntryName(user)) entries.set(user, output.everything());
       }
@@ -158,19 +209,18 @@ export class GoAuth implements AccessPlugin {
   }
 
   /** Reports what the HTTP back end is no longer asked. */
-  #noteBackEnd(): void {
+  #noteBackEnd(addOn: AddOn | undefined): void {
     const { move, options } = this;
     const http = this.#http;
     if (http === undefined) return;
     const at = options.line("backends")!;
-    const asksRights = http.superuser_url !== undefined || http.acl_url !== undefined;
-    if (this.#isHomeAssistant()) {
+    if (addOn !== undefined) {
       Object.assign(http, { max_requests: ADD_ON_REQUESTS });
       move.note(
         options.line("http_host")!,
         "is the nginx of Home Assistant's add-on, which stops with the add-on; keep it running, or write the Supervisor's /auth as broker.auth.http.url with an X-Supervisor-Token in headers",
       );
-      if (asksRights) {
+      if (addOn === "open" && http.superuser_url !== undefined) {
         move.note(
           at,
           "has the shape of Home Assistant's add-on, whose back end makes everybody a superuser, so the users of the password file have the role everything; narrow that in acl.yaml",
@@ -184,12 +234,18 @@ export class GoAuth implements AccessPlugin {
     }
   }
 
-  /** Returns true for the add-on's fixed options and users. Its port is the only part that varies. */
-  #isHomeAssistant(): boolean {
+  /**
+   * Recognizes Home Assistant's add-on by its fixed options and users. Its port is the only part that
+   * varies.
+   * @param file the plugin's ACL file, if it could be read
+   */
+  #addOn(file: AclFile | undefined): AddOn | undefined {
     const written = ["host", "getuser_uri", "superuser_uri", "aclcheck_uri"]
       .map((name) => this.options.text(`http_${name}`));
-    return written.join() === "127.0.0.1,/authentication,/superuser,/acl" &&
+    const isAddOn = written.join() === "127.0.0.1,/authentication,/superuser,/acl" &&
       ["homeassistant", "addons"].every((user) => this.#users?.has(user));
+    if (!isAddOn || file === undefined) return undefined;
+    return [file.patterns, ...file.users.values()].flat().length === 0 ? "open" : "restricted";
   }
 
   /** Returns the hash of each user who logs in by the plugin's password file. */
@@ -210,7 +266,7 @@ export class GoAuth implements AccessPlugin {
   }
 
   #checks(backEnd: string): GoAuthCheck[] {
-    const registered = this.options.list(`${backEnd}_register`) ?? CHECKS;
+    const registered = this.options.list(registerOption(backEnd)) ?? CHECKS;
     const superusers = this.options.text("disable_superuser") !== "true";
     return CHECKS.filter((check) =>
       this.backEnds.includes(backEnd) && registered.includes(check) &&
@@ -238,6 +294,10 @@ export class GoAuth implements AccessPlugin {
     }
     return new Map(prefixes.map((prefix, i) => [prefix, backEnds[i]]));
   }
+}
+
+function registerOption(backEnd: string): string {
+  return `${backEnd === "postgres" ? "pg" : backEnd}_register`;
 }
 
 /** In the plugin, a wildcard also matches a first level that begins with `$`. */

@@ -69,7 +69,9 @@ function converted(written: string, { name, plainSalt }: Hasher): string | { fau
     : undefined;
   if (text === undefined) return { fault: `has no ${name} hash, so the plugin refused it too` };
   const hash = readHash(text);
-  return "fault" in hash ? { fault: hash.fault.split(";")[0] } : text;
+  return "fault" in hash
+    ? { fault: `has a ${name} hash that is damaged or costs more to check than is allowed here` }
+    : text;
 }
 
 /** Converts both of the plugin's spellings of a PBKDF2 hash to the one with a salt in base64. */

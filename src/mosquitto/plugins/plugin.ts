@@ -36,6 +36,8 @@ export interface PluginPermissions {
   readonly narrows: boolean;
   /** Returns the roles of the user names, or patterns of names, that the plugin decides about. */
   users(listener: MosquittoListener): ReadonlyMap<string, readonly string[]>;
+  /** Returns true if mosquitto's own ACL file must grant nothing on a listener. */
+  ignoresAclFile?(listener: MosquittoListener): boolean;
   /** The roles of anonymous clients, if the plugin decides about them. */
   readonly anonymous?: readonly string[];
 }

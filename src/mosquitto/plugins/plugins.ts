@@ -80,6 +80,11 @@ export class Plugins {
           section.head,
           "stands beside a password_file, which is followed instead; to have the plugin translated, remove that line and run the command again",
         );
+      } else if (!kind.besidePasswordFile && installation.incomplete) {
+        move.note(
+          section.head,
+          "is not translated, because an included file could not be read, and a password_file or acl_file there would outrank the plugin; copy that file too and run the command again",
+        );
       } else if (first?.settings === settings(section)) this.#translated.set(section, first.plugin);
       else if (first !== undefined) {
         move.note(section.head, "has other options than before; only the first are translated");

@@ -163,6 +163,23 @@ Deno.test("G4.4 the ACL file of a customized add-on holds for the users of both 
   assert.deepEqual(await rights("tasmota"), ["connect", "subscribe #"]);
 });
 
+Deno.test("G4.4 the add-on's option acl_file holds, and the older acl_file line is ignored then", async () => {
+  await using nginx = backEnd((path, { password }) =>
+    path === "/authentication" && password === "maria-pw"
+  );
+  using installed = addOn(nginx.port, "acl_file older");
+  installed.write("older", "pattern readwrite #\n");
+  const internal = "user homeassistant\ntopic readwrite #\nuser addons\ntopic readwrite #\n";
+  installed.write("acl", `user tasmota\ntopic write tele/#\n${internal}`);
+  assert.doesNotMatch(await installed.move(), /role everything/);
+  await using broker = await installed.start();
+  using sender = await WireClient.connected(broker.port, as("addons"));
+  const rights = (user: string) => rightsOf(broker.port, as(user), sender, TOPICS, ["#"]);
+  assert.deepEqual(await rights("tasmota"), ["connect", "write tele/plug", "subscribe #"]);
+  assert.deepEqual(await rights("maria"), ["connect"]);
+  assert.deepEqual(await rights("homeassistant"), EVERYTHING);
+});
+
 Deno.test("G4.4 another back end of mosquitto-go-auth still decides each topic of its users", async () => {
   await using service = backEnd((path, { username, topic, acc }) =>
     path === "/login" ? username === "maria" : path === "/acl" && topic === "tele/plug" && acc !== 2
