@@ -269,6 +269,19 @@ export class Parking {
   }
 
   /**
+   * Retries the topics that were refused as "busy" at once, and forgets their refusals. Call it when
+   * the whole peer has recovered, because those refusals then say nothing about the topics.
+   */
+  recovered(): void {
+    for (const hold of this.holds) {
+      if (hold.refusal.kind !== "busy") continue;
+      hold.tries = hold.parked ? PARKED_AFTER : 0;
+      this.retryNow(hold);
+    }
+    this.wake();
+  }
+
+  /**
    * Discards a topic's refused record at an operator's request. If `all` is true, discards all the
    * topic's unsent records. Returns the number discarded, or undefined if a retry of the topic is
    * in progress.

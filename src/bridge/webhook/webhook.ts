@@ -205,7 +205,7 @@ export class Webhook extends BridgeBase {
     this.#saidDown = false;
     deps.whyDown = undefined;
     this.connections++;
-    this.outbox.parking.wake();
+    this.outbox.parking.recovered();
     this.tick();
   }
 }
