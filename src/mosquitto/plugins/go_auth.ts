@@ -226,7 +226,15 @@ export class GoAuth implements AccessPlugin {
           "has the shape of Home Assistant's add-on, whose back end makes everybody a superuser, so the users of the password file have the role everything; narrow that in acl.yaml",
         );
       }
-    } else if (this.#logins().size > 0) {
+      return;
+    }
+    if (http.acl_url !== undefined) {
+      move.note(
+        options.line("http_aclcheck_uri")!,
+        "is also asked about names and client ids with + or #, to which mosquitto refused every topic by default; if the back end puts them into filters, let it refuse these characters",
+      );
+    }
+    if (this.#logins().size > 0) {
       move.note(
         at,
         "asked the HTTP back end about the users of the password file too, which does not happen here: they have only the file's password and the rules of acl.yaml; add there what the back end granted them",
