@@ -99,11 +99,14 @@ export class LoginRules implements ClientRules {
 
   maySubscribe(filter: string): boolean {
     if (filter.startsWith(QUEUE_FORM)) return this.mayConsume(queueNameIn(filter));
+    if (!this.narrows) return this.grantsFilter(filter);
     const rule = this.#subscribeRule(filter);
-    if (this.narrows) {
-      return !(rule && deniesOnlyItsFilter(rule)) && this.other.maySubscribe(filter);
-    }
-    if (rule === undefined) return this.#passesOn && this.other.maySubscribe(filter);
+    return !(rule && deniesOnlyItsFilter(rule)) && this.other.maySubscribe(filter);
+  }
+
+  grantsFilter(filter: string): boolean {
+    const rule = this.#subscribeRule(filter);
+    if (rule === undefined) return this.#passesOn && this.other.grantsFilter?.(filter) === true;
     return !rule.deny && !this.other.deniesPartOf?.(filter);
   }
 
@@ -172,7 +175,8 @@ function deniesOnlyItsFilter({ deny, literal, filter }: LoginTopicRule): boolean
 
 /**
  * Replaces `${username}` and `${clientid}` in a rule. If a value is missing or would reach beyond
- * its level, a rule that allows is dropped, and a rule that denies covers every value.
+ * its level, a rule that allows is dropped, and a rule that denies covers every value. A value such
+ * as `$saguin` at the start of a filter would lead into the broker's own topics, so it allows nothing.
  */
 function filledIn(rule: LoginTopicRule, { user, clientId }: Subject): LoginTopicRule | undefined {
   if (rule.literal || !rule.filter.includes("${")) return rule;
@@ -182,6 +186,7 @@ function filledIn(rule: LoginTopicRule, { user, clientId }: Subject): LoginTopic
     if (!value || /[+#/]/.test(value)) safe = false;
     return value ?? "";
   });
+  if (!rule.deny && rule.filter.startsWith("${") && filter.startsWith("$")) return undefined;
   if (safe) return { ...rule, filter };
   return rule.deny && { ...rule, filter: rule.filter.replace(/[^/]*\$\{.*/s, "#") };
 }
