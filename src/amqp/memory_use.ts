@@ -58,6 +58,7 @@ interface MeasuredQueue {
 interface MeasuredHosts {
   readonly objectCount: number;
   readonly definitionBytes: number;
+  readonly carriedBytes: number;
   connections(): Iterable<MeasuredConnection>;
   queues(): IteratorObject<MeasuredQueue>;
 }
@@ -95,7 +96,11 @@ export function countAmqp(hosts: MeasuredHosts): void {
   memory.add({
     name: AMQP_OBJECTS,
     measure: (report) =>
-      report(hosts.objectCount * AMQP_BYTES.object + hosts.definitionBytes, "broker", AMQP_OBJECTS),
+      report(
+        hosts.objectCount * AMQP_BYTES.object + hosts.definitionBytes + hosts.carriedBytes,
+        "broker",
+        AMQP_OBJECTS,
+      ),
   });
   memory.add({
     ...ofConnections(AMQP_UNFINISHED, ({ partial }) => partial.bytes),

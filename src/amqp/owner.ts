@@ -27,6 +27,12 @@ export function userOf<Owner extends string | null>(owner: Owner): Owner {
   return end < 0 ? owner : owner!.slice(0, end) as Owner;
 }
 
+/** Returns the length of what an owner's text holds beside the user name. */
+export function carriedLength(owner: string | null): number {
+  const end = owner?.indexOf(SEPARATOR) ?? -1;
+  return end < 0 ? 0 : owner!.length - end;
+}
+
 /** Returns the source and the rights in an owner's text. A damaged text gives no rights at all. */
 export function loginOf(owner: string): Carried | undefined {
   const end = owner.indexOf(SEPARATOR);

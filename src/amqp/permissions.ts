@@ -65,7 +65,7 @@ interface Objects {
   readonly queues: DeclaredObjects;
   readonly exchanges: DeclaredObjects;
   readonly jobQueues: ReadonlyMap<string, unknown>;
-  bindingsTo(queue: string): Iterable<Binding>;
+  topicBindingsBefore(queue: string): Iterable<Binding>;
 }
 
 /**
@@ -94,6 +94,10 @@ export class AmqpPermissions {
 
   get hasAclFile(): boolean {
     return this.access.acl !== undefined;
+  }
+
+  get hasSources(): boolean {
+    return this.access.hasSources;
   }
 
   /** True if there is an ACL file, or a login source whose logins can carry rules of their own. */
@@ -363,16 +367,17 @@ export class AmqpPermissions {
   }
 
   /**
-   * Refuses a queue that another login of the same name has bound to topics which this login may not
-   * read. The login may still remove such a binding, or bind it again with its own rights.
+   * Refuses a queue that another login of the same name has bound, directly or through exchanges, to
+   * topics which this login may not read. The login may still remove such a binding, or bind it
+   * again with its own rights.
    */
   #toTakeOverBindings(user: string | null, queue: string): AmqpRefusal | undefined {
     const rules = this.access.hasSources ? this.#login(user)?.subscriber : undefined;
     if (rules === undefined || !this.objects.settings.crossing) return undefined;
-    for (const { exchange, routingKey, boundBy } of this.objects.bindingsTo(queue)) {
-      if (exchange.name !== CROSSING_EXCHANGE || boundBy === user) continue;
-      if (userOf(boundBy) !== userOf(user)) continue;
-      if (!rules.narrows && rules.maySubscribe(filterOf(routingKey))) continue;
+    for (const { routingKey, boundBy } of this.objects.topicBindingsBefore(queue)) {
+      if (boundBy === user || userOf(boundBy) !== userOf(user)) continue;
+      const filter = filterOf(routingKey);
+      if (rules.narrows ? rules.grantsFilter?.(filter) : rules.maySubscribe(filter)) continue;
       return refuse(
         Reply.AccessRefused,
         `access to ${placeOf("queue", queue, this.objects.name)} refused for user ` +

@@ -1,4 +1,4 @@
-import { type Binding, CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
+import { type Binding, CROSSING_EXCHANGE, Exchange } from "./exchanges/exchange.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 import { userOf } from "./owner.ts";
 
@@ -31,8 +31,8 @@ export function applyRights(host: VirtualHost): void {
 }
 
 /** Cancels the consumers that have lost their permission. */
-export function reviewConsumers(host: VirtualHost): void {
-  for (const source of host.sources()) {
+export function reviewConsumers(host: VirtualHost, sources = host.sources()): void {
+  for (const source of sources) {
     for (const consumer of source.consumerList) {
       if (host.permissions.toConsume(consumer.user, source.name) === undefined) continue;
       host.log.warn("cancelled an AMQP consumer that lost its right", {
@@ -42,6 +42,23 @@ export function reviewConsumers(host: VirtualHost): void {
       consumer.sourceGone();
       source.leave(consumer);
     }
+  }
+}
+
+/** Reviews the consumers that a new binding leads to, whose logins may be narrower than its own. */
+export function reviewConsumersBehind(
+  host: VirtualHost,
+  { exchange, destination, boundBy }: Binding,
+): void {
+  if (!host.permissions.hasSources) return;
+  // A binding on another exchange can join a path that any login has begun.
+  const isAffected = ({ user }: { readonly user: string }) =>
+    exchange.name !== CROSSING_EXCHANGE || (user !== boundBy && userOf(user) === userOf(boundBy));
+  const reached = new Set([destination]);
+  for (const each of reached) {
+    if (each instanceof Exchange) {
+      for (const binding of each.bindings()) reached.add(binding.destination);
+    } else if (each.consumerList.some(isAffected)) reviewConsumers(host, [each]);
   }
 }
 

@@ -37,6 +37,7 @@ import type { SharedState } from "./hosts/shared.ts";
 import type { AmqpChannels } from "./channel/channels.ts";
 import type { Refusals } from "./refusals.ts";
 import type { MeasuredConnection } from "./memory_use.ts";
+import { carriedLength } from "./owner.ts";
 
 /**
  * The number of random bytes in a direct reply-to address. The address must be hard to guess,
@@ -221,9 +222,25 @@ export class VirtualHost implements QueueHost {
     for (const exchange of this.exchanges.values()) yield* exchange.bindings();
   }
 
-  bindingsTo(queue: string): Iterable<Binding> {
+  /** Returns the bindings on `amq.topic` that lead to a queue, directly or through exchanges. */
+  *topicBindingsBefore(queue: string): Iterable<Binding> {
     const found = this.queues.get(queue);
-    return (found && this.#bound.get(found)) ?? [];
+    const reached = new Set<BindingDestination>(found && [found]);
+    for (const destination of reached) {
+      for (const binding of this.#bound.get(destination) ?? []) {
+        if (binding.exchange.name === CROSSING_EXCHANGE) yield binding;
+        else reached.add(binding.exchange);
+      }
+    }
+  }
+
+  /** The memory of the rights that the owners of queues, exchanges and bindings carry, in bytes. */
+  get carriedBytes(): number {
+    let bytes = 0;
+    for (const { declaredBy } of this.queues.values()) bytes += carriedLength(declaredBy);
+    for (const { declaredBy } of this.exchanges.values()) bytes += carriedLength(declaredBy);
+    for (const { boundBy } of this.bindings()) bytes += carriedLength(boundBy);
+    return bytes;
   }
 
   /** Returns the next message sequence number. All queues share one sequence. */

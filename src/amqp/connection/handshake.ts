@@ -170,10 +170,13 @@ export class Handshake {
       this.user = outcome.user;
       return undefined;
     }
-    const detail = `the new secret is refused for user '${user}'`;
+    const undecided = !outcome.admitted && outcome.why === "unavailable";
+    const detail = undecided
+      ? "the new secret cannot be checked now; try again"
+      : `the new secret is refused for user '${user}'`;
     if (outcome.admitted) this.events.refusedLogin(user, "wrong", detail, "it is of another user");
     else this.events.refusedLogin(user, outcome.why, detail, outcome.cause);
-    return refuse(Reply.NotAllowed, detail);
+    return refuse(undecided ? Reply.ConnectionForced : Reply.NotAllowed, detail);
   }
 
   #tune(method: MethodOf<"connection.tune-ok">): void {

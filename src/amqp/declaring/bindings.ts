@@ -2,7 +2,7 @@
 import { type Binding, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
 import { MATCH_MODES, matchMode } from "../exchanges/header_match.ts";
 import { type AmqpRefusal, isRefusal, notFound, type ObjectKind, refuse, Reply } from "../reply.ts";
-import { reviewBinding } from "../revocation.ts";
+import { reviewBinding, reviewConsumersBehind } from "../revocation.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { canonicalTable, encodeTable, type FieldTable } from "../wire/table.ts";
 import { type Asker, channelQueue, DEFAULT_IS_FIXED, locked, noRoom, store } from "./common.ts";
@@ -40,6 +40,7 @@ export function bind(
     const bound = found ?? binding;
     bound.boundBy = boundBy;
     reviewBinding(host, bound);
+    reviewConsumersBehind(host, bound);
     return undefined;
   });
 }

@@ -89,6 +89,12 @@ export class VirtualHosts {
     return tables.reduce((sum, { bytes }) => sum + bytes, this.users.bytes);
   }
 
+  /** The memory of the rights that objects keep of the logins that made them, in bytes. */
+  get carriedBytes(): number {
+    if (!this.options.access.hasSources) return 0;
+    return this.all().reduce((sum, host) => sum + host.carriedBytes, 0);
+  }
+
   /** Returns the host that a client asks for in connection.open, or a refusal. */
   open(name: string, user: string): VirtualHost | AmqpRefusal {
     const host = this.get(name);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { checkHttpsCases } from "../../support/https_cases.ts";
 import { until } from "../../support/wait.ts";
 import { ADDRESSED, keySet, KeySetServer, Signer, withSecret } from "./issuer.ts";
-import { KEPT, TokenSite } from "./site.ts";
+import { KEPT, TokenSite, updateSecret } from "./site.ts";
 
 Deno.test("a key set from a server", async (t) => {
   const [first, second, stranger] = ["1", "2", "3"].map((kid) => new Signer("ES256", kid));
@@ -44,6 +44,9 @@ Deno.test("a key set from a server", async (t) => {
     }
     await site.broker.line(/cannot fetch the keys for tokens.*is not JSON/);
     await site.amqpRefuses(stranger.token(), 320);
+    using renewing = await site.amqp(first.token());
+    await renewing.send(updateSecret(stranger.token()));
+    await renewing.expectClose(320);
   });
 
   await t.step("G1.5 stored keys admit devices after a kill while the server is down", async () => {

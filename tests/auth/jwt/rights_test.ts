@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import type { AmqpClient } from "../../amqp/support/client.ts";
+import { Metrics } from "../../support/metrics.ts";
 import { until } from "../../support/wait.ts";
 import { type Claims, withSecret } from "./issuer.ts";
 import { KEPT, TokenSite, updateSecret } from "./site.ts";
@@ -104,6 +105,38 @@ Deno.test("topic rules of a token, without an ACL file", async (t) => {
     },
   );
 
+  await t.step("G1.2 a placeholder does not lead a rule into the broker's own topics", async () => {
+    const acl = [{ permission: "allow", action: "all", topic: "${clientid}/#" }];
+    using ordinary = await site.mqtt(token({ acl }), "mine");
+    await guarded.subscribe(ordinary, "mine/a");
+    using worker = await site.mqtt(token({ acl }), "$saguin");
+    await guarded.subscribe(worker, "$saguin/queue/jobs", 0x87);
+  });
+
+  await t.step("G1.2 a narrower login reads nothing through a wider one's exchange", async () => {
+    using wide = await site.amqp(reading("e/#"));
+    await wide.call(amqp.exchangeDeclare(1, "relay", "fanout"), "exchange.declare-ok");
+    using early = await site.amqp(reading("b/#"));
+    await early.declare("tap");
+    await early.call(amqp.queueBind(1, "tap", "relay", ""), "bind-ok");
+    await early.call(amqp.consume(1, "tap"), "consume-ok");
+    await wide.call(amqp.exchangeBind(1, "relay", "amq.topic", "e.#"), "exchange.bind-ok");
+    await publish("e/secret");
+    await early.expect("cancel");
+    await early.send(amqp.get(1, "tap"));
+    await early.expectChannelClose(403);
+    using wider = await site.amqp(reading("b/#", "e/#"));
+    assert.deepEqual(await wider.drain("tap"), ["e/secret"]);
+  });
+
+  await t.step("the rights that AMQP objects keep count against the memory limit", async () => {
+    using client = await site.amqp(reading("g/#", "x".repeat(5_000)));
+    for (let i = 0; i < 20; i++) await bind(client, `large-${i}`, "g.#");
+    const held = Metrics.parse(await site.operations("/metrics"))
+      .get("saguin_memory_held_bytes", { holder: "amqp_objects" })!;
+    assert.ok(held > 40 * 5_000, `${held}`);
+  });
+
   await t.step(
     "G1.2 sessions and durable bindings keep their login's rights through a kill",
     async () => {
@@ -175,4 +208,18 @@ Deno.test("G1.2 roles of a claim replace those of the name, and follow the ACL f
   using watcher = await site.mqtt(reading("state/#"));
   await guarded.subscribe(watcher, "state/pump");
   await watcher.expectPublish("state/pump", "gone");
+});
+
+Deno.test("G1.2 a token with one more role keeps its consumer under wide_filters: narrow", async () => {
+  await using site = await TokenSite.start(`secret: ${SECRET}, roles_claim: roles`, {
+    acl: `${ACL}wide_filters: narrow\n`,
+  });
+  using client = await site.amqp(token({ roles: "rabbit reader" }));
+  await bind(client, "pump.news", "news.a");
+  await client.call(amqp.consume(1, "pump.news"), "consume-ok");
+  const acl = [{ permission: "allow", action: "subscribe", topic: "weather" }];
+  for (const more of [{ roles: "rabbit reader writer" }, { roles: "rabbit reader", acl }]) {
+    await client.call(updateSecret(token(more)), "update-secret-ok");
+  }
+  await client.call(updateSecret(token({ roles: "rabbit", acl })), "cancel");
 });
