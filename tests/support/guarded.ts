@@ -36,11 +36,20 @@ export class Guarded implements AsyncDisposable {
 
   private constructor(readonly broker: BrokerProcess) {}
 
-  static async start(files: Files, config: BrokerOptions = {}): Promise<Guarded> {
-    const broker = await BrokerProcess.start((place) => {
-      write(place, files);
-      return configuration(place, files, config);
-    });
+  static async start(
+    files: Files,
+    config: BrokerOptions = {},
+    ready?: () => Promise<boolean>,
+  ): Promise<Guarded> {
+    const broker = await BrokerProcess.start(
+      (place) => {
+        write(place, files);
+        return configuration(place, files, config);
+      },
+      undefined,
+      undefined,
+      ready,
+    );
     return new Guarded(broker);
   }
 

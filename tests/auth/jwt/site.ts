@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { askAt } from "../../http/gateway.ts";
+import { health } from "../../interop/postgresql/support/plant.ts";
 import type { BrokerOptions } from "../../support/broker_process.ts";
 import { configuration, type Files, Guarded } from "../../support/guarded.ts";
 import { basic } from "../../support/http.ts";
@@ -16,23 +17,43 @@ export class TokenSite implements AsyncDisposable {
   readonly #ports = { amqp: freePort(), http: freePort(), operations: freePort() };
   guarded!: Guarded;
 
-  private constructor(private readonly files: Files) {}
+  private constructor(private readonly files: Files, private readonly storage: BrokerOptions) {}
 
   /** @param jwt the keys of `broker.auth.jwt`, separated by commas */
-  static async start(jwt: string, files: Files = {}): Promise<TokenSite> {
-    const site = new TokenSite(files);
+  static async start(
+    jwt: string,
+    files: Files = {},
+    storage: BrokerOptions = {},
+  ): Promise<TokenSite> {
+    const site = new TokenSite(files, storage);
     site.guarded = await Guarded.start(files, site.#options(jwt));
     await site.broker.line(/the broker is running/);
     return site;
   }
 
+  /** Starts a broker that waits for another one to give up the storage. */
+  static async standBy(jwt: string, storage: BrokerOptions): Promise<TokenSite> {
+    const site = new TokenSite({}, storage);
+    const waits = async () => await health(site.#ports) === "503 standby";
+    site.guarded = await Guarded.start({}, site.#options(jwt), waits);
+    return site;
+  }
+
   #options(jwt: string | undefined): BrokerOptions {
-    const services = Object.entries(this.#ports).map(([name, port]) =>
+    const served = ([name]: [string, number]) =>
+      name !== "amqp" || this.storage.provider !== "memory";
+    const services = Object.entries(this.#ports).filter(served).map(([name, port]) =>
       `${name}: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`
     );
     return {
       provider: "sqlite",
-      broker: [...services, "session: {will_grace: 1s}", jwt ? `auth: {jwt: {${jwt}}}` : ""].join(
+      ...this.storage,
+      broker: [
+        ...services,
+        "session: {will_grace: 1s}",
+        this.storage.broker ?? "",
+        jwt ? `auth: {jwt: {${jwt}}}` : "",
+      ].join(
         "\n",
       ),
     };
