@@ -69,7 +69,6 @@ Deno.test("G4.4 the HTTP options of mosquitto-go-auth become broker.auth.http", 
   for (const part of ['"redis", which is not', "did not verify", "at most 60", "no anonymous"]) {
     assert.ok(said.includes(part), `${part} in ${said}`);
   }
-  assert.match(said, /aclcheck_uri is also asked about names and client ids with \+ or #/);
   assert.doesNotMatch(said, /hunter2/);
 });
 

@@ -65,7 +65,7 @@ export class BackEndSource implements LoginSource {
       ask: (user) => this.#isStillSuperuser(user),
     });
     host.broker.access.withQuestions = (file, user, clientId) =>
-      new AskedRules(file, { user, clientId }, this.#topics);
+      hasWildcard(user, clientId) ? file : new AskedRules(file, { user, clientId }, this.#topics);
     this.#report();
   }
 
@@ -155,7 +155,15 @@ export class BackEndSource implements LoginSource {
       return { ...admitted, rights: { superuser: true } };
     }
     if (acl === undefined) return admitted;
-    if (protocol !== "amqp") return { ...admitted, rights: { asks: true } };
+    if (protocol !== "amqp") {
+      if (hasWildcard(username, clientid)) {
+        this.#context.log.warn("acl_url is not asked about a name or client id with + or #", {
+          user: username,
+          client: clientid,
+        });
+      }
+      return { ...admitted, rights: { asks: true } };
+    }
     if (this.host.broker.access.acl?.rules(username, undefined).mayConnectAmqp) return admitted;
     this.#context.log.warn("acl_url of the login back end grants no AMQP", {
       user: username,
@@ -278,6 +286,14 @@ export class BackEndSource implements LoginSource {
 type ReadVerdict = typeof emqxVerdict;
 
 const REFUSED: SourceAnswer = { answer: "refuse", cause: "the login back end said no" };
+
+/**
+ * A back end may put a user name or a client id into a topic filter, where `+` and `#` would match
+ * the topics of others. mosquitto never asks a plugin about such a client, so back ends rely on that.
+ */
+function hasWildcard(user: string, clientId: string): boolean {
+  return /[+#]/.test(user + clientId);
+}
 
 /** Names the settings that decide which rights a login carries. Its other settings may change. */
 function markOf({ dialect, superuserUrl, aclUrl }: LoginBackEndConfiguration): string {

@@ -228,12 +228,6 @@ export class GoAuth implements AccessPlugin {
       }
       return;
     }
-    if (http.acl_url !== undefined) {
-      move.note(
-        options.line("http_aclcheck_uri")!,
-        "is also asked about names and client ids with + or #, to which mosquitto refused every topic by default; if the back end puts them into filters, let it refuse these characters",
-      );
-    }
     if (this.#logins().size > 0) {
       move.note(
         at,

@@ -92,6 +92,17 @@ Deno.test("a back end that decides topics", async (t) => {
     assert.deepEqual(backEnd.about({ username: "root" }, "/acl"), []);
   });
 
+  await t.step("G2.13 a name or client id with a wildcard gets no topic", async () => {
+    for (const [user, clientId] of [["+", "plus"], ["ann", "pump-#"]]) {
+      using client = await guarded.client(user, { clientId });
+      await client.subscribe({ subscriptions: [{ filter: "wild/+", qos: 1 }] });
+      await client.expectSuback(1, [NOT_AUTHORIZED]);
+      await client.publish({ topic: "wild/a", qos: 1, packetId: 2 });
+      await client.expectPuback(2, NOT_AUTHORIZED);
+      assert.deepEqual(backEnd.about({ clientid: clientId }, "/acl"), []);
+    }
+  });
+
   await t.step("G2.5 each filter is asked as it was written", async () => {
     using ann = await guarded.client("ann");
     const filters = ["f/+", "f/no", "$share/no/f", "$share/g/f", "$saguin/queue/jobs"];
