@@ -72,7 +72,6 @@ export function prepare(
   if (findings.all.length > before) return undefined;
   expandPresence(root);
   applyKeyVariables(root, variables, findings);
-  expandPresence(root);
   fillIngest(root, variables.SAGUIN_INGEST);
   completeStorage(root, overrides);
   if (LOGIN_VARIABLES.some((name) => name in variables)) {
@@ -124,10 +123,10 @@ function inlineIncludes(list: DocumentNode | undefined, readFile: ReadFile, all:
   }
 }
 
-/** Turns `presence: true` or `false`, from the file or a variable, into the block that it means. */
+/** Turns `presence: true` or `false` into the block that it means. */
 function expandPresence(root: MapNode): void {
   const written = lookUp(root, "broker", "presence");
-  if (written?.form !== "scalar" || !["true", "false"].includes(written.text)) return;
+  if (written?.form !== "scalar" || written.include) return;
   const block: MapNode = { form: "map", place: written.place, entries: [] };
   put(block, "enabled", written);
   put(section(root, "broker")!, "presence", block);

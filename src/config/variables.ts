@@ -16,6 +16,8 @@ import { isScalarKind } from "./kinds.ts";
 import type { Variables } from "./overrides.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
 
+const PRESENCE_VARIABLE = "SAGUIN_BROKER__PRESENCE";
+
 /** Matches `${env:NAME}` and `${env:NAME:-default}`. */
 const REFERENCE = /\$\{env:(\w+)(?::-([^}]*))?\}/g;
 
@@ -67,7 +69,10 @@ export function substitute(
 export function applyKeyVariables(root: MapNode, variables: Variables, findings: Findings): void {
   // A variable for a whole section sorts before the variables for the keys in that section.
   for (const name of Object.keys(variables).sort()) {
-    const steps = stepsOf(name);
+    // A single value switches presence on or off, and must not replace its other keys.
+    const isSwitch = name === PRESENCE_VARIABLE &&
+      yamlValue(name, variables[name])?.form === "scalar";
+    const steps = stepsOf(isSwitch ? `${name}__ENABLED` : name);
     if (steps === undefined) continue;
     const place = outsideFile(name);
     const { schema, word } = steps.at(-1)!;

@@ -181,6 +181,21 @@ Deno.test("__ variables reach named sections, items of lists and lists", () => {
   assert.match(refusal(text, { [`${tcp}ADDRESS`]: ":3" }), /fits 2 items/);
 });
 
+Deno.test("H4.8 the variable that switches presence on or off keeps its other keys", () => {
+  const presence = (...what) => {
+    const { enabled, node } = accepted(given(...what)).presence;
+    return [enabled, node];
+  };
+  const on = { SAGUIN_BROKER__PRESENCE: "true" };
+  const node = { SAGUIN_BROKER__PRESENCE__NODE: "north" };
+  const off = broker("presence: {enabled: false, node: north}");
+  assert.deepEqual(presence(undefined, { ...on, ...node }), [true, "north"]);
+  assert.deepEqual(presence(off, on), [true, "north"]);
+  assert.deepEqual(presence(broker("presence: false"), node), [false, "north"]);
+  assert.equal(presence(broker("presence: true"), { SAGUIN_BROKER__PRESENCE: "false" })[0], false);
+  assert.match(refusal(undefined, { SAGUIN_BROKER__PRESENCE: "1" }), /write true or false/);
+});
+
 Deno.test("SAGUIN_INGEST splits routes at commas, and each route at its last colon", () => {
   const { ingest } = accepted(given("", { SAGUIN_INGEST: "sensors/#:readings, a:b/+/pos:pings," }));
   assert.deepEqual(ingest.routes, [
