@@ -18,7 +18,8 @@ const PEER =
  * a scheme, a host and a port, as in `tls://example.com:8883`.
  */
 export function peerFault(text: string): string | undefined {
-  const remedy = "write tcp, tls, ws or wss, such as tls://broker.example:8883";
+  const remedy = "write tcp, tls, ws or wss, such as tls://broker.example:8883, " +
+    "or http or https for a webhook";
   const scheme = /^([a-z][a-z0-9+.-]*):\/\//i.exec(text)?.[1];
   if (scheme === undefined) return `has no scheme; ${remedy}`;
   if (!["tcp", "tls", "ws", "wss"].includes(scheme)) return `has an unknown scheme; ${remedy}`;

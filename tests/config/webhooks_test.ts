@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { writeOut } from "../../src/config/output.ts";
-import { accepted, channels, findings, load } from "./support.ts";
+import { accepted, broker, channels, findings, load } from "./support.ts";
 
 const OUT = { direction: "out", filter: "a/#" };
 const SIGNING = `whsec_${btoa("hush".repeat(8))}`;
@@ -34,6 +34,10 @@ Deno.test("H3.10 what a webhook cannot honour is one finding, which shows no sec
       "unknown scheme",
     ],
     [{ peer: "https://u:hush@receiver.example", user: "u" }, "a login in the URL"],
+    [{ url: "https://receiver.example/hush" }, "write the URL as peer"],
+    [{ method: "PUT" }, "always sends POST"],
+    [{ timeout: "5s" }, "publish_timeout"],
+    [{ topics: [{ ...OUT, filter: "$SYS/presence/clients/+" }] }, "write broker.presence"],
     [{ user: "a:b" }, "holds a colon"],
     [{ signing_secret: "hush" }, "write whsec_"],
     [{ signing_secret: "whsec_hush" }, "at least 16"],
@@ -56,4 +60,22 @@ Deno.test("H3.10 --output hides a webhook's secrets, and prints only keys that i
   const hidden = printed({ peer, signing_secret: SIGNING, headers: { a: "hush" } });
   assert.doesNotMatch(hidden, /hush|aHVzaG/);
   assert.deepEqual(accepted(load(printed({}))).bridges, accepted(load(text({}))).bridges);
+});
+
+Deno.test("H3.10 a webhook may publish to its own broker, but not to a topic that it sends", () => {
+  const found = (address: string, peer: string, filter = "a/#") => {
+    const http = { listen: { tcp: { address, allow_anonymous: true } } };
+    const hook = { peer, topics: [{ ...OUT, filter }] };
+    const bridges = `bridges: ${JSON.stringify({ hook })}\n`;
+    return findings(load(broker(`http: ${JSON.stringify(http)}`) + bridges)).join();
+  };
+  const loop = /would send its own messages again/;
+  assert.match(found("127.0.0.1:9884", "http://127.0.0.1:9884/v1/topics/a/b?qos=1"), loop);
+  assert.match(found("127.0.0.1:9884", "http://localhost:9884/v1/topics/a%2Fb"), loop);
+  assert.match(found(":80", "http://[::1]/v1/topics/b", "{a,b}"), loop);
+  assert.match(found("10.0.0.7:9884", "http://10.0.0.7:9884/v1/topics/a"), loop);
+  assert.equal(found(":9884", "http://127.0.0.1:9884/v1/topics/b"), "");
+  assert.equal(found(":9884", "http://127.0.0.1:9884/v1/topics/%ff"), "");
+  assert.equal(found(":9884", "http://127.0.0.1:9885/v1/topics/a"), "");
+  assert.equal(found(":9884", "http://central.example:9884/v1/topics/a"), "");
 });

@@ -7,7 +7,7 @@ import { at, type Findings, quoted } from "../finding.ts";
 import { parsePeer } from "../peer.ts";
 import type { Block, Settings } from "../settings.ts";
 import { isWebhookUrl } from "../webhooks.ts";
-import { checkKindOfPeer } from "./webhooks.ts";
+import { checkKindOfPeer, webhookFilterFault } from "./webhooks.ts";
 
 /**
  * The form of a bridge name. It is restricted because the name becomes part of store names and file
@@ -49,6 +49,7 @@ class BridgeChecks {
     const outbound = new Map<string, Block>();
     for (const row of bridge.list("topics")) {
       if (!isWebhook || row.text("direction") === "out") this.#rule(row, outbound, isWebhook);
+      if (isWebhook) this.#webhookRule(bridge, row);
     }
   }
 
@@ -116,6 +117,15 @@ class BridgeChecks {
       }
       outbound.set(reader, row);
     }
+  }
+
+  #webhookRule(bridge: Block, row: Block): void {
+    const [peer, written] = [bridge.text("peer"), row.text("filter")];
+    if (peer === undefined || written === undefined || !isWebhookUrl(peer)) return;
+    const filters = expandBraces(written);
+    if (isFault(filters) || filters.some((filter) => filterFault(filter) !== undefined)) return;
+    const says = webhookFilterFault(filters, peer, this.settings.blocks.get("broker"));
+    if (says !== undefined) this.#refuse(row, "filter", says);
   }
 
   #filterFault(filter: string, direction: string | undefined): string | undefined {

@@ -1,7 +1,12 @@
-/** Checks that each key of a bridge fits its kind of peer: an MQTT broker or a webhook. */
+/** Checks the keys and filters of webhooks, and that no MQTT bridge has a webhook's keys. */
+import { isPresence, matches } from "../../topics/filter.ts";
+import { clash, isLoopback, parseAddress } from "../address.ts";
 import type { Findings } from "../finding.ts";
 import type { Block } from "../settings.ts";
-import { isWebhookUrl, webhookHeaders } from "../webhooks.ts";
+import { isWebhookUrl, webhookHeaders, webhookPeer } from "../webhooks.ts";
+import { httpListenersOf } from "./listeners.ts";
+
+const PUBLISH_PATH = "/v1/topics/";
 
 const FOR_MQTT = "is for an MQTT peer, and this bridge is a webhook";
 
@@ -71,5 +76,46 @@ export function checkKindOfPeer(bridge: Block, findings: Findings): void {
     refuse(bridge, "user", "does not go with a login in the URL of peer; remove one");
   } else if (bridge.text("user")?.includes(":")) {
     refuse(bridge, "user", "holds a colon, which HTTP's Basic login cannot carry; write another");
+  }
+}
+
+/** Returns an error message if a webhook's rule could never send, or would never stop sending. */
+export function webhookFilterFault(
+  filters: readonly string[],
+  url: string,
+  broker: Block | undefined,
+): string | undefined {
+  if (filters.some(isPresence) && !broker?.blocks.has("presence")) {
+    return "takes presence events, which are off; write broker.presence";
+  }
+  const topic = topicOnThisBroker(url, broker);
+  if (topic === undefined || !filters.some((filter) => matches(filter, topic))) return undefined;
+  return "matches the topic that peer publishes to on this same broker, so the webhook would " +
+    "send its own messages again without end; write another filter, or another topic in the URL";
+}
+
+/**
+ * Returns the topic that a POST to the URL publishes to, if the URL is that of a listener of
+ * `broker.http`. Host names are not looked up in DNS.
+ */
+function topicOnThisBroker(url: string, broker: Block | undefined): string | undefined {
+  const { pathname } = new URL(url);
+  if (!pathname.startsWith(PUBLISH_PATH)) return undefined;
+  const peer = webhookPeer(url);
+  const hosts = peer.host === "localhost" ? [peer.host, "127.0.0.1", "::1"] : [peer.host];
+  const isOwn = httpListenersOf(broker).some(({ block }) => {
+    const written = block.text("address");
+    if (written === undefined) return false;
+    const own = parseAddress(written);
+    // A listener on all interfaces clashes with every host, also with that of another machine.
+    return (isLoopback(peer) || own.host === peer.host) &&
+      hosts.some((host) => clash(own, { ...peer, host }));
+  });
+  if (!isOwn) return undefined;
+  try {
+    return decodeURIComponent(pathname.slice(PUBLISH_PATH.length));
+  } catch {
+    // The listener refuses such a path, so nothing is published.
+    return undefined;
   }
 }

@@ -12,6 +12,8 @@ const WEB = "is refused: only a web page has an origin; write it on a ws listene
 const OPERATORS =
   "is refused: an operations listener admits operators only; write a password_file, or remove it";
 const BOUND = "is refused: this store is bounded by its provider; write max_bytes there";
+const WEBHOOK =
+  "is not a key here; write a webhook under bridges, with its http:// or https:// URL as peer";
 
 export const REFUSED_KEYS: readonly RefusedKey[] = [
   {
@@ -57,4 +59,12 @@ export const REFUSED_KEYS: readonly RefusedKey[] = [
   },
   { path: "broker.qos2.max_bytes", says: BOUND },
   { path: "broker.session.max_bytes", says: BOUND },
+  { path: "webhooks", says: WEBHOOK },
+  { path: "broker.webhooks", says: WEBHOOK },
+  { path: "bridges.*.url", says: "is not a key here; write the URL as peer" },
+  { path: "bridges.*.method", says: "is not a key here: a webhook always sends POST; remove it" },
+  {
+    path: "bridges.*.timeout",
+    says: "is not a key here; write publish_timeout, or connect_timeout for an MQTT peer",
+  },
 ];
