@@ -62,7 +62,8 @@ function settingsOf({ query, head }: HttpRequest): Omit<PublishRequest, "topic" 
   const number = (name: string) => /^\d+$/.test(text(name) ?? "") ? Number(text(name)) : text(name);
   const qos = number("qos") ?? 1;
   if (qos !== 0 && qos !== 1 && qos !== 2) throw new HttpError(400, "qos is 0, 1 or 2");
-  const retain = text("retain") ?? "false";
+  // Python's HTTP clients write a boolean as True or False.
+  const retain = text("retain")?.toLowerCase() ?? "false";
   if (!/^(true|false|1|0|)$/.test(retain)) throw new HttpError(400, "retain is true or false");
   const binary = text("correlation_data_base64");
   if (binary !== undefined && query.has("correlation_data")) {

@@ -157,7 +157,9 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     const head = await gateway.ask("HEAD", "/v1/topics/kept");
     assert.equal(head.headers.get("content-length"), "8");
     assert.equal((await gateway.get("/v1/topics/jobs/a")).status, 409);
-    await gateway.post("/v1/topics/kept?retain=true", "");
+    await gateway.post("/v1/topics/kept?retain=False", "");
+    assert.equal((await gateway.get("/v1/topics/kept")).body, "retained");
+    await gateway.post("/v1/topics/kept?retain=True", "");
     await gateway.post("/v1/topics/state/a", "");
     await gateway.post("/v1/topics/brief?retain=true&message_expiry_interval=1", "x");
     for (const topic of ["kept", "state/a", "log/none", "live", "$SYS/none"]) {
@@ -302,7 +304,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     const { body } = await gateway.operations("/metrics");
     assert.match(
       body,
-      /^saguin_http_requests_total\{route="\/v1\/topics\/\{topic\}",status="202"\} 1$/m,
+      /^saguin_http_requests_total\{route="\/v1\/topics\/\{topic\}",status="202"\} 2$/m,
     );
     for (const [name, type] of HTTP_CATALOGUE) assert.ok(body.includes(`# TYPE ${name} ${type}\n`));
   });

@@ -13,7 +13,7 @@ export const MOST_PAGE_RECORDS = 10_000;
 export const MOST_READ_FILTERS = 100;
 
 const POSITIONS = "an offset, 0 for the oldest record, -1 for the end, a duration such as 12h, " +
-  "or an RFC 3339 time";
+  "or an RFC 3339 time with its zone, such as 2026-01-31T08:00:00Z";
 
 export type ReadStart = SeekTarget | { readonly kind: "cursor"; readonly cursor: RecordCursor };
 
