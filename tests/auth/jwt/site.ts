@@ -68,8 +68,9 @@ export class TokenSite implements AsyncDisposable {
     this.broker.configure((place) => configuration(place, this.files, this.#options(jwt)));
   }
 
-  async killAndStart(): Promise<void> {
+  async killAndStart(meanwhile?: () => Promise<unknown>): Promise<void> {
     await this.broker.kill();
+    await meanwhile?.();
     this.broker.lines.length = 0;
     await this.broker.startAgain();
     await this.broker.line(/the broker is running/);
@@ -90,8 +91,8 @@ export class TokenSite implements AsyncDisposable {
     return connack.reasonCode;
   }
 
-  amqp(token: string): Promise<AmqpClient> {
-    return AmqpClient.connected(this.#ports.amqp, { user: "jwt", password: token });
+  amqp(password: string, user = "jwt"): Promise<AmqpClient> {
+    return AmqpClient.connected(this.#ports.amqp, { user, password });
   }
 
   async amqpRefuses(token: string, code = 403): Promise<void> {

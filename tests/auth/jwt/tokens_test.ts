@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { temporaryPlace } from "../../support/broker_process.ts";
 import { SECRET } from "../../support/guarded.ts";
 import { Metrics } from "../../support/metrics.ts";
+import { until } from "../../support/wait.ts";
 import { TOKEN_CATALOGUE } from "../../operations/catalogue.ts";
 import { ADDRESSED, inSeconds, Signer, unsigned, withSecret } from "./issuer.ts";
 import { KEPT, TokenSite, updateSecret } from "./site.ts";
@@ -162,4 +163,43 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     assert.ok(!(await site.operations("/v1/operations/config")).includes(secret));
     assert.ok(!site.broker.lines.join().includes(secret));
   });
+
+  await t.step(
+    "G1.3 a token that expires while the broker is down keeps its session and Will",
+    async () => {
+      site.configure(`public_key_file: ${file}`);
+      await guarded.reload({});
+      const logIn = async (seconds: number) => {
+        const exp = inSeconds(seconds);
+        const will = { topic: "state/pump-2", payload: "gone", qos: 1 };
+        const mqtt = await site.mqtt(rsa.token({ exp }), "pump-2", { ...KEPT, will });
+        await guarded.subscribe(mqtt, "alarm");
+        return { exp, mqtt };
+      };
+      const { exp, mqtt } = await logIn(1).catch(() => logIn(6)).catch(() => logIn(15));
+      await site.killAndStart(() => until("the token to expire", () => inSeconds(0) > exp));
+      mqtt.close();
+      using alice = await guarded.client("alice");
+      await guarded.subscribe(alice, "state/pump-2");
+      await alice.puback((await alice.expectPublish("state/pump-2", "gone")).packetId!);
+      await guarded.publish(alice, "alarm", "while away");
+      assert.equal(await site.connack(rsa.token({ sub: "valve" }), { clientId: "pump-2" }), 0x85);
+      using back = await site.mqtt(rsa.token(), "pump-2", KEPT);
+      await back.expectPublish("alarm", "while away");
+    },
+  );
+
+  await t.step(
+    "removing the block takes a restart, and a password login ignores update-secret",
+    async () => {
+      site.configure(undefined);
+      await guarded.reload({});
+      assert.equal(await site.connack(rsa.token()), 0);
+      await site.killAndStart();
+      assert.equal(await site.connack(rsa.token()), 0x86);
+      using plain = await site.amqp(SECRET, "alice");
+      await plain.call(updateSecret("anything"), "update-secret-ok");
+      await plain.declare("still-open");
+    },
+  );
 });
