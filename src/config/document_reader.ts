@@ -12,7 +12,7 @@ import {
   type YAMLSeq,
 } from "yaml";
 import type { DocumentNode, MapEntry } from "./document.ts";
-import { Findings, type Place } from "./finding.ts";
+import { Findings, holdsSecret, type Place } from "./finding.ts";
 import { blankFault } from "./typos.ts";
 import { PiecewiseParser, type YamlCollection } from "./yaml_pieces.ts";
 
@@ -227,17 +227,17 @@ export class DocumentReader {
     }
     if (isAlias(yaml)) {
       const says = "is an alias, which is not read here; write the value out";
-      this.findings.add(place, shown, says, `*${yaml.source}`);
+      this.#refuseMark(place, shown, says, `*${yaml.source}`);
       return { form: "empty", place };
     }
     if ("anchor" in yaml && yaml.anchor !== undefined) {
       const says = "is an anchor, which is not read here; write each value out where it holds";
-      this.findings.add(place, shown, says, `&${yaml.anchor}`);
+      this.#refuseMark(place, shown, says, `&${yaml.anchor}`);
     }
     const include = yaml.tag === "!include";
     if (yaml.tag !== undefined && !PLAIN_TAGS.has(yaml.tag) && !include) {
       const says = "is a tag, which is not read here; the only one is !include";
-      this.findings.add(place, shown, says, yaml.tag);
+      this.#refuseMark(place, shown, says, yaml.tag);
     }
     if (isMap(yaml) || isSeq(yaml)) {
       const children = begun ?? noChildren(place);
@@ -259,6 +259,13 @@ export class DocumentReader {
       this.findings.add(place, shown, "holds half of a character; write valid Unicode", text);
     }
     return { form: "scalar", place, text, quoted, include };
+  }
+
+  /** Reports an alias, an anchor or a tag. A generated secret may begin like one of these. */
+  #refuseMark(place: Place, key: string | undefined, says: string, written: string): void {
+    if (!holdsSecret(key)) return this.findings.add(place, key, says, written);
+    const mark = /^[*&]/.test(written) ? written[0] : "!";
+    this.findings.add(place, key, `begins with ${mark}, which YAML reserves; write it in quotes`);
   }
 
   #addChildren(yaml: YAMLMap | YAMLSeq, children: Children, path: string, depth: number): void {

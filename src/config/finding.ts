@@ -19,6 +19,15 @@ export interface Place {
  */
 const LONGEST_QUOTE = 120;
 
+/** The keys under which people write a secret, rightly or by mistake. */
+const SECRET_KEY =
+  /^(broker\.auth\.(jwt(\.secret)?$|http\.(headers|body)\b)|bridges\..+\.(signing_secret$|headers\b))/;
+
+/** Returns true if an error must not quote what is written under this key. */
+export function holdsSecret(key: string | undefined): boolean {
+  return key !== undefined && SECRET_KEY.test(key);
+}
+
 /** One error in a configuration file. */
 export interface Finding {
   readonly place: Place;

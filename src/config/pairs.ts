@@ -35,7 +35,9 @@ export function readPairs(
     if (value.form === "scalar" || (kind.nested && value.form !== "empty")) {
       return [JSON.stringify([name, ...readValue(kind, name, value, refuseAt)])];
     }
-    refuseAt(value, "is not a text; write one, in quotes if it has { or :");
+    // Without a space after its colon, YAML reads the value as a part of the name.
+    const says = "is not a text; write one, in quotes if it has { or :";
+    refuse({ form: "empty", place: value.place }, says, name.split(/[\s:=]/)[0]);
     return [];
   });
 }

@@ -6,7 +6,7 @@ import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
 import type { DocumentNode, ListNode, MapEntry, MapNode, ScalarNode } from "./document.ts";
 import { readDocument } from "./document.ts";
-import { at, type Findings, type Place } from "./finding.ts";
+import { at, type Findings, holdsSecret, type Place } from "./finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./kinds.ts";
 import { absolutePath, type Overrides } from "./overrides.ts";
 import { list } from "./reading.ts";
@@ -216,7 +216,7 @@ class Walker {
     const why = key.why === undefined ? "" : `: ${key.why}`;
     if (node.form === "scalar") {
       const says = `is a single value${why}; ${remedy}`;
-      this.findings.add(node.place, path, says, node.text);
+      this.findings.add(node.place, path, says, holdsSecret(path) ? undefined : node.text);
       return;
     }
     const form = node.form === "map" ? "a mapping" : node.form === "list" ? "a list" : "empty";
