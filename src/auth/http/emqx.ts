@@ -21,6 +21,8 @@ export interface LoginVerdict {
   readonly allowed: boolean;
   /** True if the back end does not know the user. */
   readonly ignored?: true;
+  /** The status of a no that is an HTTP error. A mistyped address gives one too. */
+  readonly status?: number;
   readonly rights?: LoginRights;
   /** In Unix milliseconds. */
   readonly expiresAt?: number;
@@ -64,7 +66,7 @@ export function emqxRequest(
 
 /** @throws Error if any part of the answer cannot be read, because that part could limit the login */
 export function emqxVerdict(answer: HttpAnswer): LoginVerdict {
-  if (!isSuccess(answer)) return { allowed: false, ignored: true };
+  if (!isSuccess(answer)) return { allowed: false, status: answer.status };
   if (answer.status === 204) return { allowed: true };
   if (answer.status !== 200) throw new Error(`its status is ${answer.status}, and not 200 or 204`);
   const said: Record<string, unknown> = answer.headers.get("content-type")?.startsWith(FORM_TYPE)

@@ -18,8 +18,8 @@ export function goAuthRequest(
 export function goAuthVerdict(
   { response = "status" }: LoginBackEndConfiguration,
   answer: HttpAnswer,
-): { readonly allowed: boolean } {
-  if (!isSuccess(answer)) return { allowed: false };
+): { readonly allowed: boolean; readonly status?: number } {
+  if (!isSuccess(answer)) return { allowed: false, status: answer.status };
   if (response === "status") return { allowed: true };
   if (response === "text") return { allowed: bodyText(answer) === "ok" };
   // Go matches the names of JSON fields in any case, and go-auth's manual writes `Ok`.

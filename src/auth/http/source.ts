@@ -126,7 +126,7 @@ export class BackEndSource implements LoginSource {
     }
     const verdict = await this.#verdict(login, request, emqxVerdict, full);
     if (verdict.ignored) return { answer: "unknown" };
-    if (!verdict.allowed) return REFUSED;
+    if (!verdict.allowed) return refusalOf(verdict);
     if (verdict.narrowed && !this.#saidNarrowed) {
       this.#saidNarrowed = true;
       this.#context.log.warn("rules of the login back end with qos or retain grant less", { user });
@@ -143,14 +143,15 @@ export class BackEndSource implements LoginSource {
   ): Promise<SourceAnswer> {
     // go-auth refuses such a client itself, so its back ends need not expect one.
     if (password === "") return { answer: "refuse", cause: "no password was offered" };
-    const allows = async (endpoint: Endpoint, fields: Record<string, string>) => {
+    const ask = (endpoint: Endpoint, fields: Record<string, string>) => {
       const request = goAuthRequest(configuration, fields);
       const read: ReadVerdict = (answer) => goAuthVerdict(configuration, answer);
-      return (await this.#verdict(endpoint, request, read, full)).allowed;
+      return this.#verdict(endpoint, request, read, full);
     };
-    if (!await allows(login, { username, password, clientid })) return REFUSED;
+    const verdict = await ask(login, { username, password, clientid });
+    if (!verdict.allowed) return refusalOf(verdict);
     const admitted = { answer: "admit", mark: markOf(configuration) } as const;
-    if (superuser !== undefined && await allows(superuser, { username })) {
+    if (superuser !== undefined && (await ask(superuser, { username })).allowed) {
       this.#superusers.admitted(username, protocol);
       return { ...admitted, rights: { superuser: true } };
     }
@@ -285,7 +286,10 @@ export class BackEndSource implements LoginSource {
 
 type ReadVerdict = typeof emqxVerdict;
 
-const REFUSED: SourceAnswer = { answer: "refuse", cause: "the login back end said no" };
+function refusalOf({ status }: LoginVerdict): SourceAnswer {
+  const how = status === undefined ? "" : `, with status ${status}`;
+  return { answer: "refuse", cause: `the login back end said no${how}` };
+}
 
 /**
  * A back end may put a user name or a client id into a topic filter, where `+` and `#` would match

@@ -19,6 +19,9 @@ const LATEST_TIME = 8.64e15;
 /** The maximum length of a user name from a token, as for a run-time user. */
 const LONGEST_NAME = 1_024;
 
+/** The maximum length of a claim that the cause of a refusal quotes. */
+const LONGEST_STATED = 160;
+
 type Claims = Readonly<Record<string, unknown>>;
 
 export type ClaimsAnswer =
@@ -84,9 +87,18 @@ function addressFault(
 ): string | undefined {
   const lacks = (values: readonly unknown[], wanted = ANY_VALUE) =>
     wanted !== ANY_VALUE && !values.includes(wanted);
-  if (lacks([iss], issuer)) return "the token is of another issuer";
-  if (lacks(Array.isArray(aud) ? aud : [aud], audience)) return "the token is for another audience";
+  if (lacks([iss], issuer)) return `the token is of another issuer: ${stated("iss", iss)}`;
+  if (lacks(Array.isArray(aud) ? aud : [aud], audience)) {
+    return `the token is for another audience: ${stated("aud", aud)}`;
+  }
   return undefined;
+}
+
+/** Says what a claim holds, so that an operator can compare it with the configuration. */
+function stated(name: string, claim: unknown): string {
+  const texts = [claim].flat().filter((each) => typeof each === "string");
+  if (texts.length === 0) return `it has no ${name}`;
+  return `its ${name} is ${texts.join(", ").slice(0, LONGEST_STATED).toWellFormed()}`;
 }
 
 function timeFault({ exp, nbf }: Claims, jwt: JwtConfiguration, now: number): string | undefined {

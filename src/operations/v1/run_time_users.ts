@@ -117,7 +117,8 @@ function demandScope(caller: Caller | undefined): asserts caller is Caller {
   if (caller !== undefined && scopesReach(caller.scopes, USERS)) return;
   throw new HttpError(
     403,
-    `this route needs the scope ${USERS}, written in broker.operations.password_file`,
+    `this route needs the scope ${USERS}, written in broker.operations.password_file; ` +
+      "without such a file, send the token of the start link as Authorization: Bearer",
   );
 }
 

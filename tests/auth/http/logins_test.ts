@@ -77,6 +77,7 @@ Deno.test("a back end of go-auth", async (t) => {
     assert.deepEqual([method, headers.get("content-type")], ["POST", "application/json"]);
     assert.deepEqual(fields, { username: "ann", password: SECRET, clientid: "phone" });
     assert.equal(await site.code("ann", "wrong", "phone"), BAD_LOGIN);
+    await site.broker.line(/refused a connection.*said no, with status 403/);
     await guarded.refused(0x86, "ann", { password: undefined });
     await guarded.refused(0x04, "ann", { password: "wrong", level: 4 });
     await guarded.refused(BAD_LOGIN, undefined);

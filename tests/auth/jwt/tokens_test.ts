@@ -63,6 +63,9 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
       }
       assert.equal(await site.post(bad.expired, "log/a"), 401);
       await site.broker.line(/refused an AMQP login.*the token has expired/);
+      await site.broker.line(/another audience: its aud is shop/);
+      await site.broker.line(/another audience: it has no aud/);
+      await site.broker.line(/another issuer: its iss is https:..other.example/);
       assert.ok(!site.broker.lines.some((line) => line.includes(signature)));
     },
   );
