@@ -1,0 +1,255 @@
+/**
+ * Holds everything that runs around the broker's core: the listeners and the configured features. It
+ * knows the order in which they start, reload and stop. It does not open storage or handle signals.
+ */
+import type { Credentials } from "../auth/credentials.ts";
+import { type Broker, providersInUse } from "../broker/broker.ts";
+import type { Configuration } from "../config/configuration.ts";
+import type { Settings } from "../config/settings.ts";
+import type { Admission } from "../listeners/admission.ts";
+import type { Listener } from "../listeners/listener.ts";
+import { MqttListener } from "../mqtt/listeners/listener.ts";
+import type { Provider } from "../storage/contract.ts";
+import { VERSION } from "../version.ts";
+import type { AmqpService } from "./amqp.ts";
+import type { BackupService } from "./backups.ts";
+import type { BoundAddresses } from "./banner.ts";
+import type { BridgeService } from "./bridges.ts";
+import { CertificateWatch } from "./certificates.ts";
+import type { ProcessContext } from "./context.ts";
+import type { HttpService } from "./http.ts";
+import { Identities } from "./identities.ts";
+import type { IngestService } from "./ingest.ts";
+import type { OperationsService } from "./operations.ts";
+import { PresenceSwitch } from "./presence_switch.ts";
+import { type Prepare, reloadListener, reloadLogLevel } from "./reload.ts";
+import { reloadBridges } from "./reload_bridges.ts";
+import { reloadChannels, reloadIngest } from "./reload_data.ts";
+
+/** How long connections have to receive their last packet when the broker stops. */
+const GOODBYE_MS = 2_000;
+
+/** The features that are loaded only if they are configured. A reload can add tables and bridges. */
+interface Features {
+  amqp?: AmqpService;
+  http?: HttpService;
+  operations?: OperationsService;
+  ingest?: IngestService;
+  bridges?: BridgeService;
+  backups?: BackupService;
+}
+
+export class Services {
+  /** The sockets of all listeners. */
+  readonly sockets: readonly Listener[];
+  readonly #certificates: CertificateWatch;
+  readonly #presence: PresenceSwitch;
+  /** `join` sets it. A reload runs only after the broker is open. */
+  #broker!: Broker;
+
+  private constructor(
+    private readonly configuration: Configuration,
+    private readonly context: ProcessContext,
+    private readonly mqtt: readonly MqttListener[],
+    readonly identities: Identities,
+    readonly features: Features,
+  ) {
+    const { amqp, http, operations } = features;
+    const mqttSockets = mqtt.map(({ socket }) => socket);
+    this.sockets = [
+      ...mqttSockets,
+      ...amqp?.sockets ?? [],
+      ...http?.sockets ?? [],
+      ...operations?.sockets ?? [],
+    ];
+    this.#certificates = new CertificateWatch(this.sockets, context);
+    this.#presence = new PresenceSwitch(() => this.#broker, mqttSockets, amqp);
+  }
+
+  static async load(
+    configuration: Configuration,
+    credentials: Credentials,
+    context: ProcessContext,
+    spawn: (name: string) => Worker,
+  ): Promise<Services> {
+    const mqtt = configuration.mqtt.listeners.map((listener) => new MqttListener(listener));
+    const identities = new Identities(configuration, credentials, mqtt);
+    const features = await loadFeatures(configuration, identities, context, spawn);
+    return new Services(configuration, context, mqtt, identities, features);
+  }
+
+  /** Returns the parts of a reload, in the order in which they are applied. */
+  reloadParts(): Prepare[] {
+    const { features, features: { amqp, http, operations } } = this;
+    const broker = () => this.#broker;
+    return [
+      ...this.mqtt.map(reloadListener),
+      ...operations === undefined ? [] : [() => operations.reread()],
+      // The channels are applied before the permissions, which may name them.
+      reloadChannels(broker),
+      reloadIngest(broker, () => features.ingest, (service) => features.ingest = service),
+      reloadBridges(broker, () => features.bridges, (service) => features.bridges = service),
+      (_now, next) => this.identities.reread(next),
+      ...amqp === undefined ? [] : [() => amqp.reread()],
+      this.#presence.reload,
+      ...http === undefined
+        ? []
+        : [(_now: Configuration, next: Configuration) => http.reread(next)],
+      () => ({ apply() {}, report: () => this.#certificates.warn() }),
+      reloadLogLevel(this.context.lines, this.configuration),
+    ];
+  }
+
+  /** Binds the ports of clients, which are all except those of operators. */
+  bindForClients(): void {
+    const { amqp, http } = this.features;
+    for (const listener of [...this.mqtt, amqp, http]) listener?.bind();
+  }
+
+  /** Opens what the features have stored. The core calls it before it restores the sessions. */
+  async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
+    const { operations, bridges, ingest, amqp } = this.features;
+    this.#broker = broker;
+    await this.identities.join(broker);
+    await operations?.join();
+    await bridges?.join(broker);
+    await ingest?.join(broker, providers);
+    await amqp?.join(broker, providers);
+  }
+
+  /** Starts what must run between the restoring of the sessions and the first client. */
+  async prepare(): Promise<void> {
+    this.features.ingest?.start();
+    await this.#presence.start(this.configuration);
+  }
+
+  /**
+   * Accepts clients and operators, and starts the work in the background.
+   * @param settings returns the settings in force, which a reload replaces
+   */
+  serve(admission: Admission, settings: () => Settings, startedAt: number): void {
+    const { amqp, http, bridges, backups } = this.features;
+    this.#serveMqtt(admission);
+    amqp?.serve(this.context, admission);
+    http?.serve(this.#broker, admission);
+    this.#serveOperators(settings, startedAt);
+    bridges?.start();
+    backups?.start();
+    this.#certificates.start();
+  }
+
+  #serveMqtt(admission: Admission): void {
+    const { configuration, identities, context: { log, ids } } = this;
+    const rules = {
+      minProtocolVersion: configuration.mqtt.minProtocolVersion,
+      maxClientIdLength: configuration.limits.maxClientIdLength,
+      token: (bytes: number) => ids.token(bytes),
+    };
+    identities.warn(log);
+    identities.serve();
+    for (const listener of this.mqtt) {
+      const { name } = listener.configuration;
+      listener.serve(this.#broker, rules, admission, identities.at(name));
+      log.info("listening", { listener: name, address: listener.address });
+    }
+  }
+
+  #serveOperators(settings: () => Settings, startedAt: number): void {
+    const { features, features: { amqp, http, backups }, identities: { sources } } = this;
+    const certificates = this.#certificates;
+    features.operations?.serve({
+      broker: this.#broker,
+      configuration: this.configuration,
+      settings,
+      version: VERSION,
+      startedAt,
+      timers: this.context.timers,
+      extensions: () => {
+        const { ingest, bridges } = features;
+        return [sources, amqp, http, ingest, bridges, backups, this.#presence.service, certificates]
+          .flatMap((service) => service?.families ?? []);
+      },
+      problems: () =>
+        [certificates, sources, backups, this.#presence.service]
+          .flatMap((service) => service?.problems() ?? []),
+      parked: (name: string) => features.bridges?.parked(name),
+      seekable: (name: string) => features.bridges?.seekable(name),
+      bridges: () => features.bridges?.reports(),
+      ingest: () => features.ingest?.tables,
+      amqp: amqp?.view,
+      api: amqp?.api,
+    });
+  }
+
+  get addresses(): BoundAddresses {
+    const { amqp, http, operations } = this.features;
+    return {
+      mqtt: this.mqtt.map((listener) => listener.address),
+      amqp: amqp?.addresses ?? [],
+      http: http?.addresses,
+      operations: operations?.addresses ?? [],
+      token: operations?.token,
+    };
+  }
+
+  /** Stops the features, the listeners and the sessions, in that order. Storage stays open. */
+  async stop(): Promise<void> {
+    const { features, features: { amqp, http, backups, operations }, context } = this;
+    await http?.drain(context.timers);
+    await backups?.stop();
+    operations?.stop();
+    await operations?.keepHistory();
+    // Presence would not report a client that connected from now on.
+    if (this.#broker.presence !== undefined) this.#stopAccepting();
+    await this.#presence.stop();
+    features.ingest?.stop();
+    await features.bridges?.stop();
+    await this.identities.sources.close();
+    context.log.info("the broker is stopping");
+    this.#stopAccepting();
+    await amqp?.stop(context);
+    await Promise.all(this.mqtt.map((listener) => listener.finishAccepted(GOODBYE_MS)));
+    await this.#broker.stopSessions();
+    await Promise.all(this.mqtt.map((listener) => listener.drain(GOODBYE_MS)));
+  }
+
+  /** Releases the ports without waiting for anything. It may be called after a failed start. */
+  close(): void {
+    const { http, ingest, operations } = this.features;
+    this.#stopAccepting();
+    http?.stop();
+    ingest?.stop();
+    operations?.stop();
+  }
+
+  #stopAccepting(): void {
+    for (const listener of [...this.mqtt, this.features.amqp]) listener?.stopAccepting();
+  }
+}
+
+/** Features that are not configured are not imported, because each costs megabytes of memory. */
+async function loadFeatures(
+  configuration: Configuration,
+  identities: Identities,
+  context: ProcessContext,
+  spawn: (name: string) => Worker,
+): Promise<Features> {
+  const { amqp, http, operations, ingest, bridges, storage } = configuration;
+  const backedUp = [...providersInUse(configuration)].flatMap((name) => {
+    const provider = storage.providers.get(name)!;
+    return provider.type === "sqlite" && provider.backupDir !== undefined ? [provider] : [];
+  });
+  return {
+    amqp: amqp && new (await import("./amqp.ts")).AmqpService(configuration, amqp, identities),
+    http: http && new (await import("./http.ts")).HttpService(http, identities),
+    operations: operations &&
+      new (await import("./operations.ts")).OperationsService(operations, identities, context),
+    ingest: ingest && new (await import("./ingest.ts")).IngestService(ingest, storage),
+    bridges: bridges.length === 0
+      ? undefined
+      : new (await import("./bridges.ts")).BridgeService(configuration),
+    backups: backedUp.length === 0
+      ? undefined
+      : new (await import("./backups.ts")).BackupService(backedUp, context, spawn),
+  };
+}
