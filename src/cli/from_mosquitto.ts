@@ -41,7 +41,7 @@ export interface MoveOptions {
    * Validates a configuration file as `--check-config` does. If the file is invalid, prints the
    * errors and returns undefined.
    */
-  readonly check: (file: string) => CheckedConfiguration | undefined;
+  readonly check: (file: string) => Promise<CheckedConfiguration | undefined>;
 }
 
 /**
@@ -79,7 +79,7 @@ export async function fromMosquitto(
         mode: path.endsWith(".yaml") ? 0o640 : 0o600,
       });
     }
-    const checked = on.check(file);
+    const checked = await on.check(file);
     if (checked === undefined) {
       const users = move.users.size > 0 ? "run-time users, " : "";
       return refuse(

@@ -34,7 +34,6 @@ import { missingFolders } from "../server/folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 import { parseDefinitions } from "../amqp/definitions/document.ts";
-import { readJwtFiles } from "../auth/jwt/keys.ts";
 import { bindingWarnings } from "../auth/acl/binding_warnings.ts";
 
 export interface Dependencies {
@@ -114,7 +113,7 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
       const file = fileOf(command, on);
       const variables = on.options.overrides?.variables ?? {};
       if (file !== NO_FILE || command.port || command.data || configures(variables)) {
-        return checkConfig(file, command.output, withFlags(command, on));
+        return await checkConfig(file, command.output, withFlags(command, on));
       }
       on.stderr("saguin: --check-config names no file; write --check-config FILE\n");
       return REFUSED;
@@ -140,9 +139,12 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
     case "from-mosquitto":
       return await (await import("./from_mosquitto.ts")).fromMosquitto(command, {
         ...on,
-        check: (file) => {
+        check: async (file) => {
           // The written files must be valid without this process's variables.
-          const loaded = load(file, { ...on, options: { ...on.options, overrides: undefined } });
+          const loaded = await load(file, {
+            ...on,
+            options: { ...on.options, overrides: undefined },
+          });
           on.stderr(loaded.findings);
           return "configuration" in loaded && loaded.findings === "" ? loaded : undefined;
         },
@@ -193,7 +195,7 @@ interface Loaded {
  * Loads a configuration and checks the files that it refers to, such as password files. If the
  * configuration itself is invalid, returns only the error report.
  */
-function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings"> {
+async function load(file: string, on: Dependencies): Promise<Loaded | Pick<Loaded, "findings">> {
   const loading = loadConfiguration(file, on.options, true);
   const variables = on.options.overrides?.variables ?? {};
   for (const name of unknownKeyVariables(variables)) {
@@ -214,6 +216,7 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
   if (backEnd) readClientTls(backEnd, readFile, (file, says) => files.refuse(file, says, findings));
   const jwt = loading.configuration.auth?.jwt;
   if (jwt !== undefined) {
+    const { readJwtFiles } = await import("../auth/jwt/keys.ts");
     readJwtFiles(jwt, readFile, (file, says) => {
       if (file !== undefined) return files.refuse(file, says, findings);
       const { place, path } = loading.settings.at("broker.auth.jwt.secret")!;
@@ -243,8 +246,8 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
  * `output` is true (`--output`), the full configuration goes to standard output and the summary to
  * standard error.
  */
-function checkConfig(file: string, output: boolean, on: Dependencies): number {
-  const loaded = load(file, on);
+async function checkConfig(file: string, output: boolean, on: Dependencies): Promise<number> {
+  const loaded = await load(file, on);
   if (!("configuration" in loaded)) {
     on.stderr(loaded.findings);
     return REFUSED;
@@ -329,7 +332,7 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
  * standard error, and as one line in the log.
  */
 async function run(file: string, readyFile: string | undefined, on: Dependencies): Promise<number> {
-  const loaded = load(file, on);
+  const loaded = await load(file, on);
   let error = loaded.findings.trim().replace(/\n */g, " ");
   if ("configuration" in loaded && loaded.findings === "") {
     if (loaded.harmless !== undefined) on.stderr(`warning: starting though the ${loaded.harmless}`);

@@ -4,6 +4,7 @@ import { dirname } from "node:path";
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
 import { layers } from "./layers.ts";
 import { links, paths } from "./links.ts";
+import { loading } from "./loading.ts";
 import { logMessages } from "./log_messages.ts";
 import { typeNames, vocabulary } from "./names.ts";
 import type { Check } from "./tree.ts";
@@ -20,6 +21,8 @@ const SOUND: Readonly<Record<string, string>> = {
   [RULES]: "- **D1.1** A.\n- **D1.2** B.\n- **D1.3** C.\n- **05 4.3** D. (No test: advice.)",
   [LOG]: "# The log\n| `disk is full` | Free it. |",
   [TEST]: 'Deno.test("D1.1 to D1.3 all hold on V8", run);',
+  "main.ts": 'import "./src/broker/broker.ts"; import type { A } from "./src/http/a.ts";\n' +
+    'await import("./src/auth/jwt/a.ts");',
   "src/broker/broker.ts": 'import "./high/a.ts";',
   "src/broker/high/a.ts": 'import "../low/b.ts"; // V8 and MQTT-3.1.2 are no rules.',
   [LOW]: 'import "../ground.ts"; log.warn("disk is " +\n "full", { url: "a:// D1.1" });',
@@ -45,6 +48,9 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [layers, "src/auth/a.ts", 'import type { C } from "../listeners/c.ts";', "import src/listeners"],
   [layers, "src/server/a.ts", 'await import("../cli/c.ts");', "not import src/cli"],
   [layers, "src/broker/new/c.ts", "", "is in no row"],
+  [loading, LOW, '\nimport {\n  a,\n} from "../../http/a.ts";', "loads src/http/a.ts"],
+  [loading, LOW, '\nexport * from "jose";', "loads jose"],
+  [loading, "src/server/amqp.ts", 'import "../auth/users/a.ts";', "loads src/auth/users/a.ts"],
   [vocabulary, LOW, 'const frontDoors = "a door"; // A door.', "frontDoors says door"],
   [vocabulary, "src/log_keeper.ts", "", "says keeper; write checkpointer"],
   [typeNames, LOW, "export class Twice {}\ntype Twice = 1;", "the type Twice is also declared"],

@@ -7,6 +7,7 @@
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
 import { layers } from "./layers.ts";
 import { links, paths } from "./links.ts";
+import { loading } from "./loading.ts";
 import { logMessages } from "./log_messages.ts";
 import { typeNames, vocabulary } from "./names.ts";
 import { readTree } from "./tree.ts";
@@ -15,6 +16,7 @@ const CHECKS = [
   coverageOfRules,
   idsInComments,
   layers,
+  loading,
   links,
   paths,
   logMessages,
