@@ -1,5 +1,5 @@
 /** Authenticates a client. This happens once, at its CONNECT. */
-import type { PasswordChecker } from "./password_checker.ts";
+import { NOT_CHECKED, type PasswordChecker } from "./password_checker.ts";
 import type { PasswordFile } from "./password_file.ts";
 import { hasControlCharacter } from "./password_lines.ts";
 import type { Identity, LoginSourceName } from "./source.ts";
@@ -107,9 +107,11 @@ export async function identify(
     case "unknown":
       return badCredentials("no such user");
     case "busy":
-      return { refused: "server busy", cause: "too many passwords wait to be checked" };
+      return { refused: "server busy", cause: NOT_CHECKED.busy };
+    case "no memory":
+      return { refused: "server busy", cause: NOT_CHECKED["no memory"] };
     case "gone":
-      return { refused: "gone", cause: "the client left before its password was checked" };
+      return { refused: "gone", cause: NOT_CHECKED.gone };
   }
 }
 

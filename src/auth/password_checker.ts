@@ -2,6 +2,7 @@
  * Checks passwords off the event loop, a few at a time and in arrival order. Hashing a burst of
  * logins all at once would stall the loop and delay publishers.
  */
+import { memory, NO_MEMORY, type Reservation } from "../platform/memory/account.ts";
 import {
   hashPassword,
   isPassword,
@@ -11,6 +12,10 @@ import {
   writeHash,
 } from "./hash.ts";
 import type { PasswordFile } from "./password_file.ts";
+import { memoryToCheck } from "./plugin_hashes.ts";
+
+/** The name under which memory statistics count the running checks of Argon2id hashes. */
+const HOLDER = "password_checks";
 
 /** The maximum number of hashes that are computed at the same time. */
 export const CHECKS_AT_ONCE = 2;
@@ -38,8 +43,17 @@ export type PasswordVerdict =
   | "unknown"
   /** The password was not checked, because the queue of checks is full. */
   | "busy"
+  /** The password was not checked, because its hash needs more memory than is free. */
+  | "no memory"
   /** The password was not checked, because the client has disconnected. */
   | "gone";
+
+/** Why a password was not checked, as the log says it. */
+export const NOT_CHECKED = {
+  "busy": "too many passwords wait to be checked",
+  "gone": "the client left before its password was checked",
+  "no memory": `an Argon2id hash cannot be checked, because ${NO_MEMORY}`,
+} as const;
 
 interface Check {
   /**
@@ -131,15 +145,24 @@ export class PasswordChecker {
 
   #next(): void {
     while (this.#atWork < CHECKS_AT_ONCE) {
-      const check = this.#waiting.shift();
+      const [check] = this.#waiting;
       if (check === undefined) return;
+      const bytes = "hash" in check && "algorithm" in check.hash ? memoryToCheck(check.hash) : 0;
+      // The check that is running may free the memory, and calls this method again when it ends.
+      if (bytes > 0 && this.#atWork > 0 && !memory.hasRoom(bytes, 0)) return;
+      this.#waiting.shift();
       this.#waitingBytes -= check.password.length;
       if ("gone" in check && check.gone()) check.resolve("gone");
-      else void this.#work(check);
+      else if ("hashed" in check || bytes === 0) void this.#work(check);
+      else {
+        const reserved = memory.reserve(HOLDER, bytes, "broker", "logins", 0);
+        if (reserved === undefined) check.resolve("no memory");
+        else void this.#work(check, reserved);
+      }
     }
   }
 
-  async #work(check: Check | NewPassword): Promise<void> {
+  async #work(check: Check | NewPassword, reserved?: Reservation): Promise<void> {
     this.#atWork++;
     try {
       if ("hashed" in check) return check.hashed(writeHash(await hashPassword(check.password)));
@@ -149,6 +172,9 @@ export class PasswordChecker {
       check.reject(error);
     } finally {
       check.password.fill(0);
+      reserved?.release();
+      // The last measurement may include the memory that this check has just freed.
+      if (reserved !== undefined) memory.status();
       this.#atWork--;
       this.#next();
     }

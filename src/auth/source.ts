@@ -64,6 +64,11 @@ export interface LoginSource {
    * unless the listener has a password file that does the same.
    */
   pretendToCheck?(attempt: LoginAttempt): Promise<void>;
+  /**
+   * Returns the login that the same password would give with another client id, which `lapse` then
+   * judges. Without this method, or if it returns undefined, `check` has to be asked again.
+   */
+  withClientId?(login: Identity, clientId: string | undefined): Identity | undefined;
   /** Returns true if the name belongs to this source, so that no later source may admit it. */
   knows?(user: string): boolean;
   /**

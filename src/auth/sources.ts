@@ -113,6 +113,12 @@ export class LoginSources {
       (expiresAt <= toMilliseconds(systemClock.wall()) ? LOGIN_EXPIRED : undefined);
   }
 
+  /** See `LoginSource.withClientId`. Password files and certificates ignore the client id. */
+  withClientId(login: Identity, clientId: string | undefined): Identity | undefined {
+    if (login.source === undefined) return login;
+    return this.#open.get(login.source)?.withClientId?.(login, clientId);
+  }
+
   /** Returns the rights that a login has now. A login of a source that is switched off has none. */
   rightsOf(user: string, { source: name, rights }: Carried): LoginRights | undefined {
     if (name === undefined) return undefined;

@@ -3,7 +3,7 @@
  * for monitoring and administration.
  */
 import { Buffer } from "node:buffer";
-import type { PasswordChecker } from "../auth/password_checker.ts";
+import { NOT_CHECKED, type PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
 import { ACTIONS, EXPLICIT_SCOPES, scopeCovers, scopesReach, USERS } from "../auth/scopes.ts";
@@ -42,7 +42,7 @@ export type AccessDecision =
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
     readonly served: false;
-    readonly status: 400 | 401 | 403;
+    readonly status: 400 | 401 | 403 | 503;
     readonly text: string;
     readonly why: string;
     /**
@@ -142,6 +142,9 @@ async function byPassword(
     return refused(403, "the name holds a control character", undefined);
   }
   const verdict = await checker.check(operators, user, password);
+  if (verdict === "no memory") {
+    return refused(503, "the password cannot be checked now", undefined, NOT_CHECKED[verdict]);
+  }
   if (verdict !== "right") {
     // The client gets the same response in both cases. An unknown name is not logged, because it
     // may be a password typed into the wrong field.
@@ -199,7 +202,7 @@ function isIPv4(text: string): boolean {
 export const CHALLENGE = ["WWW-Authenticate", 'Basic realm="saguin"'] as const;
 
 function refused(
-  status: 400 | 401 | 403,
+  status: 400 | 401 | 403 | 503,
   text: string,
   user: string | undefined,
   why = text,

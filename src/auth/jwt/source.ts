@@ -137,6 +137,10 @@ class JwtSource implements LoginSource {
       memory.admits(TOKEN_CHECKS, text.length, "broker", TOKEN_CHECKS);
   }
 
+  withClientId(login: Identity): Identity | undefined {
+    return this.#jwt.clientIdClaim === undefined ? login : undefined;
+  }
+
   lapse({ passwordMark }: Identity): Lapse | undefined {
     return this.#keys.some(({ digest }) => digest + this.#policy === passwordMark)
       ? undefined

@@ -13,7 +13,12 @@ const OTHER_ID: Lapse = { why: "the user is pinned to another client id", userRe
 
 /** @param clientId the MQTT client id that was sent, or undefined for another protocol */
 export function markOf({ id, hash = "" }: StoredUser, clientId: string | undefined): string {
-  return [id, digest(hash), ...clientId === undefined ? [] : [digest(clientId)]].join(".");
+  return markWithClientId(`${id}.${digest(hash)}`, clientId);
+}
+
+/** Returns the mark of the same user and password with another client id. */
+export function markWithClientId(mark: string, clientId: string | undefined): string {
+  return [...mark.split(".", 2), ...clientId === undefined ? [] : [digest(clientId)]].join(".");
 }
 
 /** Returns why a login with this mark is not valid for the user who has its name now. */

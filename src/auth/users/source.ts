@@ -4,6 +4,7 @@ import type { Family } from "../../operations/metrics/exposition.ts";
 import type { Scrape } from "../../operations/metrics/family.ts";
 import type { PreparedReload } from "../../server/reload.ts";
 import type { Lapse } from "../login.ts";
+import { NOT_CHECKED } from "../password_checker.ts";
 import { type Credential, PasswordFile } from "../password_file.ts";
 import { NO_RIGHTS } from "../rights.ts";
 import type {
@@ -15,7 +16,7 @@ import type {
   SourceHost,
 } from "../source.ts";
 import { UserDirectory } from "./directory.ts";
-import { DISABLED, lapseOfMark, markOf } from "./mark.ts";
+import { DISABLED, lapseOfMark, markOf, markWithClientId } from "./mark.ts";
 import { UserStore } from "./store.ts";
 import { rightsOfUser, type StoredUser } from "./user.ts";
 
@@ -64,8 +65,8 @@ export class UserSource implements LoginSource {
     if (user === undefined) return { answer: "unknown" };
     // A disabled user's password is checked too, so that timing does not tell who is disabled.
     const verdict = await this.host.checker.check(fileOf(user), name, password, gone);
-    if (verdict === "busy" || verdict === "gone") {
-      return { answer: "unavailable", cause: "too many passwords wait to be checked" };
+    if (verdict === "busy" || verdict === "gone" || verdict === "no memory") {
+      return { answer: "unavailable", cause: NOT_CHECKED[verdict] };
     }
     if (verdict !== "right") {
       const cause = verdict === "wrong" ? "the password is wrong" : "the user has no password";
@@ -81,6 +82,10 @@ export class UserSource implements LoginSource {
     // The checker takes as long for a name that a file lacks as for the file's first user.
     const [first] = this.directory.values();
     await this.host.checker.check(fileOf(first), "", password, gone);
+  }
+
+  withClientId(login: Identity, clientId: string | undefined): Identity {
+    return { ...login, passwordMark: markWithClientId(login.passwordMark ?? "", clientId) };
   }
 
   lapse({ user, passwordMark = "" }: Identity): Lapse | undefined {
