@@ -27,7 +27,7 @@ export class AnswerCache<Answer> {
   #bytes = 0;
   /** Removes the cache from the memory account. */
   readonly close = memory.add({
-    name: "answers of the login back end",
+    name: "back_end_answers",
     measure: (report) => report(this.#bytes, "broker", ""),
     drop: () => this.#trim(BYTES_WHILE_SHORT),
   });

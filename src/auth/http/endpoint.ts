@@ -19,7 +19,7 @@ const MOST_BODY_BYTES = 1024 * 1024;
 /** A back end that fails only some requests is logged as failing at most this often. */
 const WARN_EVERY_MS = 60_000;
 
-const HOLDER = "requests to the login back end";
+const HOLDER = "back_end_requests";
 
 export type QuestionKind = "login" | "superuser" | "acl";
 

@@ -30,7 +30,7 @@ export class Superusers {
   #timer: Timer | undefined;
   #state: "idle" | "asking" | "closed" = "idle";
   readonly #uncount = memory.add({
-    name: "superusers of the login back end",
+    name: "back_end_superusers",
     measure: (report) =>
       report((this.#current.size + this.#former.size) * NAME_BYTES, "broker", ""),
   });
