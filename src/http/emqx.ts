@@ -12,6 +12,7 @@ import {
   askAboutPublish,
   demandOpen,
   type HttpPublishOutcome,
+  memoryToPublish,
   publishFor,
   sizeRefusal,
   untilStorageAccepts,
@@ -32,6 +33,9 @@ const BODY_BYTES = 4 * 1024 * 1024;
 
 /** Below this size, the memory for parsing a body is not reserved beforehand. */
 const SMALL_BODY_BYTES = 16 * 1024;
+
+/** Parsing copies a body into a text, into its values, and into the payloads. */
+const PARSED_COPIES = 3;
 
 /** The memory of one parsed JSON value besides its text, and of the message that it may become. */
 const VALUE_BYTES = 96;
@@ -96,7 +100,10 @@ async function withJson(
   answer: (call: HttpCall, value: unknown) => Promise<EmqxAnswer>,
 ): Promise<EmqxAnswer> {
   const { broker, request, caller } = call;
-  const body = await request.body(BODY_BYTES + 2 * broker.context.limits.maxMessageSize);
+  const body = await request.body(
+    BODY_BYTES + 2 * broker.context.limits.maxMessageSize,
+    (bytes) => PARSED_COPIES * bytes + memoryToPublish(broker, bytes),
+  );
   if ("status" in body) throw new HttpError(body.status, body.reason);
   const isLarge = body.length > SMALL_BODY_BYTES;
   const reserved = isLarge
@@ -120,7 +127,7 @@ function memoryToParse(body: Uint8Array): number {
     else if (inText) at += byte === 0x5c ? 1 : 0;
     else if (byte === 0x2c || byte === 0x5b || byte === 0x7b) values++;
   }
-  return 3 * body.length + VALUE_BYTES * values;
+  return PARSED_COPIES * body.length + VALUE_BYTES * values;
 }
 
 function parsed(body: Uint8Array): unknown {
@@ -156,6 +163,10 @@ function messageOf(broker: Broker, value: unknown): EmqxMessage {
   if (typeof retain !== "boolean") throw new HttpError(400, "retain is true or false");
   if (clientId !== undefined && typeof clientId !== "string") {
     throw new HttpError(400, "clientid is a text");
+  }
+  // NanoMQ and EMQX 4 use this name. If it were ignored, the base64 text would be published.
+  if (fields.payload_encoding === undefined && (fields.encoding ?? "plain") !== "plain") {
+    throw new HttpError(400, "write payload_encoding in the place of encoding");
   }
   const written = fieldsIn("properties", properties);
   const pairs = Object.entries(fieldsIn("user_properties", written.user_properties ?? {}));
@@ -198,6 +209,8 @@ async function publishAll(call: HttpCall, messages: readonly EmqxMessage[]): Pro
   for (const { clientId } of messages) {
     if (callers.has(clientId)) continue;
     callers.set(clientId, await call.as(clientId ?? call.caller.clientId));
+    if (callers.size % MESSAGES_A_TURN === 0) await setImmediate();
+    demandOpen(request);
     request.progress();
   }
   const answers: Promise<EmqxAnswer>[] = [];

@@ -5,6 +5,7 @@ import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Lapse } from "../auth/login.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
 import type { Identity } from "../auth/source.ts";
+import type { LoginSources } from "../auth/sources.ts";
 import type { Broker } from "../broker/broker.ts";
 import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
 import { ANOTHER_USERS, rightTo } from "../broker/lifecycle/ownership.ts";
@@ -30,6 +31,7 @@ export interface HttpIdentities {
   ): Promise<Identification>;
   lapse(protocol: "http", listener: string, who: Identity): Lapse | undefined;
   onReview(review: (user?: string) => void): void;
+  readonly sources: Pick<LoginSources, "withClientId">;
 }
 
 /** The listener on which a request arrived, and the connection that brought it. */
@@ -83,10 +85,16 @@ export class HttpLogins {
 
   /**
    * Returns the caller of a request, if the user may have `clientId`.
+   * @param earlier a caller of the same request, whose password need not be checked again
    * @throws RequestRefused
    */
-  async logIn(request: HttpRequest, entrance: HttpEntrance, clientId: string): Promise<HttpCaller> {
-    const caller = await this.authenticate(request, entrance, clientId);
+  async logIn(
+    request: HttpRequest,
+    entrance: HttpEntrance,
+    clientId: string,
+    earlier?: HttpCaller,
+  ): Promise<HttpCaller> {
+    const caller = await this.authenticate(request, entrance, clientId, earlier);
     const { user } = caller;
     const { access, sessions } = this.broker;
     const cause = caller.lapse();
@@ -106,6 +114,7 @@ export class HttpLogins {
     request: HttpRequest,
     entrance: HttpEntrance,
     clientId: string,
+    earlier?: HttpCaller,
   ): Promise<HttpCaller> {
     const { head, query } = request;
     const { listener: { configuration }, peer: { proved, address } } = entrance;
@@ -113,6 +122,10 @@ export class HttpLogins {
     if (fault !== undefined) {
       throw this.refuse(entrance, { code: Reason.ClientIdentifierNotValid, reason: fault });
     }
+    const known = earlier?.clientId === clientId
+      ? earlier.login
+      : earlier && this.identities.sources.withClientId(earlier.login, clientId || undefined);
+    if (known !== undefined) return this.#callerOf(known, entrance, clientId);
     const offered = offeredLogin(head.fields.get("authorization"), query.get("user") ?? undefined);
     if (offered === undefined) {
       throw this.refuse(entrance, { ...BAD_CREDENTIALS, reason: NOT_BASIC }, { clientId });
@@ -204,6 +217,7 @@ export class HttpLogins {
     let current: { readonly version: number; readonly rules: ClientRules } | undefined;
     const caller: HttpCaller = {
       user,
+      login: who,
       clientId,
       name: clientId || nameOf(user),
       address: peer.address,

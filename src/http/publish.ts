@@ -7,6 +7,7 @@ import { base64Bytes, propertiesOf } from "./properties.ts";
 import {
   askAboutPublish,
   demandOpen,
+  memoryToPublish,
   publishFor,
   tooLarge,
   untilStorageAccepts,
@@ -33,7 +34,10 @@ export const PUBLISH_ROUTE: ApplicationRoute = {
   ],
   async answer({ broker, request, caller, parameter: topic }) {
     const settings = settingsOf(request);
-    const body = await request.body(broker.context.limits.maxMessageSize);
+    const body = await request.body(
+      broker.context.limits.maxMessageSize,
+      (bytes) => memoryToPublish(broker, bytes),
+    );
     const unread = "status" in body;
     if (unread && body.status !== 413) throw new HttpError(body.status, body.reason);
     const publish = { ...settings, topic, payload: unread ? new Uint8Array() : body };

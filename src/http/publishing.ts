@@ -1,6 +1,11 @@
 /** Hands the publish of an HTTP caller to the publish pipeline, under the rules of MQTT clients. */
 import type { Broker } from "../broker/broker.ts";
-import { LARGE_MESSAGE_BYTES, OUT_OF_MEMORY, reserveForPublish } from "../broker/memory_use.ts";
+import {
+  LARGE_MESSAGE_BYTES,
+  memoryToStore,
+  OUT_OF_MEMORY,
+  reserveForPublish,
+} from "../broker/memory_use.ts";
 import type { PublishCallback, PublishRequest } from "../broker/publishing/publish.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { rateRefusal } from "../broker/refusals/refusing.ts";
@@ -58,6 +63,12 @@ export function publishFor(
   if (refusal !== undefined) publisher.refuse(request, name, callback, 0, refusal);
   else publisher.publish(request, name, callback, 0, caller.rules);
   return promise;
+}
+
+/** Returns the memory that a publish of this size needs until it is stored, with its payload. */
+export function memoryToPublish({ providers }: Broker, bytes: number): number {
+  if (bytes <= LARGE_MESSAGE_BYTES) return bytes;
+  return Math.max(...providers.values().map((provider) => memoryToStore(provider, bytes).all));
 }
 
 /** Asks the caller's login back end about a publish. Give the result to `publishFor` at once. */

@@ -1,5 +1,6 @@
 /** What a route of the HTTP listener for applications is given, and what it may rely on. */
 import type { ClientRules } from "../auth/acl/client_rules.ts";
+import type { Identity } from "../auth/source.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { HttpRequest, HttpResponse } from "../listeners/http/message.ts";
 
@@ -7,6 +8,7 @@ import type { HttpRequest, HttpResponse } from "../listeners/http/message.ts";
 export interface HttpCaller {
   /** The user name, or the empty string for an anonymous caller. */
   readonly user: string;
+  readonly login: Identity;
   /** The client id that the request names, or the empty string. */
   readonly clientId: string;
   /** The name under which logs, stored messages and the list of refused clients show the caller. */

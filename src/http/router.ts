@@ -80,11 +80,11 @@ export class ApplicationRouter {
     }
     const parameter = percentDecoded(parameterIn(route.path, request.path)!, "the path");
     const { broker, logins } = this;
-    const as = (clientId: string) => logins.logIn(request, entrance, clientId);
     const clientId = request.query.get("client_id") ?? "";
     const caller = route.namesClientIds
       ? await logins.authenticate(request, entrance, clientId)
-      : await as(clientId);
+      : await logins.logIn(request, entrance, clientId);
+    const as = (clientId: string) => logins.logIn(request, entrance, clientId, caller);
     return await route.answer({ broker, request, caller, parameter, as });
   }
 

@@ -6,19 +6,17 @@ import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { traceRefusal } from "../broker/refusals/refusing.ts";
 import { isExpired } from "../broker/session/delivery.ts";
 import { HttpError, type HttpResponse } from "../listeners/http/message.ts";
-import { memory, NO_MEMORY } from "../platform/memory/account.ts";
 import type { StoredRecord } from "../storage/record.ts";
 import { isSystem, topicFault } from "../topics/filter.ts";
 import { recordJson } from "./records/record_json.ts";
 import { askBackEnd, lapseRefusal } from "./rights.ts";
 import type { ApplicationRoute, HttpCaller } from "./route.ts";
 import { RequestRefused } from "./statuses.ts";
+import { type HeldValue, SMALL_VALUE_BYTES, ValueTurns } from "./value_turns.ts";
 
-/** The name under which memory statistics count values that their callers have not read yet. */
-const HOLDER = "http_values";
-
-/** A value of at most this size fits into the buffer of a socket, and is not counted. */
-const SMALL_BYTES = 16 * 1024;
+/** The search of a log can be long, so other values do not wait behind it. */
+const searches = new ValueTurns();
+const lookUps = new ValueTurns();
 
 /**
  * The Content Types that are passed on. No browser runs any of them as a page, a script or a style
@@ -43,9 +41,11 @@ export const VALUE_ROUTE: ApplicationRoute = {
       traceRefusal(broker.context, "subscription", { clientId, user, topic, address }, refusal);
       throw new RequestRefused(refusal);
     }
-    const record = await currentRecord(broker, topic);
-    if (record === undefined) throw new HttpError(404, "this topic has no current value");
-    return valueResponse(broker, caller, record, format);
+    const reads = broker.routes.holder(topic)?.kind === "append" ? searches : lookUps;
+    const largest = broker.context.limits.maxMessageSize;
+    const value = await reads.take(topic, caller.name, largest, () => currentRecord(broker, topic));
+    if (value === undefined) throw new HttpError(404, "this topic has no current value");
+    return valueResponse(broker, value, format);
   },
 };
 
@@ -116,8 +116,7 @@ async function currentRecord(broker: Broker, topic: string): Promise<StoredRecor
 
 function valueResponse(
   broker: Broker,
-  caller: HttpCaller,
-  record: StoredRecord,
+  { record, release }: HeldValue,
   format: "raw" | "json",
 ): HttpResponse {
   const { offset, message } = record;
@@ -130,12 +129,10 @@ function valueResponse(
   const parts: IteratorObject<Uint8Array> = format === "json"
     ? recordJson(record, broker.context.clock).map((part) => Buffer.from(part))
     : [payload].values();
-  if (payload.length <= SMALL_BYTES) return { ...head, body: Buffer.concat([...parts]) };
-  const reserved = memory.reserve(HOLDER, payload.length, "client", caller.name, 0);
-  if (reserved === undefined) throw new HttpError(503, NO_MEMORY);
+  if (payload.length <= SMALL_VALUE_BYTES) return { ...head, body: Buffer.concat([...parts]) };
   const pieces = async function* () {
     yield* parts;
   }();
   const length = format === "json" ? undefined : payload.length;
-  return { ...head, body: { length, pieces, close: reserved.release } };
+  return { ...head, body: { length, pieces, close: release } };
 }

@@ -20,6 +20,8 @@ export class Admission {
   readonly #overflowPlaces: number;
   #waiting: AdmissionSlot[] = [];
   #stopped = false;
+  /** Called when a new socket finds all slots taken. It may close a connection that is not in use. */
+  makeRoom: (() => void) | undefined;
 
   constructor(private readonly maximum: number) {
     this.#overflowPlaces = Math.min(maximum, OVERFLOW_PLACES);
@@ -45,6 +47,7 @@ export class Admission {
    */
   enter(): AdmissionSlot | undefined {
     if (this.#stopped) return undefined;
+    if (this.#slots >= this.maximum) this.makeRoom?.();
     if (this.#slots < this.maximum) {
       this.#slots++;
       return new AdmissionSlot(this, "slot");

@@ -68,6 +68,8 @@ export class HttpService {
       name: HOLDER,
       measure: (report) => report(this.#open * CONNECTION_BYTES, "broker", "http"),
     });
+    // An HTTP client connects again when it has a request, so any new client may take its slot.
+    admission.makeRoom = () => this.#listeners.some((listener) => listener.closeUnused());
     for (const listener of this.#listeners) {
       const { name } = listener.configuration;
       listener.accept({
@@ -77,6 +79,7 @@ export class HttpService {
         staysOpenAfterBody: true,
         limitsBodyMemory: true,
         handshakeMs: limits.connectTimeoutMs,
+        firstRequestMs: limits.connectTimeoutMs,
         rate: new ConnectRate(limits.maxConnectRate, clock),
         onRefused: (code, address, reason) => refusedHandshake(context, address, { code, reason }),
         admit: () => this.#admit(listener.socket, admission),
@@ -94,7 +97,6 @@ export class HttpService {
   #admit(listener: Listener, admission: Admission): AdmittedHttpSocket | undefined {
     const place = admission.enter();
     if (place === undefined) return undefined;
-    if (!place.hasSlot) this.#listeners.some((each) => each.closeIdle());
     place.stopWaiting();
     const hasMemory = memory.admitsReceiver(HOLDER, CONNECTION_BYTES, "broker", "http");
     const busy = !place.hasSlot ? TOO_MANY : hasMemory ? undefined : NO_MEMORY;

@@ -63,6 +63,13 @@ export class Gateway implements AsyncDisposable {
     return askAt(this.operationsPort, "GET", target, {});
   }
 
+  /** Returns true if the memory account counts any bytes for this part of the broker. */
+  async holds(name: string): Promise<boolean> {
+    const { json } = await this.operations("/v1/operations/memory");
+    const holders: { holder: string; bytes: number }[] = json.holders;
+    return holders.some(({ holder, bytes }) => holder === name && bytes > 0);
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     return this.guarded[Symbol.asyncDispose]();
   }

@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { offeredLogin } from "../../src/http/authorization.ts";
 import { HttpLoginCache } from "../../src/http/login_cache.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
+import { PASSWORD, Site } from "../auth/users/site.ts";
 import { ManualTime } from "../broker/rig.ts";
 import { acl, EVERYTHING, SECRET } from "../support/guarded.ts";
 import { basic } from "../support/http.ts";
 import { until } from "../support/wait.ts";
-import { Gateway, headOf } from "./gateway.ts";
+import { askAt, Gateway, headOf } from "./gateway.ts";
 import { Records } from "./records/reading.ts";
 
 const PANEL = "https://panel.example.com";
@@ -190,6 +191,17 @@ Deno.test("callers of a listener without users", async (test) => {
     assert.equal((await events.last()).error, "unavailable");
   });
 
+  await test.step("H1.10 connections without a request give way to MQTT clients", async () => {
+    await until("no connection", async () => !await gateway.holds("http_connections"));
+    using silent = await gateway.open();
+    using unfinished = await gateway.open();
+    await unfinished.write(post() + "GET /v1/topics/lo");
+    await unfinished.answer();
+    using _first = await gateway.guarded.client("first");
+    using _second = await gateway.guarded.client("second");
+    assert.deepEqual([await silent.closed(), await unfinished.closed()], ["", ""]);
+  });
+
   await test.step("H1.10 a stop answers the request in progress", async () => {
     await until("room", async () => (await gateway.get("/v1/topics/none")).status === 404);
     using http = await waiting();
@@ -202,6 +214,12 @@ Deno.test("callers of a listener without users", async (test) => {
     assert.equal((await http.answer()).status, 200);
     assert.equal((await stopped).code, 0);
   });
+});
+
+Deno.test("H1.10 a connection that stays silent is closed at connect_timeout", async () => {
+  await using gateway = await Gateway.start({}, { limits: "connect_timeout: 1s" });
+  using silent = await gateway.open();
+  assert.equal(await silent.closed(), "");
 });
 
 Deno.test("H1.3 a user name may be a MAC address, or have a colon if the query names it", () => {
@@ -227,4 +245,19 @@ Deno.test("H1.3 a login is remembered for a minute, within a bound", async () =>
   assert.equal(cache.get(key("ab", "c")), undefined);
   for (let i = 0; i < 200; i++) cache.set(`${i}`, i, 16_000);
   assert.deepEqual([cache.get("0"), cache.get("199")], [undefined, 199]);
+});
+
+Deno.test("H1.8 a bulk request holds a run-time user to its client id", async () => {
+  await using site = await Site.open();
+  await site.add("pump", "sensor");
+  const status = async (...ids: string[]) => {
+    const body = JSON.stringify(
+      ids.map((clientid) => ({ topic: "plant/a", payload: "", clientid })),
+    );
+    const headers = basic("pump", PASSWORD);
+    return (await askAt(site.http, "POST", "/api/v5/publish/bulk", { body, headers })).status;
+  };
+  assert.equal(await status("pump-1", "pump-2"), 202);
+  await site.post("change", "pump", { client_id: "pump-1" });
+  assert.deepEqual([await status("pump-1"), await status("pump-1", "pump-2")], [202, 401]);
 });

@@ -213,6 +213,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
       const { status: got, json } = await emqx({ topic: "e", payload: "", ...fields });
       assert.deepEqual([got, json.reason_code, json.message], [status, code, words]);
     }
+    assert.equal((await emqx({ topic: "e", payload: "eA==", encoding: "base64" })).status, 400);
     for (const body of [[], { topic: "e" }, { ...message, qos: 3 }, { ...message, retain: 1 }]) {
       const { status, json } = await emqx(body);
       assert.deepEqual([status, json.code], [400, "BAD_REQUEST"]);

@@ -97,7 +97,12 @@ export class TopicRecords {
   async newest<T>(count: number, keep: (record: StoredRecord) => T, before = Infinity) {
     const found: T[] = [];
     let end = Math.min(before, this.end);
-    for (let size = FIRST_WINDOW; end > this.start && found.length < count; size *= 4) {
+    // All of the topic's records in a window are read, and each of them may be large.
+    for (
+      let size = count === 1 ? 1 : FIRST_WINDOW;
+      end > this.start && found.length < count;
+      size *= 4
+    ) {
       const start = Math.max(this.start, end - size);
       let last: T[] = [];
       for await (const page of this.pages(start, end)) {

@@ -7,11 +7,14 @@ import { type HttpInput, LONGEST_HEAD_BYTES } from "./input.ts";
 /** The name under which memory statistics count request bodies. */
 const HOLDER = "http_bodies";
 
-/** Memory is taken as a body arrives, so that a length which is only announced costs little. */
+/** A body gets this much memory at first, so that a length which is only announced costs little. */
 const FIRST_BYTES = 16 * 1024;
 
 /** A body gets more time whenever this many of its bytes have arrived. */
 const PROGRESS_BYTES = 8 * 1024;
+
+/** If a body's memory is needed and no byte comes for this time, its connection is closed. */
+const STALLED_MS = 2_000;
 
 const CHUNK_SIZE = /^([0-9A-Fa-f]{1,12})[ \t]*(;[^\r\n]*)?\r\n$/;
 const CONTINUE = Buffer.from("HTTP/1.1 100 Continue\r\n\r\n");
@@ -19,6 +22,13 @@ const CONTINUE = Buffer.from("HTTP/1.1 100 Continue\r\n\r\n");
 const ENDED_EARLY: BadRequest = { status: 400, reason: "the body ended early" };
 const BAD_CHUNKS: BadRequest = { status: 400, reason: "the chunks of the body are malformed" };
 const NO_ROOM: BadRequest = { status: 503, reason: NO_MEMORY };
+
+/**
+ * The memory that the unfinished bodies will need until they are answered. A body is refused at its
+ * start unless it fits beside them. Otherwise many would grow side by side, and none could finish.
+ * This is no reservation in the memory account, so that a slow upload holds up no MQTT client.
+ */
+let expectedBytes = 0;
 
 /** What a body needs of its connection. */
 export interface BodyConnection {
@@ -37,15 +47,23 @@ export interface BodyConnection {
 export class RequestBody {
   /** True once the whole body has been read, so that another request can follow it. */
   complete = false;
+  /** True if the body was refused for lack of memory. */
+  lackedMemory = false;
   #bytes = new Uint8Array();
   #length = 0;
+  /** This body's part of `expectedBytes`. */
+  #expected = 0;
+  #needs = (bytes: number) => bytes;
   #lengthAtProgress = 0;
+  /** When the broker asked for the body's memory. The next read then ends with a refusal. */
+  #givenUpAt: number | undefined;
   #unregister: (() => void) | undefined;
 
   constructor(private readonly head: RequestHead, private readonly connection: BodyConnection) {}
 
-  /** Reads the whole body, which may have `most` bytes. */
-  async read(most: number): Promise<Uint8Array | BadRequest> {
+  /** Reads the whole body. `HttpRequest.body` describes the parameters. */
+  async read(most: number, needs = this.#needs): Promise<Uint8Array | BadRequest> {
+    this.#needs = needs;
     const { head, connection } = this;
     const length = announcedLength(head);
     if (typeof length === "object") return length;
@@ -56,7 +74,9 @@ export class RequestBody {
       if (!asked) return ENDED_EARLY;
     }
     const fault = length === "chunked" ? await this.#chunks(most) : await this.#add(length, length);
+    this.#expect(0);
     if (fault !== undefined) {
+      this.lackedMemory = fault === NO_ROOM;
       this.release();
       return fault;
     }
@@ -67,7 +87,13 @@ export class RequestBody {
   /** Stops counting the body's memory. It is safe to call more than once. */
   release(): void {
     this.#unregister?.();
+    this.#expect(0);
     this.#bytes = new Uint8Array();
+  }
+
+  #expect(bytes: number): void {
+    expectedBytes += bytes - this.#expected;
+    this.#expected = bytes;
   }
 
   #count(): void {
@@ -77,7 +103,9 @@ export class RequestBody {
       measure: (report) => report(this.#bytes.length, "client", host),
       giveUp: () => {
         const isLarge = this.#bytes.length > FIRST_BYTES && memory.isLarge(HOLDER, "client", host);
-        if (limitsMemory && isLarge && !this.complete) cut();
+        if (!limitsMemory || !isLarge || this.complete) return;
+        this.#givenUpAt ??= performance.now();
+        if (performance.now() - this.#givenUpAt > STALLED_MS) cut();
       },
     });
   }
@@ -110,10 +138,12 @@ export class RequestBody {
   async #add(count: number, most: number): Promise<BadRequest | undefined> {
     const { input, progress } = this.connection;
     for (const end = this.#length + count; this.#length < end;) {
-      if (this.#length === this.#bytes.length && !this.#grow(most)) return NO_ROOM;
+      if (this.#length === this.#bytes.length && !this.#grow(most, end)) return NO_ROOM;
       const read = await input.read(this.#bytes.subarray(this.#length, end));
       if (read === null) return ENDED_EARLY;
+      if (this.#givenUpAt !== undefined) return NO_ROOM;
       this.#length += read;
+      memory.grew(read);
       if (this.#length - this.#lengthAtProgress < PROGRESS_BYTES) continue;
       this.#lengthAtProgress = this.#length;
       progress();
@@ -121,14 +151,23 @@ export class RequestBody {
     return undefined;
   }
 
-  #grow(most: number): boolean {
-    const size = Math.min(most, Math.max(FIRST_BYTES, 4 * this.#length));
+  /** @param end the length that the body is known to reach */
+  #grow(most: number, end: number): boolean {
+    const size = Math.min(most, this.#length === 0 ? FIRST_BYTES : Math.max(end, 4 * this.#length));
     if (!this.connection.limitsMemory) memory.grew(size);
     else if (!memory.admits(HOLDER, size, "client", this.connection.host)) return false;
-    else if (size > FIRST_BYTES && !memory.hasRoom(size, 0)) return false;
+    else if (size > FIRST_BYTES && !this.#makeRoom(size)) return false;
     const grown = new Uint8Array(size);
     grown.set(this.#bytes);
     this.#bytes = grown;
+    return true;
+  }
+
+  #makeRoom(size: number): boolean {
+    this.#expect(0);
+    const needed = this.#needs(size);
+    if (!memory.admitsBeside(HOLDER, needed, expectedBytes)) return false;
+    this.#expect(needed);
     return true;
   }
 }

@@ -1,5 +1,6 @@
 import type { Clock } from "../../platform/clock.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
+import { memory } from "../../platform/memory/account.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 import type { ByteLink } from "../byte_link.ts";
 import type { RequestHead } from "../request_head.ts";
@@ -49,6 +50,8 @@ export interface HttpOptions {
   readonly limitsBodyMemory: boolean;
   /** If true, the connection is over a limit, and is kept only to answer its first request. */
   readonly refused: boolean;
+  /** How long the connection may stay silent before its first request. The default is `IDLE_MS`. */
+  readonly firstRequestMs?: number;
   readonly answer: (request: HttpRequest) => Promise<HttpResponse>;
   /**
    * Called with the error when the request handler throws. The client gets a 500 response without
@@ -65,6 +68,7 @@ export class HttpConnection {
   readonly #input: HttpInput;
   #deadline: Timer | undefined;
   #idle = true;
+  #answering = false;
   #endless = false;
   #last = false;
   #closed = false;
@@ -76,6 +80,11 @@ export class HttpConnection {
   /** True while no request is being read or answered. */
   get idle(): boolean {
     return this.#idle;
+  }
+
+  /** True from the end of a request's headers until its response has been written. */
+  get answering(): boolean {
+    return this.#answering;
   }
 
   /** Closes the connection at once, even in the middle of a request. */
@@ -93,7 +102,8 @@ export class HttpConnection {
   /** Serves the connection until it ends. Never rejects. */
   async run(): Promise<void> {
     try {
-      while (await this.#serveOne());
+      let idleMs = this.on.firstRequestMs ?? IDLE_MS;
+      while (await this.#serveOne(idleMs)) idleMs = IDLE_MS;
     } catch {
       // The client disconnected while the response was being written.
     } finally {
@@ -103,15 +113,17 @@ export class HttpConnection {
   }
 
   /** Serves one request. Returns false if the connection must close. */
-  async #serveOne(): Promise<boolean> {
+  async #serveOne(idleMs: number): Promise<boolean> {
+    this.#answering = false;
     this.#input.skipLineBreaks();
     this.#idle = this.#input.empty;
-    this.#within(this.#idle && !this.on.refused ? IDLE_MS : HEAD_MS);
+    this.#within(this.#idle && !this.on.refused ? idleMs : HEAD_MS);
     const head = await this.#input.head(() => {
       if (this.#idle) this.#within(HEAD_MS);
       this.#idle = false;
     });
     if (head === undefined) return false;
+    this.#answering = true;
     this.#idle = false;
     this.#within(ANSWER_MS);
     const request = "status" in head ? head : readRequest(head);
@@ -126,7 +138,8 @@ export class HttpConnection {
       : undefined;
     const response = await this.#answer({
       ...request,
-      body: (most = LONGEST_BODY_BYTES) => body?.read(most) ?? Promise.resolve(new Uint8Array()),
+      body: (most = LONGEST_BODY_BYTES, needs) =>
+        body?.read(most, needs) ?? Promise.resolve(new Uint8Array()),
       progress,
       gone: () => this.#closed,
     });
@@ -143,7 +156,7 @@ export class HttpConnection {
     } finally {
       if (!(response.body instanceof Uint8Array)) response.body.close();
     }
-    if (body?.complete === false) await this.#passOver();
+    if (body?.complete === false) await this.#passOver(body.lackedMemory ? ANSWER_MS : undefined);
     return open && !this.#last;
   }
 
@@ -182,6 +195,8 @@ export class HttpConnection {
       for await (const piece of encodeResponse(response, request, open, now)) {
         if (this.#closed) return;
         this.#within(ANSWER_MS);
+        // Most pieces are new buffers, which stay in memory until garbage is collected.
+        memory.grew(piece.length);
         writing = true;
         await this.link.write(piece);
         writing = false;
@@ -214,10 +229,11 @@ export class HttpConnection {
 
   /**
    * Reads and discards remaining input, up to a limit. Closing a socket with unread input sends a
-   * reset, which can destroy the response.
+   * reset, which can destroy the response. Many clients read it only after they have sent all.
    */
-  async #passOver(): Promise<void> {
-    this.#within(UNREAD_BODY_MS);
+  async #passOver(ms = UNREAD_BODY_MS): Promise<void> {
+    this.#answering = false;
+    this.#within(ms);
     await this.#input.discard(UNREAD_BODY_BYTES);
   }
 

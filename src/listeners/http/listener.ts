@@ -21,6 +21,8 @@ export interface HttpServing {
   /** If true, a request body is refused or cut off when memory is short. */
   readonly limitsBodyMemory: boolean;
   readonly handshakeMs?: number;
+  /** How long a new connection may stay silent. By default it is as long as between requests. */
+  readonly firstRequestMs?: number;
   readonly rate?: ConnectRate;
   /** Called when a TLS or PROXY handshake refuses a connection. */
   readonly onRefused?: LayerContext["onRefused"];
@@ -90,8 +92,17 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
 
   /** Closes the oldest connection that has no request. Returns false if there is none. */
   closeIdle(): boolean {
+    return this.#closeOldest((connection) => connection.idle);
+  }
+
+  /** Like `closeIdle`, but if none is idle, it closes one that has no complete request to answer. */
+  closeUnused(): boolean {
+    return this.closeIdle() || this.#closeOldest((connection) => !connection.answering);
+  }
+
+  #closeOldest(mayClose: (connection: HttpConnection) => boolean): boolean {
     for (const [connection, admitted] of this.#connections) {
-      if (!connection.idle || admitted.refused) continue;
+      if (!mayClose(connection) || admitted.refused) continue;
       this.#connections.delete(connection);
       connection.cut();
       admitted.closed?.();
@@ -103,7 +114,7 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
   async #serve(
     accepted: AcceptedSocket,
     admitted: AdmittedHttpSocket,
-    { clock, timers, staysOpenAfterBody, limitsBodyMemory, failed }: HttpServing,
+    { clock, timers, staysOpenAfterBody, limitsBodyMemory, firstRequestMs, failed }: HttpServing,
   ): Promise<void> {
     const carried = await this.#handshakes!.carry(accepted);
     if (carried === undefined) return;
@@ -114,6 +125,7 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
       address: carried.address,
       staysOpenAfterBody,
       limitsBodyMemory,
+      firstRequestMs,
       refused: admitted.refused === true,
       answer: (request) => admitted.answer(request, carried),
       failed: (error) => failed(error instanceof Error ? error.stack ?? error.message : `${error}`),

@@ -12,8 +12,9 @@ export interface HttpRequest {
    * Reads the request body. Call it at most once. The body is not buffered until a route calls
    * this.
    * @param most the maximum size in bytes; 4 MiB by default
+   * @param needs returns the memory that the route needs for a body of this size, with the body
    */
-  body(most?: number): Promise<Uint8Array | BadRequest>;
+  body(most?: number, needs?: (bytes: number) => number): Promise<Uint8Array | BadRequest>;
   /** Restarts the timeout for producing the response. A route calls this while long work goes on. */
   progress(): void;
   /** Returns true once the broker has closed the connection, so that no response can arrive. */

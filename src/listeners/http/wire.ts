@@ -158,7 +158,8 @@ export async function* encodeResponse(
       const framed = chunked
         ? [Buffer.from(`${piece.length.toString(16)}\r\n`), piece, Buffer.from("\r\n")]
         : [piece];
-      yield Buffer.concat([...before, ...framed]);
+      // Many callers may share one large body. A copy for each of them would fill the memory.
+      yield before.length === 0 && !chunked ? piece : Buffer.concat([...before, ...framed]);
       before = [];
     }
   }

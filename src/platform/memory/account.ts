@@ -242,14 +242,25 @@ export class MemoryAccount {
     };
   }
 
-  /** Returns whether `reserve` would succeed now. If not, it starts to free memory. */
-  hasRoom(bytes: number, onHeap = bytes): boolean {
+  /**
+   * Returns true if work that will need `bytes` of buffers may begin, while other work that has
+   * begun will need `expected` bytes. Nothing is reserved.
+   */
+  admitsBeside(holder: string, bytes: number, expected: number): boolean {
+    return this.hasRoom(bytes + expected, 0, expected === 0) || this.#refuse(holder);
+  }
+
+  /**
+   * Returns whether `reserve` would succeed now. If not, it starts to free memory.
+   * @param alone false if the bytes are for more than one piece of work
+   */
+  hasRoom(bytes: number, onHeap = bytes, alone = true): boolean {
     const gauge = this.#gauge;
     if (gauge === undefined) return true;
     this.grew(bytes);
     const reserved = this.#reserved;
     // Only one piece of work may use the last room, because other clients go on meanwhile.
-    const most = reserved.bytes === 0 ? 1 : BEGINS_AT[SLOWING];
+    const most = alone && reserved.bytes === 0 ? 1 : BEGINS_AT[SLOWING];
     const fits = () => gauge.fillWith(reserved.bytes + bytes, reserved.onHeap + onHeap) <= most;
     // No cleanup can make room if the reservations alone would exceed the limit.
     if (!fits() && reserved.bytes + bytes < gauge.limit) gauge.collectNow();
