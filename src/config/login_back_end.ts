@@ -2,7 +2,7 @@
 import { type Fields, fieldsOf } from "./fields.ts";
 import type { Findings } from "./finding.ts";
 import { HIDDEN, mapTexts, type Pair, pairsIn, type PairValue } from "./pairs.ts";
-import { hasPlaceholder } from "./request_template.ts";
+import { emqx4Fault, hasPlaceholder } from "./request_template.ts";
 import type { Block } from "./settings.ts";
 
 export interface LoginBackEndConfiguration extends Fields<"broker.auth.http"> {
@@ -40,6 +40,10 @@ export function checkLoginBackEnd(block: Block, findings: Findings): void {
     const values = key.endsWith("url") ? [block.text(key) ?? ""] : textsIn(block.texts(key));
     if (dialect === "go-auth" && key !== "body" && values.some(hasPlaceholder)) {
       refuse(key, "has a placeholder, which only dialect emqx fills in; remove it");
+    }
+    if (dialect === "emqx") {
+      const whole = key === "url" ? values[0].split(/[?&][^=&]*=/).slice(1) : values;
+      for (const says of new Set(whole.map(emqx4Fault))) if (says) refuse(key, says);
     }
     if (values.some((value) => value === HIDDEN || value.includes(`=${HIDDEN}`))) {
       refuse(key, `has ${HIDDEN}, which --output prints in place of a secret; write the value`);

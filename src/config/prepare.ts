@@ -71,7 +71,11 @@ export function prepare(
   const root = substitute(file, variables, complete, findings) as MapNode;
   if (findings.all.length > before) return undefined;
   expandPresence(root);
+  expandHttp(root);
+  const hasHttp = lookUp(root, "broker", "http") !== undefined;
   applyKeyVariables(root, variables, findings);
+  // `SAGUIN_BROKER__HTTP=true` must not silently replace the listeners of the file.
+  if (!hasHttp) expandHttp(root);
   fillIngest(root, variables.SAGUIN_INGEST);
   completeStorage(root, overrides);
   if (LOGIN_VARIABLES.some((name) => name in variables)) {
@@ -120,6 +124,18 @@ function inlineIncludes(list: DocumentNode | undefined, readFile: ReadFile, all:
     if (included?.form !== "map" || !findings.empty) continue;
     items[i] = included;
     all.read(path, new TextDecoder().decode(bytes));
+  }
+}
+
+/** Turns `http: true` into an empty block, and removes `http: false`. */
+function expandHttp(root: MapNode): void {
+  const written = lookUp(root, "broker", "http");
+  if (written?.form !== "scalar" || written.include) return;
+  const broker = section(root, "broker")!;
+  if (/^true$/i.test(written.text)) {
+    put(broker, "http", { form: "map", place: written.place, entries: [] });
+  } else if (/^false$/i.test(written.text)) {
+    put(root, "broker", { ...broker, entries: broker.entries.filter(({ key }) => key !== "http") });
   }
 }
 

@@ -50,3 +50,23 @@ export function pathOf({ pathname }: URL): string {
     (whole, name) => PLACEHOLDERS.includes(name) ? `\${${name}}` : whole,
   );
 }
+
+/** The placeholders of EMQX 4's login request. Some have no counterpart here. */
+const OF_EMQX_4 = new Map<string, keyof PlaceholderValues | undefined>([
+  ["%u", "username"],
+  ["%P", "password"],
+  ["%c", "clientid"],
+  ["%a", "peerhost"],
+  ["%C", "cert_common_name"],
+  ["%d", undefined],
+  ["%p", undefined],
+  ["%r", undefined],
+]);
+
+/** Returns an error message if the whole value is a placeholder of EMQX 4, such as `%u`. */
+export function emqx4Fault(value: string): string | undefined {
+  if (!OF_EMQX_4.has(value)) return undefined;
+  const name = OF_EMQX_4.get(value);
+  const remedy = name === undefined ? "remove it, or write a fixed value" : `write \${${name}}`;
+  return `has ${value}, a placeholder of EMQX 4 that would be sent as text; ${remedy}`;
+}
