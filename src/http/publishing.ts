@@ -6,7 +6,11 @@ import {
   OUT_OF_MEMORY,
   reserveForPublish,
 } from "../broker/memory_use.ts";
-import type { PublishCallback, PublishRequest } from "../broker/publishing/publish.ts";
+import {
+  NO_GRANT,
+  type PublishCallback,
+  type PublishRequest,
+} from "../broker/publishing/publish.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { rateRefusal } from "../broker/refusals/refusing.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
@@ -29,6 +33,12 @@ export type HttpPublishOutcome =
     readonly offset: Offset;
   };
 
+/** A request without a body is often a mistake, so the caller is told what it would have done. */
+const NO_GRANT_TO_DELETE: Refusal = {
+  ...NO_GRANT,
+  reason: `${NO_GRANT.reason}: an empty body deletes the value, so the ACL must allow delete`,
+};
+
 /**
  * Publishes a message. It enters the pipeline in this turn, so that messages keep the order of the
  * calls. The promise resolves when an MQTT client would get its PUBACK.
@@ -49,7 +59,9 @@ export function publishFor(
   const isLarge = refusal === undefined && bytes > LARGE_MESSAGE_BYTES;
   const reserved = isLarge ? reserveForPublish(broker.providers.values(), bytes, name) : undefined;
   if (isLarge && reserved === undefined) refusal = OUT_OF_MEMORY;
-  const channel = routes.holder(request.topic)?.name;
+  const holder = routes.holder(request.topic);
+  const channel = holder?.name;
+  const deletes = bytes === 0 && holder?.kind === "latest";
   let accepted: HttpPublishOutcome = { kind: "unmatched" };
   const callback: PublishCallback = {
     user,
@@ -57,6 +69,7 @@ export function publishFor(
     taken: ({ messageId: id }, offset) => accepted = { kind: "taken", id, channel, offset },
     answered: (_token, refusal) => {
       reserved?.release();
+      if (deletes && refusal === NO_GRANT) refusal = NO_GRANT_TO_DELETE;
       resolve(refusal === undefined ? accepted : { kind: "refused", refusal });
     },
   };

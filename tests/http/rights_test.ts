@@ -90,6 +90,12 @@ Deno.test("H1.4 the same ACL gives the same answer over HTTP as over MQTT", asyn
   );
   assert.deepEqual([...seen].sort(), ["read 200", "read 403", "write 0", "write 135"]);
 
+  await site.reload({ root: ROOT, ann: [{ channel: "state", allow: ["write"] }] });
+  const emptyPost = async (topic: string) =>
+    (await site.overHttp("ann", `/v1/topics/${topic}`, "")).body;
+  assert.match(await emptyPost("log/a/state"), /an empty body deletes.*allow delete/);
+  assert.match(await emptyPost("log/a/b"), /no grant to publish to this topic"/);
+
   // Such a file accepts every subscription, and keeps back what the user may not read.
   await site.reload({ root: ROOT, ann: [MARKER] }, { wide_filters: "narrow" });
   await site.publish("root", { topic: "home/lamp", retain: true });
