@@ -46,6 +46,7 @@ interface BridgeRow {
   readonly parked_topics: number;
   readonly parked_records: number;
   readonly parked: readonly ParkedTopic[];
+  readonly suspected_topic?: string;
   readonly rules: readonly {
     readonly direction: string;
     readonly filter: string;
@@ -139,7 +140,7 @@ function retryButton(bridge: string, topic?: string): Content {
   });
 }
 
-function skipButton(bridge: string, { topic, records }: ParkedTopic): Content {
+function skipButton(bridge: string, topic: string, records = 1): Content {
   return actionButton({
     name: "skip-parked",
     label: "Skip",
@@ -198,10 +199,24 @@ function parkedSection({ name, connected, ...bridge }: BridgeRow): Content {
           "actions",
           (row) =>
             (row.next_try_seconds > 0 || !connected) &&
-            [connected && retryButton(name, row.topic), skipButton(name, row)],
+            [connected && retryButton(name, row.topic), skipButton(name, row.topic, row.records)],
         ],
       ]),
       cursorPager(from || undefined, next, turn, ["First", "Next"]),
+    ),
+  );
+}
+
+function suspectSection({ name, suspected_topic: topic }: BridgeRow): Content {
+  return topic !== undefined && h(
+    "section.list.suspect",
+    { key: `suspect ${name}` },
+    h("div.title", null, h("h2", null, `Held topic of ${name}`), skipButton(name, topic)),
+    h(
+      "p.about",
+      null,
+      `The receiver fails on the next record of ${topic}, and has accepted nothing since. ` +
+        "Skip the record only if it is the cause. If the whole receiver is down, just wait.",
     ),
   );
 }
@@ -211,6 +226,7 @@ export function bridgesView(): Content {
   const { body } = feed<ListPage<BridgeRow>>("parked", "overview/bridges?page_size=500");
   return [
     list,
+    body?.rows.map(suspectSection),
     body?.rows.filter((row) => row.parked_topics > 0).map(parkedSection),
     plotSection(["bridge_lag", "bridge_up"]),
   ];

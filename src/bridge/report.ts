@@ -48,6 +48,7 @@ export function report(bridge: BridgeBase) {
     parked_topics: parked.topics,
     parked_records: parked.records,
     parked: [...parking.describe().take(PARKED_SHOWN)],
+    ...parking.suspect?.parked === false && { suspected_topic: parking.suspect.topic },
     advice: mqtt?.outbox.advice.text ?? null,
     rules,
   };

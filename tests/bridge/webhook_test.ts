@@ -303,7 +303,7 @@ Deno.test("a broker with webhooks", async (t) => {
   for (const kind of ["log/", "state/", ""]) {
     await t.step(`H3.13 other topics pass a record of ${kind}# that causes a crash`, async () => {
       const [a, b] = ["a", "b"].map((name) => `${kind}fragile/${name}`);
-      const crash = (response) => kind === "state/" ? void response.destroy() : 500;
+      const crash = (response) => kind === "state/" ? void response.destroy() : kind ? 502 : 500;
       const skip = () => site.act("skip-parked", { bridge: "fragile", topic: a });
       fragile.accepted.length = fragile.posts.length = 0;
       fragile.answer = ({ records }, response) =>
@@ -312,21 +312,26 @@ Deno.test("a broker with webhooks", async (t) => {
       // As long as the receiver accepts nothing, it may be broken as a whole.
       const down = await report("fragile", (it) => it.held && fragile.posts.length > 12);
       assert.deepEqual([down.state, down.parked_topics], ["down", 0]);
+      assert.equal(down.suspected_topic, a);
       assert.match(down.reason, new RegExp(`next record of ${a} .*skip-parked`));
       const behind = kind === "state/" ? [] : [`${a}=1`, `${a}=2`];
       await publish(site, ...behind, `${b}=1`);
       assert.deepEqual(await fragile.upTo(`${b}=1`), [`${b}=1`]);
-      const { parked, state } = await report("fragile", (it) => it.parked_topics === 1);
-      assert.deepEqual([parked[0].topic, state], [a, "connected"]);
+      const up = await report("fragile", (it) => it.parked_topics === 1);
+      assert.deepEqual([up.parked[0].topic, up.state, up.suspected_topic], [
+        a,
+        "connected",
+        undefined,
+      ]);
       await until("the skip", async () => await skip() === 200);
       assert.deepEqual(await fragile.upTo(...behind), [`${b}=1`, ...behind]);
       await report("fragile", (it) => it.lag_records === 0 && !it.held);
     });
   }
 
-  await t.step("H3.13 a long time of 500s parks, drops and reorders nothing", async () => {
+  await t.step("H3.13 a long time of 500s and 502s parks, drops and reorders nothing", async () => {
     fragile.accepted.length = 0;
-    fragile.answer = () => 500;
+    fragile.answer = () => fragile.posts.length % 2 ? 500 : 502;
     const topics = ["log/fragile/a", "log/fragile/b", "fragile/a", "fragile/b"];
     const lines = numbered(24, (n) => `${topics[n % 4]}=${n}`);
     await publish(site, ...lines);
@@ -385,6 +390,9 @@ Deno.test("a broker with webhooks", async (t) => {
   );
 
   await t.step("H3.9 what an ACL denies by mistake waits, also through a kill", async () => {
+    // A stop stores the positions. Otherwise the kill below could bring back what was skipped above.
+    await site.broker.stop();
+    await site.broker.startAgain();
     wide_filters = undefined;
     await site.reload(plan("b"));
     guarded.accepted.length = 0;

@@ -119,6 +119,8 @@ export class Parking {
   readonly holds = new Set<TopicHold>();
   /** The number of messages that the peer has acknowledged since the broker started. */
   accepted = 0;
+  /** The held topic whose next record may be what keeps a webhook down. */
+  suspect: TopicHold | undefined;
   readonly #trying = new Set<TopicHold>();
   /** The refused topics for which an operator has requested an immediate retry. */
   readonly #ordered = new WeakSet<TopicHold>();
@@ -245,6 +247,7 @@ export class Parking {
   /** Stops retrying a refused topic, without logging anything. */
   forget(hold: TopicHold): void {
     this.#endTry(hold);
+    if (this.suspect === hold) this.suspect = undefined;
     this.holds.delete(hold);
     hold.owner.holds.delete(hold);
     if (this.holds.size === 0) this.#reported = false;
@@ -266,6 +269,16 @@ export class Parking {
     hold.dueAt = this.#now;
     this.#ordered.add(hold);
     this.wake();
+  }
+
+  /** Retries the first due of the `wanted` topics that are not parked, unless a try is under way. */
+  retryNext(wanted: (hold: TopicHold) => boolean): void {
+    if (this.#trying.size > 0) return;
+    let next: TopicHold | undefined;
+    for (const hold of this.holds) {
+      if (!hold.parked && wanted(hold) && hold.dueAt < (next?.dueAt ?? Infinity)) next = hold;
+    }
+    if (next !== undefined) this.retryNow(next);
   }
 
   /**

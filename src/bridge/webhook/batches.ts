@@ -93,6 +93,17 @@ export class WebhookBatches {
     }
   }
 
+  /**
+   * Makes a held record ready, to find out whether the receiver is back. On its own schedule, a
+   * large record would be tried much later than `retry_max`.
+   */
+  probe(): void {
+    this.parking.retryNext(({ refusal }) =>
+      refusal.kind === "busy" && refusal.reason !== NO_MEMORY
+    );
+    this.parking.wake();
+  }
+
   /** Registers the messages and bodies with the memory account, and returns how to undo that. */
   countMemory(): () => void {
     return memory.add({

@@ -29,7 +29,7 @@ export interface WebhookOutcome {
    * - `accepted`: the receiver has all records of the request.
    * - `refused`, `too large`: at least one record, or their sum, is at fault.
    * - `failed`, `timed out`: the receiver is at fault, so the same request is sent again.
-   * - `crashed`: the receiver has answered 500 or hung up, so it or a record may be at fault.
+   * - `crashed`: the receiver has answered 500 or 502 or hung up, so it or a record may be at fault.
    * - `gone`: the receiver wants no more requests.
    */
   readonly kind: "accepted" | "refused" | "too large" | "failed" | "timed out" | "crashed" | "gone";
@@ -52,7 +52,8 @@ export function outcomeOf(answer: HttpAnswer, isBatch: boolean, nowMs: number): 
   }
   if (status === 410) return outcome("gone", "nothing is sent until a reload or a restart");
   if (status === 413) return outcome("too large");
-  if (status === 500) return outcome("crashed");
+  // A proxy answers 502 when the receiver behind it hangs up.
+  if (status === 500 || status === 502) return outcome("crashed");
   if (status in OF_THE_RECEIVER) return outcome("failed", OF_THE_RECEIVER[status]);
   // All batches have the same headers, so only a bare message can be blamed for these.
   if (isBatch && (status === 415 || status === 431)) return outcome("failed", "check the headers");

@@ -122,7 +122,7 @@ export class Webhook extends BridgeBase {
     deps.probing = content === undefined && !deps.connected;
     if (content !== undefined) return void this.#post(content);
     if (deps.connected) return;
-    this.outbox.parking.wake();
+    this.outbox.probe();
     this.tick();
     if (!this.#hasPosted && !this.retry.waiting) void this.#reach();
   }
@@ -171,8 +171,9 @@ export class Webhook extends BridgeBase {
     // That a held record fails again says nothing new about the receiver.
     if (isRetry && this.deps.connected && outcome.pauseMs === 0) return this.#plan();
     this.#failed(outcome);
-    const { holds } = this.outbox.parking;
-    const suspect = holds.values().find(({ refusal }) => refusal.reason === outcome.reason);
+    const { parking } = this.outbox;
+    const suspect = parking.holds.values().find(({ refusal }) => refusal.reason === outcome.reason);
+    parking.suspect = suspect;
     if (suspect === undefined) return;
     this.deps.whyDown += `; if the next record of ${suspect.topic} causes that, ` +
       "the action skip-parked skips it";
@@ -183,6 +184,7 @@ export class Webhook extends BridgeBase {
     this.#timedOut ||= kind === "timed out";
     if (deps.connected) this.change(false);
     deps.whyDown = reason;
+    this.outbox.parking.suspect = undefined;
     if (kind === "gone") {
       deps.gone = this.#saidDown = true;
       return deps.callOperator(reason);
@@ -203,7 +205,7 @@ export class Webhook extends BridgeBase {
     const fields = { peer: deps.settings.peer.text, down_ms: this.change(true) };
     if (this.#saidDown) deps.warn("a webhook delivers again", fields);
     this.#saidDown = false;
-    deps.whyDown = undefined;
+    deps.whyDown = this.outbox.parking.suspect = undefined;
     this.connections++;
     this.outbox.parking.recovered();
     this.tick();
