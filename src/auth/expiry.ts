@@ -48,3 +48,11 @@ export class ExpiryWatch<Connection> {
     if (due.length > 0) this.expired(due);
   }
 }
+
+/**
+ * Returns true if an expiry that should be in seconds is plainly in milliseconds, as which it lies
+ * between the years 2001 and 2286. The end of the year 9999 in seconds is a smaller number.
+ */
+export function isInMilliseconds(expiry: number): boolean {
+  return expiry >= 1e12 && expiry < 1e13;
+}

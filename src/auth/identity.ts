@@ -1,4 +1,5 @@
 /** Authenticates a client. This happens once, at its CONNECT. */
+import { Buffer } from "node:buffer";
 import { NOT_CHECKED, type PasswordChecker } from "./password_checker.ts";
 import type { PasswordFile } from "./password_file.ts";
 import { hasControlCharacter } from "./password_lines.ts";
@@ -127,4 +128,19 @@ const ANONYMOUS: Identification = { user: "" };
 
 export function badCredentials(cause: string): Identification {
   return { refused: "bad credentials", cause };
+}
+
+/** Returns true if the text is a JSON Web Token, with or without `Bearer` before it. */
+export function holdsToken(text: string): boolean {
+  const [, header = ""] = /^(?:Bearer +)?([\w-]+)\.[\w-]+\.[\w-]*$/i.exec(text.trim()) ?? [];
+  return Buffer.from(header, "base64url").includes('"alg"');
+}
+
+/** Returns the cause of a refusal if the client has a token, but sent it in the wrong way. */
+export function misplacedToken(user = "", password?: Uint8Array): string | undefined {
+  const text = new TextDecoder().decode(password);
+  if (holdsToken(text)) {
+    return /^\s*Bearer /i.test(text) ? "send the token as the password without Bearer" : undefined;
+  }
+  return holdsToken(user) ? "the user name is a token, which belongs in the password" : undefined;
 }

@@ -161,9 +161,10 @@ export class HttpLogins {
   refuse(
     { listener, peer: { address } }: HttpEntrance,
     refusal: Refusal,
-    { clientId = "", user = "" }: { readonly clientId?: string; readonly user?: string } = {},
+    { clientId = "", user: sent = "" }: { readonly clientId?: string; readonly user?: string } = {},
   ): RequestRefused {
-    const { context } = this.broker;
+    const { context, access } = this.broker;
+    const user = access.shownName(sent);
     refusedConnection(context, { clientId: clientId || nameOf(""), user, address }, refusal);
     context.log.warn("refused an HTTP request", {
       listener: listener.configuration.name,

@@ -329,7 +329,8 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner {
     return packets.connack(connack) || packets.connack(shortened(connack));
   }
 
-  async #refuse({ clientId, user, refusal }: Rejection): Promise<void> {
+  async #refuse({ clientId, user: sent, refusal }: Rejection): Promise<void> {
+    const user = sent && this.#broker.access.shownName(sent);
     this.arrival.closing();
     refusedConnection(
       this.#broker.context,

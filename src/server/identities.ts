@@ -10,6 +10,7 @@ import {
   type Identification,
   identify,
   type ListenerAccess,
+  misplacedToken,
   provedName,
 } from "../auth/identity.ts";
 import type { Identity, LoginProtocol } from "../auth/source.ts";
@@ -146,6 +147,10 @@ export class Identities {
     const access = this.accessAt(protocol, listener);
     const { loginSources } = access;
     const { clientId, address = "" } = claimed;
+    // The password may be a view into a read buffer, so it is looked at before the wait.
+    const mistake = loginSources?.includes("jwt")
+      ? misplacedToken(claimed.user, claimed.password)
+      : undefined;
     const who = await identify(
       claimed,
       access,
@@ -164,6 +169,9 @@ export class Identities {
             gone,
           }, access.passwords !== undefined)),
     );
+    if (mistake !== undefined && "refused" in who && who.refused === "bad credentials") {
+      return { ...who, cause: mistake };
+    }
     if ("refused" in who || who.source !== undefined || provedName(claimed, access) !== undefined) {
       return who;
     }

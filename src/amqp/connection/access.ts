@@ -19,7 +19,14 @@ export class ListenerLogins implements Access {
     return this.listener.ignoresProvedName === true;
   }
 
-  async login(
+  async login(credentials: SaslCredentials, gone: () => boolean): Promise<LoginOutcome> {
+    const outcome = await this.#login(credentials, gone);
+    if (outcome.admitted) return outcome;
+    const shownUser = this.identities.access.shownName(credentials.user);
+    return shownUser === credentials.user ? outcome : { ...outcome, shownUser };
+  }
+
+  async #login(
     { user, password, proved, address }: SaslCredentials,
     gone: () => boolean,
   ): Promise<LoginOutcome> {

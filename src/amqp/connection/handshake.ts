@@ -138,7 +138,9 @@ export class Handshake {
       const { channelMax, frameMax, heartbeat } = options.offer;
       return events.write("connection.tune", { channelMax, frameMax, heartbeat });
     }
-    const user = method.mechanism === "EXTERNAL" ? options.proved! : credentials.user;
+    const user = method.mechanism === "EXTERNAL"
+      ? options.proved!
+      : outcome.shownUser ?? credentials.user;
     const detail = outcome.why === "wrong"
       ? `login refused for user '${user}'`
       : outcome.why === "denied"

@@ -49,6 +49,8 @@ export type LoginOutcome =
     readonly why: "wrong" | "denied" | "busy" | "unavailable";
     /** Details for the log, which the client must not get. */
     readonly cause?: string;
+    /** What logs and replies show in place of a user name that is a secret. */
+    readonly shownUser?: string;
   };
 
 /** Authenticates AMQP clients. The implementation decides where users and permissions come from. */

@@ -16,6 +16,7 @@ import {
 } from "./client_rules.ts";
 import { ImplicitLimits } from "./implicit_rights.ts";
 import type { AclContext } from "./read.ts";
+import { holdsToken } from "../identity.ts";
 import type { Lapse } from "../login.ts";
 import type { Login, LoginRights } from "../../storage/contract.ts";
 
@@ -28,6 +29,7 @@ export class AccessControl {
   #channels: ChannelsByName;
   /** True if a login source is configured, so that logins can carry rights without an ACL file. */
   readonly hasSources: boolean;
+  readonly #takesTokens: boolean;
   /** Adds a back end's decisions about topics to the rules of the ACL file. Its source sets it. */
   withQuestions: ((file: ClientRules, user: string, clientId: string) => ClientRules) | undefined;
   readonly #onReplaced: ((user?: string) => void)[] = [];
@@ -37,7 +39,7 @@ export class AccessControl {
    *   every client that has logged in may do everything.
    */
   constructor(
-    aclContext: AclContext & { readonly auth?: unknown },
+    aclContext: AclContext & { readonly auth?: { readonly jwt?: unknown } },
     acl: Acl | undefined,
     /**
      * Checks an earlier MQTT login against the current passwords and certificates. Returns why the
@@ -49,9 +51,15 @@ export class AccessControl {
       login.rights,
   ) {
     this.hasSources = aclContext.auth !== undefined;
+    this.#takesTokens = aclContext.auth?.jwt !== undefined;
     this.#channels = channelsByName(aclContext.channels);
     this.#acl = acl;
     this.#open = everythingAllowed(aclContext);
+  }
+
+  /** Returns the name of a refused client as logs and lists may show it. A token is a secret. */
+  shownName(sent: string): string {
+    return this.#takesTokens && holdsToken(sent) ? "(a token)" : sent;
   }
 
   /**

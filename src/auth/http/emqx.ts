@@ -4,6 +4,7 @@ import { mapTexts } from "../../config/pairs.ts";
 import { fillIn, pathOf, type PlaceholderValues } from "../../config/request_template.ts";
 import type { HttpAnswer } from "../../platform/http/client.ts";
 import { readTopicRules } from "../acl/login_topics.ts";
+import { isInMilliseconds } from "../expiry.ts";
 import type { LoginRights } from "../source.ts";
 import type { BackEndRequest } from "./endpoint.ts";
 import { bodyText, FORM_TYPE, formOf, isSuccess, jsonObject, requestOf } from "./requests.ts";
@@ -13,8 +14,8 @@ const DEFAULT_BODY = ["username", "password", "clientid"].map((name) => ({
   value: `\${${name}}`,
 }));
 
-/** A later `expire_at` is a time in milliseconds. Read as seconds, it would never come. */
-const LATEST_EXPIRY_SECONDS = 1e11;
+/** A later `expire_at` is in a smaller unit. Read as seconds, it would never come. */
+const LATEST_EXPIRY_SECONDS = 1e12;
 
 /** What a back end has said about a login. */
 export interface LoginVerdict {
@@ -81,6 +82,9 @@ export function emqxVerdict(answer: HttpAnswer): LoginVerdict {
 function expiryOf(seconds: unknown): number | undefined {
   if (seconds === undefined || seconds === null) return undefined;
   if (typeof seconds === "number" && seconds < LATEST_EXPIRY_SECONDS) return seconds * 1_000;
+  if (typeof seconds === "number" && isInMilliseconds(seconds)) {
+    throw new Error("its field expire_at is in milliseconds; it must be in seconds");
+  }
   throw new Error("its field expire_at is not a Unix time in seconds");
 }
 

@@ -1,6 +1,7 @@
 /** Turns the claims of a token whose signature is good into a login, or into a refusal. */
 import { ANY_VALUE } from "../../config/table/jwt.ts";
 import { readTopicRules } from "../acl/login_topics.ts";
+import { isInMilliseconds } from "../expiry.ts";
 import type { LoginAttempt, LoginRights, SourceAnswer } from "../source.ts";
 import type { JwtConfiguration } from "./keys.ts";
 
@@ -105,6 +106,9 @@ function timeFault({ exp, nbf }: Claims, jwt: JwtConfiguration, now: number): st
   if (exp === undefined && jwt.requireExpiry) return "the token has no exp; see require_expiry";
   if ([exp, nbf].some((time) => time !== undefined && typeof time !== "number")) {
     return "the token's exp or nbf is no number";
+  }
+  if (isInMilliseconds(exp as number)) {
+    return "the token's exp is in milliseconds; its issuer must write seconds";
   }
   // Even without a clock it is known that the time is not before this code was written.
   if ((exp as number) * 1_000 + jwt.leewayMs <= Math.max(now, EARLIEST_TRUE_TIME)) {

@@ -20,8 +20,10 @@ import { keysFor, readToken, Signatures, type Token } from "./signatures.ts";
 /** The maximum size of a token. It is that of an MQTT password. */
 const MOST_TOKEN_BYTES = 65_535;
 
-/** The maximum memory of the tokens that wait for a check or for keys. It holds 10,000 usual ones. */
+/** The maximum memory of the tokens that wait for a check. It holds 10,000 usual ones. */
 const MOST_WAITING_BYTES = 32 * 1024 * 1024;
+/** The tokens that wait for `jwks_url` have a limit of their own, because that server may hang. */
+const MOST_FETCH_WAITING_BYTES = 8 * 1024 * 1024;
 /** So many bytes may wait even at the memory limit, because a subscriber who gets in frees memory. */
 const FEW_WAITING_BYTES = 256 * 1024;
 /** The estimated memory of one waiting check, without its token. */
@@ -56,11 +58,13 @@ class JwtSource implements LoginSource {
   #policy = "";
   #server: KeyServer | undefined;
   #waitingBytes = 0;
+  #fetchWaitingBytes = 0;
 
   constructor(private readonly host: SourceHost) {
     memory.add({
       name: TOKEN_CHECKS,
-      measure: (report) => report(this.#waitingBytes, "broker", TOKEN_CHECKS),
+      measure: (report) =>
+        report(this.#waitingBytes + this.#fetchWaitingBytes, "broker", TOKEN_CHECKS),
     });
   }
 
@@ -75,7 +79,7 @@ class JwtSource implements LoginSource {
   async check(attempt: LoginAttempt): Promise<SourceAnswer> {
     const token = readToken(attempt.password);
     if (token === undefined) return { answer: "unknown" };
-    const bytes = CHECK_BYTES + 2 * token.text.length;
+    const bytes = bytesOf(token);
     this.#waitingBytes += bytes;
     try {
       const answer = await this.#check(token, attempt);
@@ -97,14 +101,16 @@ class JwtSource implements LoginSource {
     if (!algorithms.includes(token.alg) || (server !== undefined && token.alg.startsWith("HS"))) {
       return refusal("the token's algorithm is not accepted");
     }
-    if (!this.#hasRoom(token)) {
+    if (!hasRoom(token, this.#waitingBytes, MOST_WAITING_BYTES)) {
       return { answer: "unavailable", cause: "too many tokens wait to be checked" };
     }
     const known = this.#keys;
     let keys = keysFor(token, known);
     let signed = await this.#signatures.verify(token, keys, attempt.gone);
     if (signed === undefined && server !== undefined && !attempt.gone()) {
-      if (this.#keys === known) await server.lookAgain();
+      if (this.#keys === known && !await this.#waitForKeys(token, server)) {
+        return { answer: "unavailable", cause: "too many tokens wait for jwks_url" };
+      }
       if (this.#keys !== known) {
         keys = keysFor(token, this.#keys);
         signed = await this.#signatures.verify(token, keys, attempt.gone);
@@ -131,10 +137,19 @@ class JwtSource implements LoginSource {
     return { ...answer, mark: signed.key.digest + this.#policy };
   }
 
-  #hasRoom({ text }: Token): boolean {
-    if (this.#waitingBytes <= FEW_WAITING_BYTES) return true;
-    return this.#waitingBytes <= MOST_WAITING_BYTES &&
-      memory.admits(TOKEN_CHECKS, text.length, "broker", TOKEN_CHECKS);
+  /** Asks for the keys again. Returns false at once if too many tokens wait for them already. */
+  async #waitForKeys(token: Token, server: KeyServer): Promise<boolean> {
+    const bytes = bytesOf(token);
+    if (!hasRoom(token, this.#fetchWaitingBytes + bytes, MOST_FETCH_WAITING_BYTES)) return false;
+    this.#waitingBytes -= bytes;
+    this.#fetchWaitingBytes += bytes;
+    try {
+      await server.lookAgain();
+      return true;
+    } finally {
+      this.#fetchWaitingBytes -= bytes;
+      this.#waitingBytes += bytes;
+    }
   }
 
   withClientId(login: Identity): Identity | undefined {
@@ -265,6 +280,17 @@ class JwtSource implements LoginSource {
   close(): void {
     this.#server?.close();
   }
+}
+
+function bytesOf({ text }: Token): number {
+  return CHECK_BYTES + 2 * text.length;
+}
+
+/** @param waitingBytes the memory of the tokens that wait for the same thing, with this one */
+function hasRoom({ text }: Token, waitingBytes: number, mostBytes: number): boolean {
+  if (waitingBytes <= FEW_WAITING_BYTES) return true;
+  return waitingBytes <= mostBytes &&
+    memory.admits(TOKEN_CHECKS, text.length, "broker", TOKEN_CHECKS);
 }
 
 function policyOf(jwt: JwtConfiguration): string {

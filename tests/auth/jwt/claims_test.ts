@@ -1,6 +1,7 @@
 /** The configuration of tokens, their keys and claims, and the clock. */
 import assert from "node:assert/strict";
 import { ExpiryWatch } from "../../../src/auth/expiry.ts";
+import { emqxVerdict } from "../../../src/auth/http/emqx.ts";
 import { claimAt, judgeClaims } from "../../../src/auth/jwt/claims.ts";
 import { readJwtFiles, readKeySet, readPem, readSecret } from "../../../src/auth/jwt/keys.ts";
 import { fromMilliseconds } from "../../../src/platform/clock.ts";
@@ -32,6 +33,19 @@ Deno.test("G1.4 leeway widens exp and nbf, and a token needs exp unless the key 
     assert.equal(judged(keys, claims).answer, answer, `${keys} ${JSON.stringify(claims)}`);
   }
   assert.equal(Object(judged("leeway: 30s", { exp: at(10) })).expiresAt, NOW + 40_000);
+});
+
+Deno.test("G1.4 an expiry in milliseconds is refused, and a far one in seconds is not", () => {
+  const verdict = (expire_at: number) => {
+    const body = utf8(JSON.stringify({ result: "allow", expire_at }));
+    return emqxVerdict({ status: 200, headers: new Map(), body });
+  };
+  assert.match(String(Object(judged("", { exp: NOW })).cause), /exp is in milliseconds/);
+  assert.throws(() => verdict(NOW), /expire_at is in milliseconds/);
+  for (const exp of [9_999_999_999, 253_402_300_799]) {
+    assert.equal(Object(judged("", { exp })).expiresAt, exp * 1_000);
+    assert.equal(verdict(exp).expiresAt, exp * 1_000);
+  }
 });
 
 Deno.test("G1.3 with an unset clock, expiring tokens wait for it unless unset_clock admits them", () => {

@@ -1,7 +1,13 @@
 /** Keys from a `jwks_url`: how they are fetched, replaced and kept. */
 import assert from "node:assert/strict";
+import { KeyServer } from "../../../src/auth/jwt/key_server.ts";
+import { readKeySet, type TokenKey } from "../../../src/auth/jwt/keys.ts";
+import { openJwt } from "../../../src/auth/jwt/source.ts";
+import { systemClock } from "../../../src/platform/clock.ts";
+import { accepted, broker, load } from "../../config/support.ts";
 import { checkHttpsCases } from "../../support/https_cases.ts";
 import { until } from "../../support/wait.ts";
+import { utf8 } from "../support.ts";
 import { ADDRESSED, keySet, KeySetServer, Signer, withSecret } from "./issuer.ts";
 import { KEPT, TokenSite, updateSecret } from "./site.ts";
 
@@ -101,4 +107,38 @@ Deno.test("R20 G1.5 a key set is requested only from a verified server", async (
     await site.guarded.reload({});
     return await site.broker.line(new RegExp(`cannot fetch the keys.* url="?${origin}/keys`));
   });
+});
+
+Deno.test("G1.5 tokens that wait for a hanging server leave room for those of known keys", async () => {
+  const [known, stranger] = ["1", "2"].map((kid) => new Signer("ES256", kid));
+  // A real request would time out on a slow machine before all tokens have arrived.
+  const request = Promise.withResolvers<void>();
+  const { load: loadKeys, refresh, lookAgain } = KeyServer.prototype;
+  using stack = new DisposableStack();
+  stack.defer(() => Object.assign(KeyServer.prototype, { load: loadKeys, refresh, lookAgain }));
+  KeyServer.prototype.refresh = KeyServer.prototype.lookAgain = () => request.promise;
+  KeyServer.prototype.load = function () {
+    this.keys = readKeySet(utf8(keySet(known))) as TokenKey[];
+    return Promise.resolve();
+  };
+  const jwt = `auth: {jwt: {jwks_url: "http://127.0.0.1:1/keys", ${ADDRESSED}}}`;
+  const source = await openJwt({
+    configuration: accepted(load(broker(jwt))),
+    broker: { context: { clock: systemClock }, providers: new Map() },
+  } as never);
+  stack.defer(() => source.close!());
+  const check = (token: string) =>
+    source.check({ user: "", password: utf8(token), gone: () => false } as never);
+  const [good, unknown] = [known, stranger].map((it) => it.token({ more: "x".repeat(45_000) }));
+  const waiting = [];
+  for (let n = 0; n < 300; n++) {
+    waiting.push(check(unknown));
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  assert.equal((await check(good)).answer, "admit");
+  request.resolve();
+  const answers = await Promise.all(waiting);
+  assert.equal(answers[0].answer, "refuse");
+  assert.match(Object(answers.at(-1)).cause, /too many tokens wait for jwks_url/);
+  assert.equal((await check(unknown)).answer, "refuse");
 });

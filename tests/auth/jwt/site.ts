@@ -95,17 +95,17 @@ export class TokenSite implements AsyncDisposable {
     return AmqpClient.connected(this.#ports.amqp, { user, password });
   }
 
-  async amqpRefuses(token: string, code = 403): Promise<void> {
+  async amqpRefuses(token: string, code = 403, user = "jwt"): Promise<void> {
     using client = await AmqpClient.open(this.#ports.amqp);
     await client.send(amqp.HEADER);
     await client.expect("start");
-    await client.send(amqp.startOk({ user: "jwt", password: token }));
+    await client.send(amqp.startOk({ user, password: token }));
     await client.expectClose(code);
   }
 
   /** Returns the status of an HTTP publish. */
-  async post(token: string, topic: string): Promise<number> {
-    const asked = { headers: basic("jwt", token), body: "x" };
+  async post(token: string, topic: string, user = "jwt"): Promise<number> {
+    const asked = { headers: basic(user, token), body: "x" };
     return (await askAt(this.#ports.http, "POST", `/v1/topics/${topic}`, asked)).status;
   }
 

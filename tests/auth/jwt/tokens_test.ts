@@ -70,6 +70,23 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     },
   );
 
+  await t.step("G1.4 a misplaced token is explained, and never shown", async () => {
+    const token = rsa.token();
+    await guarded.refused(0x86, token, { password: undefined, clientId: "try" });
+    await site.amqpRefuses("", 403, token);
+    assert.equal(await site.post("", "log/a", token), 401);
+    assert.equal(await site.connack(`Bearer ${token}`), 0x86);
+    for (const what of ["a connection", "an AMQP login", "an HTTP request"]) {
+      await site.broker.line(new RegExp(`refused ${what}.*belongs in the password`));
+    }
+    await site.broker.line(/refused a connection.*without Bearer/);
+    const listed = await site.operations("/v1/operations/refused");
+    assert.match(listed, /\(a token\)/);
+    for (const shown of [listed, ...site.broker.lines]) {
+      assert.ok(!shown.includes(token.slice(0, 30)), shown);
+    }
+  });
+
   await t.step(
     "G1.1 the password file decides about its names, and nobody is anonymous",
     async () => {
