@@ -31,7 +31,9 @@ export const MOST_BULK_MESSAGES = 10_000;
 /** A body may have this size, plus twice the size of the largest message. */
 const BODY_BYTES = 4 * 1024 * 1024;
 
-/** Below this size, the memory for parsing a body is not reserved beforehand. */
+const HOLDER = "http_bodies";
+
+/** Below this size, the memory for parsing a body is not checked beforehand. */
 const SMALL_BODY_BYTES = 16 * 1024;
 
 /** Parsing copies a body into a text, into its values, and into the payloads. */
@@ -94,7 +96,7 @@ function route(
   };
 }
 
-/** Reads and parses the body, and keeps memory reserved for it while `answer` runs. */
+/** Reads and parses the body, and counts its memory while `answer` runs. */
 async function withJson(
   call: HttpCall,
   answer: (call: HttpCall, value: unknown) => Promise<EmqxAnswer>,
@@ -105,15 +107,20 @@ async function withJson(
     (bytes) => PARSED_COPIES * bytes + memoryToPublish(broker, bytes),
   );
   if ("status" in body) throw new HttpError(body.status, body.reason);
-  const isLarge = body.length > SMALL_BODY_BYTES;
-  const reserved = isLarge
-    ? memory.reserve("http_bodies", memoryToParse(body), "client", caller.name)
-    : undefined;
-  if (isLarge && reserved === undefined) return refusedAnswer(OUT_OF_MEMORY);
+  if (body.length <= SMALL_BODY_BYTES) return await answer(call, parsed(body));
+  const bytes = memoryToParse(body);
+  if (!memory.admitsBeside(HOLDER, bytes, 0, bytes)) return refusedAnswer(OUT_OF_MEMORY);
+  // Parsing ends in this turn. A reservation would count the memory twice, and so refuse the publish.
+  const uncount = memory.add({
+    name: HOLDER,
+    measure: (report) => report(bytes, "client", caller.name),
+  });
   try {
-    return await answer(call, parsed(body));
+    const answered = answer(call, parsed(body));
+    memory.grew(bytes);
+    return await answered;
   } finally {
-    reserved?.release();
+    uncount();
   }
 }
 

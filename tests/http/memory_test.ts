@@ -60,6 +60,12 @@ Deno.test("large messages of many callers", async (test) => {
     assertWithinLimit();
   });
 
+  await test.step("H1.8 a large message gets through EMQX's route too", async () => {
+    const body = JSON.stringify({ topic: "state/e", qos: 1, payload: "x".repeat(LARGE.length) });
+    await until("room", async () => (await gateway.post("/api/v5/publish", body)).status === 200);
+    assertWithinLimit();
+  });
+
   for (const channel of ["state", "log"]) {
     await test.step(`H1.7 large values of the channel ${channel} are read within the limit`, async () => {
       for (const topic of [0, 1, 2]) await store(`${channel}/${topic}`);

@@ -243,11 +243,12 @@ export class MemoryAccount {
   }
 
   /**
-   * Returns true if work that will need `bytes` of buffers may begin, while other work that has
+   * Returns true if work that will need `bytes` may begin, while other work that has
    * begun will need `expected` bytes. Nothing is reserved.
+   * @param onHeap how many of the bytes are JavaScript objects and strings
    */
-  admitsBeside(holder: string, bytes: number, expected: number): boolean {
-    return this.hasRoom(bytes + expected, 0, expected === 0) || this.#refuse(holder);
+  admitsBeside(holder: string, bytes: number, expected: number, onHeap = 0): boolean {
+    return this.hasRoom(bytes + expected, onHeap, expected === 0) || this.#refuse(holder);
   }
 
   /**
