@@ -19,10 +19,10 @@ export const SMALL_VALUE_BYTES = 16 * 1024;
 const READING_BYTES = 16 * 1024 * 1024;
 
 /** A read that has waited this long is refused, while the caller's connection is still open. */
-const LONGEST_WAIT_MS = 10_000;
+export const LONGEST_WAIT_MS = 10_000;
 
 /** The read of a large value leaves about this many copies of it behind as garbage. */
-const COPIES_OF_READ = 4;
+export const COPIES_OF_READ = 4;
 
 /** How often, and at what interval, a read looks whether that garbage has been collected. */
 const LOOKS_FOR_ROOM = 10;
@@ -103,7 +103,7 @@ export class ValueTurns {
 }
 
 /** Gives the broker a short time to free `bytes`. It also returns if that has failed. */
-async function waitForRoom(bytes: number): Promise<void> {
+export async function waitForRoom(bytes: number): Promise<void> {
   for (let looks = 0; looks < LOOKS_FOR_ROOM && !memory.hasRoom(bytes, 0); looks++) {
     await sleep(LOOK_MS);
   }

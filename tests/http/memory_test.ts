@@ -74,6 +74,18 @@ Deno.test("large messages of many callers", async (test) => {
     });
   }
 
+  await test.step("H1.7 readers of large records take turns, and each gets an answer", async () => {
+    for (let topic = 3; topic < 6; topic++) await store(`log/${topic}`);
+    const page = async (offset: number) => {
+      const { status, headers, body } = await fetch(
+        `http://127.0.0.1:${gateway.port}/v1/channels/log/records?limit=1&from=${offset}`,
+      );
+      await body!.pipeTo(new WritableStream());
+      return { status, retryAfter: headers.get("retry-after") };
+    };
+    assertServedOrPutOff(await Promise.all(Array.from({ length: 6 }, (_, i) => page(1 + i))));
+  });
+
   await test.step("H1.7 a value's memory is released when its callers have it", async () => {
     await until("no value to be held", async () => {
       return !await gateway.holds("http_values");

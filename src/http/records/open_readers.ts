@@ -1,5 +1,7 @@
 /** Counts the readers whose answers are being sent against the memory limit. */
+import { LARGE_MESSAGE_BYTES } from "../../broker/memory_use.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import { COPIES_OF_READ, LONGEST_WAIT_MS, waitForRoom } from "../value_turns.ts";
 import type { RecordReader } from "./reader.ts";
 import { ReadRefusal } from "./refusals.ts";
 
@@ -13,6 +15,10 @@ const LARGE_RECORD_BYTES = 256 * 1024;
 const BYTES_WHILE_SHORT = 16 * 1024 * 1024;
 
 const readers = new Set<RecordReader>();
+
+/** The size of the record that a reader has met last, and the end of the last read that took a turn. */
+let lastBytes = 0;
+let lastRead: Promise<unknown> = Promise.resolve();
 
 memory.add({
   name: HOLDER,
@@ -40,10 +46,30 @@ export function admitReader(user: string): void {
 
 /** Returns a refusal if a reader may not keep a record of this size until its socket has taken it. */
 export function noRoomFor(bytes: number): ReadRefusal | undefined {
+  lastBytes = bytes;
   if (bytes < LARGE_RECORD_BYTES || !memory.short) return undefined;
   const kept = readers.values().reduce((sum, each) => sum + (each.midRecord ? each.bytes : 0), 0);
   if (kept === 0 || kept + bytes <= BYTES_WHILE_SHORT) return undefined;
   return new ReadRefusal("unavailable", NO_MEMORY);
+}
+
+/**
+ * Runs a read from storage. If messages may be large, the reads take turns, because the size of a
+ * record is known only after it has been read.
+ * @throws ReadRefusal if the turn comes too late, or what `read` throws
+ */
+export function readInTurn(largest: number, read: () => Promise<void>): Promise<void> {
+  if (largest <= LARGE_MESSAGE_BYTES) return read();
+  const since = performance.now();
+  const done = lastRead.then(async () => {
+    if (performance.now() - since > LONGEST_WAIT_MS) {
+      throw new ReadRefusal("unavailable", "too many readers wait for large records");
+    }
+    if (lastBytes > LARGE_MESSAGE_BYTES) await waitForRoom(COPIES_OF_READ * lastBytes);
+    await read();
+  });
+  lastRead = Promise.allSettled([done]);
+  return done;
 }
 
 export function readerOpened(reader: RecordReader): void {

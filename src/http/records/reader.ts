@@ -16,7 +16,7 @@ import {
   type RecordCursor,
   signed,
 } from "./cursor.ts";
-import { noRoomFor } from "./open_readers.ts";
+import { noRoomFor, readInTurn } from "./open_readers.ts";
 import { messageAt } from "./range.ts";
 import { badPosition, ReadRefusal } from "./refusals.ts";
 import type { ReadRights } from "./rights.ts";
@@ -129,7 +129,12 @@ export class RecordReader {
     this.#obstacle = undefined;
     const refusal = await obstacle;
     if (refusal !== undefined) throw refusal;
-    if (this.#peek() === undefined && this.behind) await this.#log.fetch();
+    if (this.#peek() === undefined && this.behind) {
+      await readInTurn(this.context.limits.maxMessageSize, async () => {
+        // The caller may have left during the wait.
+        if (this.behind) await this.#log.fetch();
+      });
+    }
     this.rights.checkLogin();
   }
 
