@@ -18,6 +18,33 @@ export const ENTRY = "main.js";
 const SOURCES = ["main.ts", "worker.ts", "src", "deno.json", "deno.lock", "package.json"];
 
 /**
+ * The names of the modules that only a command, or the start of a broker or thread, imports. A module
+ * that a reload or a request can import does not belong here, because an upgrade may have removed
+ * its file by then.
+ */
+const IMPORTED_AT_START = [
+  "acl",
+  "amqp",
+  "backup",
+  "backups",
+  "check_storage",
+  "from_mosquitto",
+  "health",
+  "http",
+  "init",
+  "keys",
+  "migrate",
+  "migrate_postgresql",
+  "notices",
+  "passwd",
+  "provider",
+  "route",
+  "run_time_users",
+  "source",
+  "worker",
+];
+
+/**
  * Bundles the working copy, with the kind of build and the revision written into it. Code splitting
  * keeps a worker thread from loading code that it does not need. Every thread holds its source text
  * in memory, so the code is minified. With `--keep-names`, the bundler breaks CommonJS packages.
@@ -51,7 +78,25 @@ export async function bundle(
   removeTree(stage);
   const files = [...Deno.readDirSync(directory)].map(({ name }) => name).sort();
   if (!files.includes(ENTRY)) throw new Error(`the bundle has no ${ENTRY}: ${files.join(", ")}`);
+  // `deno compile` embeds only the modules whose names it can see.
+  if (kind !== "compiled") {
+    for (const path of files.map((name) => `${directory}/${name}`)) {
+      Deno.writeTextFileSync(path, withComputedImports(Deno.readTextFileSync(path)));
+    }
+  }
   return { directory, files };
+}
+
+/**
+ * The runtime reads every module that a dynamic import names by a literal, and keeps its text in
+ * memory even if the import never runs. It reads a module with a computed name only on demand.
+ */
+export function withComputedImports(code: string): string {
+  return code.replace(
+    /\bimport\(("\.\/(\w+)-[A-Z0-9]{8}\.js")\)/g,
+    (call, literal: string, name: string) =>
+      IMPORTED_AT_START.includes(name) ? `import(String(${literal}))` : call,
+  );
 }
 
 /**

@@ -5,7 +5,7 @@ import { writeChecksums } from "../../packaging/checksums.ts";
 import { output } from "../../packaging/command.ts";
 import { debianFileName } from "../../packaging/debian_version.ts";
 import { cratesNamedIn } from "../../packaging/notices.ts";
-import { noticesModule, stamped } from "../../packaging/program.ts";
+import { noticesModule, stamped, withComputedImports } from "../../packaging/program.ts";
 import { executableOf } from "../../packaging/runtimes.ts";
 import { tar } from "../../packaging/tar.ts";
 import { hostTarget, RUNTIME_VERSION, TARGETS, targetsNamed } from "../../packaging/targets.ts";
@@ -175,4 +175,11 @@ Deno.test("a release builds its files once, before any test, and checks their su
     "sha256sum --check",
   ]);
   assert.match(Deno.readTextFileSync(`${ROOT}.github/workflows/release.yml`), / make .* release\n/);
+});
+
+Deno.test("a bundle reads the features of a start on demand, and those of a reload in advance", () => {
+  assert.equal(
+    withComputedImports('import("./http-43XVJ6TW.js");import("./bridges-O5FZ46UA.js")'),
+    'import(String("./http-43XVJ6TW.js"));import("./bridges-O5FZ46UA.js")',
+  );
 });
