@@ -216,9 +216,11 @@ export class Requests {
   async #publishOnceAnswered(request: PublishPacket, asking: Promise<boolean>): Promise<void> {
     const answered = await asking;
     if (!this.link.open) return;
-    if (answered) this.#publish(request);
+    if (answered) return void this.#publish(request);
+    // Without a reply, the client sends the message again after it has reconnected.
+    if (this.pacing.stopping) return;
     // An error in a PUBREC would end an exchange whose first PUBLISH the broker may already hold.
-    else if (request.qos === 2 && request.dup) this.link.end(NO_ANSWER);
+    if (request.qos === 2 && request.dup) this.link.end(NO_ANSWER);
     else this.#refuse(request, NO_ANSWER);
   }
 

@@ -204,11 +204,12 @@ export class Services {
     await this.#presence.stop();
     features.ingest?.stop();
     await features.bridges?.stop();
-    await this.identities.sources.close();
     context.log.info("the broker is stopping");
     this.#stopAccepting();
     await amqp?.stop(context);
     await Promise.all(this.mqtt.map((listener) => listener.finishAccepted(GOODBYE_MS)));
+    // Clients need the login sources until here. Closing them ends the waits of Wills and CONNECTs.
+    await this.identities.sources.close();
     await this.#broker.stopSessions();
     await Promise.all(this.mqtt.map((listener) => listener.drain(GOODBYE_MS)));
   }

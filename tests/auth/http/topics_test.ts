@@ -13,7 +13,7 @@ import type { WireClient } from "../../support/wire.ts";
 import { type Question, status, TestBackEnd } from "./back_end.ts";
 
 const [READ, WRITE, SUBSCRIBE] = [1, 2, 4];
-const [NO_ANSWER, NOT_AUTHORIZED, UNAVAILABLE] = [0x83, 0x87, 0x88];
+const [NO_ANSWER, NOT_AUTHORIZED, UNAVAILABLE, SHUTTING_DOWN] = [0x83, 0x87, 0x88, 0x8b];
 const DURABLE: ConnectOptions = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
 /** `root` is a superuser. Others may use every topic that has no level `no`. */
@@ -350,7 +350,7 @@ Deno.test("a back end that decides topics", async (t) => {
     assert.equal((await (await answer).json()).records.length, 40);
   });
 
-  await t.step("G2.3 a stop does not wait for the back end", async () => {
+  await t.step("G2.3 a stop gives up on the back end, and refuses no waiting publish", async () => {
     using ann = await guarded.client("ann", { will: { topic: "will/stop", payload: "" } });
     await guarded.reload({});
     using _ = backEnd.hold(() => true);
@@ -358,6 +358,8 @@ Deno.test("a back end that decides topics", async (t) => {
     const login = guarded.offer("late").then(({ client }) => client.close(), () => {});
     await Promise.all([asked({ topic: "stop" }), asked({ username: "late" })]);
     assert.equal((await within("the stop", broker.stop())).code, 0);
+    // An error in a PUBACK would make the client discard its message.
+    await ann.expectClose(SHUTTING_DOWN);
     await login;
   });
   root.close();
