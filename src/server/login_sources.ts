@@ -1,19 +1,35 @@
 /** Loads the configured login sources. A source that is not configured is never imported. */
 import type { LoginSource, LoginSourceName, SourceHost } from "../auth/source.ts";
+import type { Configuration } from "../config/configuration.ts";
 
-type OpenSource = (host: SourceHost) => Promise<LoginSource>;
+type OpenSource = (host: SourceHost) => LoginSource | Promise<LoginSource>;
 
-const OPENERS: { readonly [Name in LoginSourceName]?: OpenSource } = {
+const LOADERS: { readonly [Name in LoginSourceName]: () => Promise<OpenSource> } = {
   // The users that operators manage at run time.
-  users: async (host) => (await import("../auth/users/source.ts")).openUsers(host),
+  users: async () => (await import("../auth/users/source.ts")).openUsers,
 
   // Tokens.
-  jwt: async (host) => (await import("../auth/jwt/source.ts")).openJwt(host),
+  jwt: async () => (await import("../auth/jwt/source.ts")).openJwt,
 
   // The HTTP back end.
-  http: async (host) => new (await import("../auth/http/source.ts")).BackEndSource(host),
+  http: async () => {
+    const { BackEndSource } = await import("../auth/http/source.ts");
+    return (host) => new BackEndSource(host);
+  },
 };
 
-export function openLoginSource(name: LoginSourceName, host: SourceHost): Promise<LoginSource> {
-  return OPENERS[name]!(host);
+/**
+ * Imports the code of the sources without opening them. A standby opens them only when it takes
+ * over, and an upgrade may have removed their files by then.
+ */
+export async function loadLoginSources({ auth, operations }: Configuration): Promise<void> {
+  for (const name of auth?.sources ?? []) await LOADERS[name]();
+  if (auth?.users && operations) await import("../operations/v1/run_time_users.ts");
+}
+
+export async function openLoginSource(
+  name: LoginSourceName,
+  host: SourceHost,
+): Promise<LoginSource> {
+  return (await LOADERS[name]())(host);
 }

@@ -20,6 +20,7 @@ import type { ProcessContext } from "./context.ts";
 import type { HttpService } from "./http.ts";
 import { Identities } from "./identities.ts";
 import type { IngestService } from "./ingest.ts";
+import { loadLoginSources } from "./login_sources.ts";
 import type { OperationsService } from "./operations.ts";
 import { PresenceSwitch } from "./presence_switch.ts";
 import { type Prepare, reloadListener, reloadLogLevel } from "./reload.ts";
@@ -74,6 +75,7 @@ export class Services {
   ): Promise<Services> {
     const mqtt = configuration.mqtt.listeners.map((listener) => new MqttListener(listener));
     const identities = new Identities(configuration, credentials, mqtt);
+    if (configuration.standby) await loadLoginSources(configuration);
     const features = await loadFeatures(configuration, identities, context, spawn);
     return new Services(configuration, context, mqtt, identities, features);
   }
