@@ -154,9 +154,10 @@ export class KeyServer {
     const { provider, clock, log } = this.host;
     const note = { origin: this.#origin, ...setOfKeys(this.keys) };
     try {
-      const stored = storeRows(provider, [
-        noteRow(provider.latest(TOKEN_KEY_NOTES), NOTE, note, clock.wall()),
-      ]);
+      const store = provider.latest(TOKEN_KEY_NOTES);
+      // A provider fills up during an outage, which is when a restart needs the right keys.
+      const row = { ...noteRow(store, NOTE, note, clock.wall()), usesReserve: true };
+      const stored = storeRows(provider, [row]);
       provider.hurry?.();
       await stored;
       await provider.flush?.();

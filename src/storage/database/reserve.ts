@@ -6,7 +6,8 @@ export const USES_RESERVE = 1;
 
 /**
  * Returns true if the publish that begins with this row may use the reserved space of a full
- * database. These are the PUBREL of a QoS 2 publish, and a small change of a run-time user.
+ * database. These are the PUBREL of a QoS 2 publish, a small change of a run-time user, and the
+ * keys for tokens.
  */
 export function rowMayUseReserve(row: { readonly kind: number; readonly extra: number }): boolean {
   const kind = row.kind & ~FIRST_OF_ENTRY;

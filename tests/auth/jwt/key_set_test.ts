@@ -98,6 +98,27 @@ Deno.test("a key set from a server", async (t) => {
   );
 });
 
+Deno.test("G1.5 a full provider still stores a key set without a removed key", async () => {
+  const [old, ...fresh] = Array.from({ length: 40 }, (_, i) => new Signer("ES256", `${i}`));
+  await using server = new KeySetServer(() => new Response(keySet(old)));
+  await using site = await TokenSite.start(`jwks_url: "${server.url}", ${ADDRESSED}`, {}, {
+    providerKeys: "max_bytes: 400KiB",
+    limits: "max_message_size: 8KiB",
+  });
+  await site.broker.line(/msg="keys for tokens"/);
+  using writer = await site.mqtt(old.token());
+  do await writer.publish({ topic: "log/a", payload: "x".repeat(3_000), qos: 1 }); while (
+    (await writer.expect("puback")).reasonCode === 0
+  );
+  server.answer = () => new Response(keySet(...fresh));
+  await site.guarded.reload({});
+  await site.broker.line(/msg="keys for tokens".*keys=39/);
+  server.answer = () => new Response("", { status: 500 });
+  await site.killAndStart();
+  assert.equal(await site.connack(old.token()), 0x88);
+  assert.equal(await site.connack(fresh[0].token()), 0);
+});
+
 Deno.test("R20 G1.5 a key set is requested only from a verified server", async () => {
   await using site = await TokenSite.start("secret: 0123456789abcdef0123456789abcdef");
   const caFile = `${site.broker.directory}/ca.pem`;
