@@ -35,7 +35,10 @@ function expectations(): ReadonlyMap<string, readonly Line[]> {
 const EXPECTED = expectations();
 
 function row(path: string): string {
-  return path.replace(/^broker\.(mqtt|operations|amqp|http)\.listen\.(tcp|ws|unix)\./, "<listener>.");
+  return path.replace(
+    /^broker\.(mqtt|operations|amqp|http)\.listen\.(tcp|ws|unix)\./,
+    "<listener>.",
+  );
 }
 
 /** What is said of a document, as the file writes it. */
