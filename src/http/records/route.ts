@@ -34,7 +34,7 @@ function unavailable({ head }: HttpRequest, reason: string): HttpResponse {
   const refusal = new ReadRefusal("unavailable", reason);
   // An EventSource gives up for good at any status but 200, and this failure will pass.
   if (wantsEvents(head)) return eventResponse(errorEvent(refusal));
-  return { ...jsonResponse(refusal.status, refusal.body), headers: [["Retry-After", "2"]] };
+  return { ...jsonResponse(refusal.status, refusal.body), headers: [["Retry-After", "1"]] };
 }
 
 async function answerQuery(call: HttpCall, query: RecordQuery): Promise<HttpResponse> {
