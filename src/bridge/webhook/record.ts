@@ -2,10 +2,11 @@
  * Turns messages into the body and headers of a request. The result depends only on what is stored
  * of each message, so a record has the same bytes when it is sent again after a restart.
  */
-import { Buffer, isUtf8 } from "node:buffer";
+import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { firstReceivedMs } from "../../broker/publishing/origin_times.ts";
 import { publishedHeaders } from "../../broker/session/delivery.ts";
+import { isPlainText } from "../../platform/plain_text.ts";
 import type { Message } from "../../storage/record.ts";
 
 const [OPEN, COMMA, CLOSE] = ['{"records":[', ",", "]}"].map((text) => Buffer.from(text));
@@ -13,9 +14,6 @@ const [OPEN, COMMA, CLOSE] = ['{"records":[', ",", "]}"].map((text) => Buffer.fr
 /** The bytes of a batch's body besides its records and one comma for each record. */
 export const BATCH_FRAME_BYTES = OPEN.length + CLOSE.length - COMMA.length;
 
-/** JSON needs six bytes for each of these characters, and many databases refuse a NUL. */
-// deno-lint-ignore no-control-regex
-const CONTROL = /[\0-\x08\x0b\x0c\x0e-\x1f]/;
 const MEDIA_TYPE = /^[\w.+-]{1,127}\/[\w.+-]{1,127}(?: ?;[ -~]{0,255})?$/;
 
 export interface WebhookContent {
@@ -73,9 +71,8 @@ function idOf({ messageId, topic, timestamp, payload }: Message): string {
 }
 
 function textOf(payload: Uint8Array): string | undefined {
-  if (!isUtf8(payload)) return undefined;
-  const text = Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString();
-  return CONTROL.test(text) ? undefined : text;
+  if (!isPlainText(payload)) return undefined;
+  return Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString();
 }
 
 /** Most devices name no content type, and most receivers parse JSON only if it is declared. */

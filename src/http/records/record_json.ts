@@ -1,7 +1,7 @@
 /** Writes a record as one line of JSON. A large payload is written in parts and never copied whole. */
-import { isUtf8 } from "node:buffer";
 import { channelExpiry, EXPIRES_HEADER } from "../../broker/session/delivery.ts";
 import { adjustForClockStep, type Clock, toMilliseconds } from "../../platform/clock.ts";
+import { isPlainText } from "../../platform/plain_text.ts";
 import type { Message, StoredRecord } from "../../storage/record.ts";
 
 /** It is a multiple of three, so the base64 of the parts is the base64 of the whole. */
@@ -17,7 +17,7 @@ export function recordJson(
   after = "",
 ): IteratorObject<string> {
   const { payload, properties } = message;
-  const plain = isText(payload);
+  const plain = isPlainText(payload);
   const timestamp = message.timestamp === 0n
     ? undefined
     : toMilliseconds(adjustForClockStep(message.timestamp));
@@ -56,16 +56,6 @@ function* inParts(head: string, payload: Uint8Array, plain: boolean, tail: strin
 
 function escaped(text: string): string {
   return JSON.stringify(text).slice(1, -1);
-}
-
-/** Bytes with other control characters than tabs and line breaks are binary, even if they are UTF-8. */
-function isText(payload: Uint8Array): boolean {
-  if (!isUtf8(payload)) return false;
-  for (let at = 0; at < payload.length; at++) {
-    const byte = payload[at];
-    if (byte < 0x20 && byte !== 0x09 && byte !== 0x0a && byte !== 0x0d) return false;
-  }
-  return true;
 }
 
 function expiresAt({ properties, headers }: Message, timestamp: number | undefined) {
