@@ -4,6 +4,7 @@ import type { AppendChannel } from "../../broker/channels/append.ts";
 import { type HttpRequest, type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { QUEUE_FORM } from "../../topics/queue_filter.ts";
 import type { ApplicationRoute, HttpCall } from "../route.ts";
+import { refusalResponse } from "../statuses.ts";
 import { errorEvent, eventResponse, RecordEvents } from "./event_stream.ts";
 import { admitReader } from "./open_readers.ts";
 import { pageResponse } from "./page.ts";
@@ -34,7 +35,7 @@ function unavailable({ head }: HttpRequest, reason: string): HttpResponse {
   const refusal = new ReadRefusal("unavailable", reason);
   // An EventSource gives up for good at any status but 200, and this failure will pass.
   if (wantsEvents(head)) return eventResponse(errorEvent(refusal));
-  return { ...jsonResponse(refusal.status, refusal.body), headers: [["Retry-After", "1"]] };
+  return refusalResponse(refusal.status, refusal.body);
 }
 
 async function answerQuery(call: HttpCall, query: RecordQuery): Promise<HttpResponse> {
