@@ -2,6 +2,7 @@
 import { compactVerify } from "jose/jws/compact/verify";
 import { decodeProtectedHeader } from "jose/decode/protected_header";
 import { importJWK } from "jose/key/import";
+import { Fifo } from "../../platform/fifo.ts";
 import type { TokenKey } from "./keys.ts";
 
 /** The maximum number of signatures that are verified at the same time. */
@@ -44,8 +45,7 @@ export function keysFor({ alg, kid }: Token, keys: readonly TokenKey[]): TokenKe
 
 export class Signatures {
   readonly #imported = new WeakMap<TokenKey, Map<string, ReturnType<typeof importJWK>>>();
-  /** The waiting checks in arrival order. Unlike an array, a set gives up its first item cheaply. */
-  readonly #waiting = new Set<() => void>();
+  readonly #waiting = new Fifo<() => void>();
   #atWork = 0;
 
   /** Returns the claims and the key that signed them, or undefined if none of `keys` did. */
@@ -56,7 +56,7 @@ export class Signatures {
   ): Promise<SignedClaims | undefined> {
     if (keys.length === 0) return undefined;
     if (this.#atWork < CHECKS_AT_ONCE) this.#atWork++;
-    else await new Promise<void>((resolve) => this.#waiting.add(resolve));
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
       for (const key of keys) {
         if (gone()) break;
@@ -65,12 +65,9 @@ export class Signatures {
       }
       return undefined;
     } finally {
-      const [next] = this.#waiting;
+      const next = this.#waiting.shift();
       if (next === undefined) this.#atWork--;
-      else {
-        this.#waiting.delete(next);
-        next();
-      }
+      else next();
     }
   }
 
