@@ -25,6 +25,7 @@ import { systemClock } from "../platform/time/clock.ts";
 import { readNamedFile } from "../platform/files.ts";
 import { LogfmtLog } from "../platform/log/log.ts";
 import { StorageFailure } from "../storage/contract.ts";
+import { OFFERED_LINE } from "../storage/tables/rollup_definition.ts";
 import { versionLine } from "../version.ts";
 import { type ConfigurationChoice, readArguments } from "./arguments.ts";
 import { helpText } from "./flags.ts";
@@ -383,7 +384,8 @@ function failure(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const expected = error instanceof StorageFailure || error.constructor === Error ||
     error.name in Deno.errors;
-  return expected ? visible(error.message) : error.stack ?? error.message;
+  if (!expected) return error.stack ?? error.message;
+  return error.message.split(OFFERED_LINE).map(visible).join(OFFERED_LINE);
 }
 
 function writeAll(stream: { writeSync(bytes: Uint8Array): number }, text: string): void {

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { intersects } from "../topics/filter.ts";
 import type { ChannelConfiguration, Configuration } from "./configuration.ts";
-import type { IngestTable } from "./ingest/table.ts";
+import { columnsOf, type IngestTable, type Rollup } from "./ingest/table.ts";
 import { Block, Settings } from "./settings.ts";
 
 export interface ConfigurationPair {
@@ -18,6 +18,8 @@ export interface ReloadRoom {
   isOpen(provider: string): boolean;
   /** A new queue channel would hide the messages of an AMQP queue with the same name. */
   hasAmqpQueue(name: string): boolean;
+  /** The tables whose change must wait, because it would fail or hide rows from queries. */
+  readonly heldTables?: ReadonlySet<string>;
 }
 
 /** The channel settings that a reload can change without a restart. */
@@ -69,6 +71,17 @@ export function isSameTable(one: IngestTable, other: IngestTable): boolean {
     rollups: table.rollups?.map((rollup) => ({ ...rollup, retentionPeriodMs: undefined })),
   });
   return isDeepStrictEqual(shape(one), shape(other));
+}
+
+/** Returns true if `next` has at most more columns, more rollups, and other values in its rollups. */
+export function growsInto(table: IngestTable, next: IngestTable): boolean {
+  const fixed = ({ name, index, unique }: IngestTable) => [name, index, unique];
+  const keys = ({ name, every, timeZone, time, by }: Rollup) => [name, every, timeZone, time, by];
+  const parts = (of: IngestTable) =>
+    [fixed(of), ...columnsOf(of), ...(of.rollups ?? []).map(keys)].map((part) =>
+      JSON.stringify(part)
+    );
+  return new Set(parts(table)).isSubsetOf(new Set(parts(next)));
 }
 
 function copyOf(block: Block): Block {
@@ -171,8 +184,8 @@ function takeChannels(
 }
 
 /**
- * A new or unchanged table gets its routes from the reloaded file. A table that the file removes or
- * redefines keeps its current routes, because that change needs a restart.
+ * A new, unchanged or grown table gets its routes from the reloaded file. A table that the file
+ * removes or redefines keeps its current routes, because that change needs a restart.
  */
 function takeIngest(
   next: Settings,
@@ -189,7 +202,9 @@ function takeIngest(
   }
   if (wanted.storage !== running.storage) return;
   const held = new Set(
-    running.tables.filter((table) => !wanted.tables.some((other) => isSameTable(table, other)))
+    running.tables.filter((table) =>
+      room.heldTables?.has(table.name) || !wanted.tables.some((other) => growsInto(table, other))
+    )
       .map(({ name }) => name),
   );
   const isHeld = (route: Block) => held.has(route.text("table")!);

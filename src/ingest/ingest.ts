@@ -89,8 +89,9 @@ export class Ingest implements Copying {
         { ...table, retentionPeriodMs: undefined }
     );
     return () => {
-      for (const table of tables.slice(this.tables.length)) {
-        this.tables.push(new TableCounts(table, this.context.log, this.store.longestIndexed));
+      for (const [i, table] of tables.entries()) {
+        this.tables[i] ??= new TableCounts(table, this.context.log, this.store.longestIndexed);
+        this.tables[i].adopt(table);
       }
       this.#routes = routes;
       this.maintenance.reconfigure({ ...next, tables });

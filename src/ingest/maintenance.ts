@@ -30,6 +30,9 @@ const REWIND_ATTEMPTS = 30;
 /** How long queries wait after a start for a rollup to get the rows that an older broker left out. */
 const START_WAIT_MS = 3_000;
 
+/** Stands for the error of a rollup that cannot be updated before a new column has its values. */
+const WAITS = Symbol("waits for a column");
+
 const RETRY_MS = 30_000;
 const PROGRESS_EVERY_MS = 5_000;
 
@@ -40,6 +43,8 @@ export class IngestMaintenance {
   /** Runs index builds one at a time. Both the start and a reload can begin a build. */
   readonly #building = new Serial();
   readonly #timers = new Set<Timer>();
+  /** The tables whose rollups are updated periodically. */
+  readonly #started = new Set<number>();
   #stopped = false;
 
   constructor(
@@ -51,35 +56,36 @@ export class IngestMaintenance {
     this.#adopt(configuration);
   }
 
-  /** Creates the rollups of new tables, and updates the others' filters and retention periods. */
+  /** Creates the new rollups, and updates the others' filters, values and retention periods. */
   #adopt({ tables, routes }: IngestConfiguration): void {
     for (const [i, table] of tables.entries()) {
       const filters = routes.filter((route) => route.table === table.name).map(({ filter }) =>
         filter
       );
-      const rollups = table.rollups ?? [];
-      this.#serials[i] ??= new Serial();
-      this.rollups[i] ??= rollups.map((each) => new KeptRollup(each, table, filters, this.store));
-      for (const [n, kept] of this.rollups[i].entries()) {
-        kept.rollup = rollups[n];
+      const serial = this.#serials[i] ??= new Serial();
+      this.rollups[i] = (table.rollups ?? []).map((rollup) => {
+        const kept = this.rollups[i]?.find((each) => each.rollup.name === rollup.name);
+        if (kept === undefined) return new KeptRollup(rollup, table, filters, this.store);
         kept.filters = filters;
-      }
+        void serial.run(() => kept.adopt(rollup, table));
+        return kept;
+      });
     }
   }
 
   /** In `configuration`, new tables must come after the existing ones. */
   reconfigure(configuration: IngestConfiguration): void {
-    const known = this.rollups.length;
     this.#adopt(configuration);
-    if (this.rollups.length > known) this.start(known);
+    this.start();
   }
 
-  start(firstTable = 0): void {
+  start(): void {
     if (this.store.unfilled || this.store.tables.some((table) => indexesOf(table).length > 0)) {
       void this.#building.run(() => this.#buildIndexes());
     }
     for (const [table, rollups] of this.rollups.entries()) {
-      if (table < firstTable || rollups.length === 0) continue;
+      if (this.#started.has(table) || rollups.length === 0) continue;
+      this.#started.add(table);
       const ready = new Promise<void>((resolve) => {
         this.#after(START_WAIT_MS, resolve);
         void this.#serials[table].run(async () => {
@@ -165,7 +171,7 @@ export class IngestMaintenance {
 
   async #keepRollups(table: number, passed: number): Promise<void> {
     const passes = passed < MOST_TURNS_PASSED && this.rollups[table].some(({ isRead }) => isRead);
-    const well = passes || (await this.#rollUp(table)).length === 0;
+    const well = passes || (await this.#rollUp(table)).every((error) => error === WAITS);
     this.#after(
       well ? ROLLUP_EVERY_MS : RETRY_MS,
       () => this.#keepRollups(table, passes ? passed + 1 : 0),
@@ -177,7 +183,8 @@ export class IngestMaintenance {
     return this.#serials[table].run(async () => {
       const errors = [];
       for (const kept of this.rollups[table]) {
-        errors.push(await this.#attempt(`rollup ${kept.rollup.name}`, () => this.#catchUp(kept)));
+        const update = () => this.#attempt(`rollup ${kept.rollup.name}`, () => this.#catchUp(kept));
+        errors.push(kept.waitsForColumn ? WAITS : await update());
       }
       return errors.filter((error) => error !== undefined);
     });

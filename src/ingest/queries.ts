@@ -10,13 +10,13 @@ import type {
   IngestStore,
   IngestTable,
   RollupState,
-  RowChoice,
   ScannedRow,
 } from "../storage/ingest.ts";
-import { BUCKET, figureColumns, type Figures, readFigures } from "../storage/tables/figures.ts";
+import { BUCKET, figureColumns, type Figures } from "../storage/tables/figures.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
 import { KeyReader } from "./document_keys.ts";
 import { scanPlaced, withPlace } from "./early_times.ts";
+import { FigureSink, groupOf } from "./figure_sink.ts";
 import { FutureRows } from "./future_rows.ts";
 import { notesOnRetention } from "./gaps.ts";
 import {
@@ -179,74 +179,138 @@ class Inquiry {
     );
   }
 
+  /**
+   * The rollup with the longest buckets answers, or else the table. A value is taken from another
+   * rollup if that one has older figures of it.
+   */
   async figures(buckets: Buckets, rollups: readonly KeptRollup[]): Promise<QueryResult> {
-    const { time, by, values, from, to } = this.query;
-    for (const kept of rollups.toSorted((a, b) => b.buckets.widthMs - a.buckets.widthMs)) {
-      const { rollup } = kept;
-      const choice = kept.translate(this.query.choice);
-      const serves = rollup.time === time && kept.buckets.widthMs <= buckets.widthMs &&
-        by.every((column) => rollup.by.includes(column)) &&
-        values.every((column) => rollup.values.includes(column));
-      if (choice === undefined || !serves) continue;
-      await kept.ready;
-      if (kept.filling) continue;
-      const memory = await kept.reading((state) => this.#fromRollup(buckets, kept, choice, state));
-      if (memory !== undefined) return await this.#answerOf(rollup.name, memory);
+    const { values } = this.query;
+    const fitting = await this.#fitting(buckets, rollups);
+    const first = fitting.find(({ rollup }) => values.every((v) => rollup.values.includes(v)));
+    const others = fitting.filter((kept) => kept !== first);
+    const oldest = others.length === 0 ? undefined : values.map(() => Infinity);
+    let sources = values.map(() => first);
+    let answer = await this.#fromSources(buckets, sources, oldest);
+    if ("memory" in answer && oldest !== undefined) {
+      for (const kept of others) {
+        const older = await this.#findOlder(kept, (first ?? kept).buckets, oldest);
+        sources = sources.map((source, i) => older.has(i) ? kept : source);
+      }
+      if (sources.some((kept) => kept !== first)) {
+        answer = await this.#fromSources(buckets, sources);
+      }
     }
-    const memory: AggregateMemory = this.#collect(Aggregates);
-    await this.#read({ ...this.#scan, from, to }, this.#adding(memory.collector, buckets));
-    return await this.#answerOf(this.#scan.table, memory);
+    if ("unfit" in answer) {
+      const { unfit } = answer;
+      return await this.figures(buckets, fitting.filter((kept) => kept !== unfit));
+    }
+    const name = sources.find(Boolean)?.rollup.name ?? this.#scan.table;
+    return await this.#answerOf(name, answer.memory);
+  }
+
+  /** Returns the rollups that may have figures for the query, with the longest buckets first. */
+  async #fitting(buckets: Buckets, rollups: readonly KeptRollup[]): Promise<KeptRollup[]> {
+    const { time, by, values, choice } = this.query;
+    const fitting = rollups.filter((kept) =>
+      kept.rollup.time === time && kept.buckets.widthMs <= buckets.widthMs &&
+      by.every((column) => kept.rollup.by.includes(column)) &&
+      values.some((column) => kept.rollup.values.includes(column)) && kept.translate(choice)
+    );
+    for (const { ready } of fitting) await ready;
+    return fitting.filter(({ filling }) => !filling)
+      .sort((a, b) => b.buckets.widthMs - a.buckets.widthMs);
   }
 
   /**
-   * Returns undefined if the rollup cannot be used, for example if its intervals do not line up
-   * with those of the query. Two parts of the result are computed from the original table: the
-   * partial intervals at both ends of the time range, and the rows inserted since the rollup's last
-   * update.
+   * Returns the indexes of the values for which a rollup has figures before `oldest`, and lowers
+   * those times. It looks only at whole `buckets` of the query's range.
    */
-  async #fromRollup(
-    buckets: Buckets,
-    { rollup, buckets: stored }: KeptRollup,
-    choice: RowChoice,
-    { upTo, since = EARLIEST }: RollupState,
-  ): Promise<AggregateMemory | undefined> {
-    const { time, by, values, from: first = EARLIEST, to: end = LATEST } = this.query;
-    const from = first <= since ? since : stored.end(first - 1);
-    const to = end >= LATEST ? LATEST : stored.start(end);
-    if (from >= to) return undefined;
-    const memory: AggregateMemory = this.#collect(Aggregates);
-    const columns = [...by, ...figureColumns(values).map(({ name }) => name)];
-    for await (
-      const rows of this.#pieces({ ...choice, table: rollup.name, time: BUCKET, from, to, columns })
-    ) {
-      for (const row of rows) {
-        const bucket = buckets.start(row[1]);
-        if (bucket !== buckets.start(stored.end(row[1]) - 1)) return undefined;
-        memory.collector.tally.addFigures({
-          group: this.#groupOf(row),
-          bucket,
-          figures: readFigures(row.slice(2 + by.length)),
-        });
-      }
-    }
-    const add = this.#adding(memory.collector, buckets);
-    this.rowsFrom = first < from ? first : to < end ? to : Infinity;
-    if (first < from) await this.#read({ ...this.#scan, to: from }, add);
-    if (to < end) await this.#read({ ...this.#scan, from: to }, add);
-    const fresh = { ...this.#scan, time: "_id", from: upTo + 1, to: undefined };
-    await this.#read(withPlace(this.#table, time, fresh), ([id, , at, ...cells]) => {
-      if (typeof at === "number" && at >= from && at < to) add([id, at, ...cells]);
-    });
-    return memory;
+  async #findOlder(kept: KeptRollup, buckets: Buckets, oldest: number[]): Promise<Set<number>> {
+    const { values, from: first = EARLIEST, to: end = LATEST } = this.query;
+    const own = [...values.keys()].filter((i) => kept.rollup.values.includes(values[i]));
+    const known = own.map((i) => oldest[i]).filter(Number.isFinite);
+    const scan = {
+      ...kept.translate(this.query.choice)!,
+      table: kept.rollup.name,
+      time: BUCKET,
+      from: first <= EARLIEST ? first : buckets.end(first - 1),
+      to: known.length > 0 ? Math.max(...known) : end >= LATEST ? end : buckets.start(end),
+      columns: own.map((i) => `${values[i]}_first_at`),
+    };
+    const older = new Set<number>();
+    await this.#read(scan, (row) =>
+      own.forEach((i, n) => {
+        const at = Number(row[2 + n] ?? Infinity);
+        if (at >= oldest[i]) return;
+        oldest[i] = at;
+        older.add(i);
+      }));
+    return older;
   }
 
-  #adding(aggregates: Aggregates, buckets: Buckets): (row: ScannedRow) => void {
-    const valuesAt = 2 + this.query.by.length;
-    return (row) => {
-      if (row[1] < EARLIEST || row[1] >= LATEST) return;
-      const { tally } = aggregates;
-      tally.addRow(this.#groupOf(row), buckets.start(row[1]), row[0], row[1], row, valuesAt);
-    };
+  /**
+   * @param sources the rollup to read each value from, or undefined for the table
+   * @param oldest gets the time of each value's oldest figure
+   */
+  async #fromSources(
+    buckets: Buckets,
+    sources: readonly (KeptRollup | undefined)[],
+    oldest?: number[],
+  ): Promise<{ memory: AggregateMemory } | { unfit: KeptRollup }> {
+    const memory: AggregateMemory = this.#collect(Aggregates);
+    this.rowsFrom = Infinity;
+    for (const kept of new Set(sources)) {
+      const wanted = sources.map((source) => source === kept);
+      const sink = new FigureSink(memory.collector, buckets, this.query.by.length, wanted, oldest);
+      if (kept === undefined) await this.#fromRows(this.#scan, sink.addRow);
+      else if (!await kept.reading((state) => this.#fromRollup(sink, kept, state))) {
+        return { unfit: kept };
+      }
+    }
+    return { memory };
+  }
+
+  #fromRows(scan: IngestScan, add: (row: ScannedRow) => void): Promise<void> {
+    this.rowsFrom = Math.min(this.rowsFrom, scan.from ?? EARLIEST);
+    return this.#read(scan, add);
+  }
+
+  /**
+   * Returns false if the rollup cannot be used, for example if its intervals do not line up with
+   * those of the query. Three parts of the result are computed from the original table: the partial
+   * intervals at both ends of the time range, the rows inserted since the rollup's last update, and
+   * the values that are still being filled.
+   */
+  async #fromRollup(
+    sink: FigureSink,
+    kept: KeptRollup,
+    { upTo, since = EARLIEST, unfilled = [] }: RollupState,
+  ): Promise<boolean> {
+    const { time, by, values, from: first = EARLIEST, to: end = LATEST } = this.query;
+    const { rollup, buckets: stored } = kept;
+    const from = first <= since ? since : stored.end(first - 1);
+    const to = end >= LATEST ? LATEST : stored.start(end);
+    const choice = kept.translate(this.query.choice);
+    if (from >= to || choice === undefined) return false;
+    // A reload may have removed a value while the query waited.
+    const isCounted = (value: string) => rollup.values.includes(value) && !unfilled.includes(value);
+    const counted = sink.only((i) => isCounted(values[i]));
+    const names = figureColumns(values.filter((_, i) => counted.wanted[i])).map(({ name }) => name);
+    const scan = { ...choice, table: rollup.name, time: BUCKET, from, to };
+    for await (const rows of this.#pieces({ ...scan, columns: [...by, ...names] })) {
+      for (const row of rows) if (!counted.addFigures(row, stored.end(row[1]))) return false;
+    }
+    const rest = sink.only((i) => !counted.wanted[i]);
+    if (rest.wanted.includes(true)) {
+      await this.#fromRows({ ...this.#scan, from, to }, (row) => row[0] > upTo || rest.addRow(row));
+    }
+    if (first < from) await this.#fromRows({ ...this.#scan, to: from }, sink.addRow);
+    if (to < end) await this.#fromRows({ ...this.#scan, from: to }, sink.addRow);
+    const fresh = { ...this.#scan, time: "_id", from: upTo + 1, to: undefined };
+    await this.#read(withPlace(this.#table, time, fresh), ([id, , at, ...cells]) => {
+      if (typeof at === "number" && at >= from && at < to) sink.addRow([id, at, ...cells]);
+    });
+    return true;
   }
 
   #answerOf(source: string, memory: AggregateMemory): Promise<QueryResult> {
@@ -274,8 +338,7 @@ class Inquiry {
   }
 
   #groupOf(row: ScannedRow): Cell[] {
-    const { length } = this.query.by;
-    return length === 1 ? [row[2]] : row.slice(2, 2 + length);
+    return groupOf(row, this.query.by.length);
   }
 
   async #read(scan: IngestScan, take: (row: ScannedRow) => void): Promise<void> {

@@ -105,9 +105,9 @@ export class TableCounts {
   readonly examinedTimes = new Set<string>();
   readonly earlyTimes = new EarlyTimes();
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
-  readonly #columns: readonly (Column & { source: { path: DocumentPath } })[];
-  readonly #paths: readonly DocumentPath[];
-  readonly #indexed: ReadonlySet<string>;
+  #columns!: readonly (Column & { source: { path: DocumentPath } })[];
+  #paths!: readonly DocumentPath[];
+  #indexed!: ReadonlySet<string>;
 
   /**
    * @param longestIndexed the database's size limit for a value in an indexed text column, in bytes
@@ -118,6 +118,11 @@ export class TableCounts {
     private readonly longestIndexed = Infinity,
   ) {
     this.name = table.name;
+    this.adopt(table);
+  }
+
+  /** Takes the columns that the table has now. The counts stay. */
+  adopt(table: IngestTable): void {
     this.#columns = columnsOf(table).flatMap(({ source, ...column }) =>
       "path" in source ? [{ ...column, source }] : []
     );

@@ -544,8 +544,8 @@ export interface Provider {
    */
   addStores(stores: readonly StoreSpec[]): Promise<void>;
   /**
-   * Creates each table if needed, and appends it to `ingest().tables`. A memory provider does not
-   * have this method.
+   * Creates each table if needed, and appends it to `ingest().tables`. A table that is open keeps
+   * its place, and may only have grown (`growsInto`). A memory provider does not have this method.
    * @throws StorageFailure if a table cannot be created. In that case none is appended.
    */
   addTables?(tables: readonly IngestTable[]): Promise<void>;

@@ -142,6 +142,10 @@ export interface RollupState {
   readonly upTo: number;
   /** Aggregates older than this time have been deleted. Undefined if retention has never run. */
   readonly since: number | undefined;
+  /** The values that were added to the rollup, and whose figures are not complete yet. */
+  readonly unfilled?: readonly string[];
+  /** The former values, whose figures stay in the rollup's table. */
+  readonly removed?: readonly string[];
 }
 
 export interface RollupRow {
@@ -156,6 +160,10 @@ export interface RollupRow {
 /** Atomically changes a rollup's rows and records how far the source table has been processed. */
 export interface RollupChange {
   readonly rollup: string;
+  /** The values that `rows` has figures for. By default, they are the configured ones. */
+  readonly values?: readonly string[];
+  /** The unfilled values that this change completes. */
+  readonly filled?: readonly string[];
   readonly rows: readonly RollupRow[];
   /** If true, the rows replace those of the same bucket and group. Otherwise they are merged. */
   readonly replace: boolean;
@@ -200,6 +208,8 @@ export interface IngestStore {
    * rows. Calls to `buildIndexes` fill it in.
    */
   readonly unfilled?: boolean;
+  /** Returns the columns of a table that a scan cannot read yet, for that reason. */
+  unreadable?(table: string): readonly string[];
   /**
    * Runs one short step of building the missing SQL indexes, which startup does not wait for.
    * Returns the progress, or undefined when no work remains.

@@ -13,6 +13,7 @@ import { BUCKET, type Correction } from "../../storage/tables/figures.ts";
 import { covers } from "../../topics/filter.ts";
 import { scanPlaced, timestampColumn } from "../early_times.ts";
 import { placeOnce } from "./placed.ts";
+import { wholeBuckets } from "./refill.ts";
 import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "../removal.ts";
 import { RollupCorrections } from "./corrections.ts";
 import { isCounted, RollupSource } from "./source.ts";
@@ -41,19 +42,36 @@ export class KeptRollup {
   /** The rows up to this id were counted by an earlier run, so no clock step moves them. */
   #upToAtStart: number | undefined;
   #placed = false;
-  readonly #source: RollupSource;
+  #source: RollupSource;
   readonly #writes = new Serial();
   readonly #readers = new Set<Promise<unknown>>();
 
   /** @param filters the MQTT topic filters whose messages are stored in the source table `table` */
   constructor(
     public rollup: Rollup,
-    private readonly table: IngestTable,
+    private table: IngestTable,
     public filters: readonly string[],
     private readonly store: IngestStore,
   ) {
     this.buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));
     this.#source = new RollupSource(rollup, this.buckets, table, store);
+  }
+
+  /** Takes the values and the retention period of a reload, which storage knows already. */
+  adopt(rollup: Rollup, table: IngestTable): Promise<void> {
+    return this.#writes.run(async () => {
+      await Promise.all(this.#readers);
+      this.rollup = rollup;
+      this.table = table;
+      this.#source = new RollupSource(rollup, this.buckets, table, this.store);
+      this.#state = undefined;
+    });
+  }
+
+  get waitsForColumn(): boolean {
+    const { time, by, values } = this.rollup;
+    const unreadable = this.store.unreadable?.(this.table.name) ?? [];
+    return unreadable.some((column) => [time, ...by, ...values].includes(column));
   }
 
   get isRead(): boolean {
@@ -99,6 +117,7 @@ export class KeptRollup {
   }
 
   async catchUp(progress: (rows: number) => void): Promise<void> {
+    await this.#fillNewValues(progress);
     const { upTo, since } = await this.#known();
     const scan = this.#source.byId(upTo, undefined);
     let [tally, reached, read] = [new Tally(), upTo, 0];
@@ -118,6 +137,24 @@ export class KeptRollup {
     }
     if (read > 0) await write();
     this.filling = false;
+  }
+
+  /** Gives added values their figures for the rows that the rollup has counted already. */
+  async #fillNewValues(progress: (rows: number) => void): Promise<void> {
+    const state = await this.#known();
+    const values = this.rollup.values.filter((value) => state.unfilled?.includes(value));
+    if (values.length === 0) return;
+    const places = this.rollup.values.map((value) => values.indexOf(value));
+    for await (const part of wholeBuckets(this.#source.of({ values }), state, progress)) {
+      while (part.length > 0) {
+        const rows = part.splice(0, ROWS_A_WRITE).map((row) => ({
+          ...row,
+          figures: places.map((place) => row.figures[place]),
+        }));
+        await this.#change(rows, false, state, "refill");
+      }
+    }
+    await this.#change([], false, { ...state, unfilled: [] }, undefined, values);
   }
 
   /** Takes the rows out that a clock step is about to move; see `RollupCorrections.rewind`. */
@@ -167,6 +204,7 @@ export class KeptRollup {
     const { name: table, by } = this.rollup;
     const own = this.translate(choice);
     if (own !== undefined) return removeChosen(this.store, { ...own, table, time: BUCKET });
+    await this.#fillNewValues(() => {});
     const touched = await this.#tally(choice, EARLIEST, LATEST);
     let changed = 0;
     for (const [group, buckets] of touched.groups.sorted()) {
@@ -189,7 +227,7 @@ export class KeptRollup {
           const [gone, figures] = [buckets.get(bucket), staying.get(bucket)];
           // A bucket cannot be recomputed if retention has deleted some of its rows.
           const whole = counts.every((n, i) =>
-            n === (gone?.[i]?.count ?? 0) + (figures?.[i]?.count ?? 0)
+            (n ?? 0) === (gone?.[i]?.count ?? 0) + (figures?.[i]?.count ?? 0)
           );
           if (gone === undefined || !whole) continue;
           if (figures === undefined) emptied.push(id);
@@ -233,15 +271,18 @@ export class KeptRollup {
   #change(
     rows: readonly RollupRow[],
     replace: boolean,
-    state: RollupState,
+    changed: RollupState,
     correction?: Correction,
+    filled?: readonly string[],
   ): Promise<void> {
     return this.#writes.run(async () => {
       await Promise.all(this.#readers);
+      const state = { ...await this.#known(), ...changed };
+      const { name: rollup, values } = this.rollup;
       // Clear the cached state. After a failure, only the database knows whether the change was
       // committed.
       this.#state = undefined;
-      await this.store.changeRollup({ rollup: this.rollup.name, rows, replace, correction, state });
+      await this.store.changeRollup({ rollup, values, filled, rows, replace, correction, state });
       this.#state = state;
     });
   }

@@ -14,6 +14,11 @@ export class RollupSource {
     readonly store: IngestStore,
   ) {}
 
+  /** Returns a source that reads other columns of the same rows. */
+  of(columns: Partial<Pick<Rollup, "by" | "values">>): RollupSource {
+    return new RollupSource({ ...this.rollup, ...columns }, this.buckets, this.table, this.store);
+  }
+
   scanOf(from: number | undefined, to: number | undefined): IngestScan {
     const { time, by, values } = this.rollup;
     return { ...EVERY_ROW, table: this.table.name, time, from, to, columns: [...by, ...values] };

@@ -1,8 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Broker } from "../../broker/broker.ts";
 import type { AddedChannels } from "../../broker/lifecycle/added_channels.ts";
-import { isSameTable } from "../../config/in_force.ts";
-import type { IngestTable } from "../../config/ingest/table.ts";
+import { growsInto, isSameTable } from "../../config/in_force.ts";
 import type { IngestService } from "../services/ingest.ts";
 import type { Prepare } from "./reload.ts";
 
@@ -32,29 +31,29 @@ export function reloadIngest(
   service: () => IngestService | undefined,
   started: (service: IngestService) => void,
 ): Prepare {
-  /**
-   * The tables that are open. A reload can open a table and then fail. That table stays here,
-   * although the running configuration does not use it.
-   */
-  let opened: readonly IngestTable[] | undefined;
+  let hasTables = false;
   return (_now, { ingest: next, storage }) => {
     let apply = () => {};
     const open = async () => {
       const { providers } = broker();
       const running = service();
       if (next === undefined || isDeepStrictEqual(next, running?.configuration)) return;
-      const known = opened ??= running?.configuration.tables ?? [];
-      const added = next.tables.filter((table) => !known.some((old) => isSameTable(old, table)));
-      const clash = added.find(({ name }) => known.some((old) => old.name === name));
+      const provider = providers.get(next.storage)!;
+      // A reload can open a table and then fail, so the provider may have more than is in force.
+      const known = hasTables || running !== undefined ? provider.ingest().tables : [];
+      const changed = next.tables.filter((table) => !known.some((old) => isSameTable(old, table)));
+      const clash = changed.find((table) =>
+        known.some((old) => old.name === table.name && !growsInto(old, table))
+      );
       if (clash !== undefined) {
         throw new Error(
           `an earlier reload created table ${clash.name} with other columns; restart`,
         );
       }
-      await providers.get(next.storage)!.addTables!(added);
-      opened = [...known, ...added];
+      await provider.addTables!(changed);
+      hasTables = true;
       if (running !== undefined) return void (apply = await running.prepare(broker(), next));
-      const tables = opened.map((table) =>
+      const tables = provider.ingest().tables.map((table) =>
         next.tables.find(({ name }) => name === table.name) ??
           { ...table, retentionPeriodMs: undefined }
       );

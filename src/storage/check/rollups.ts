@@ -6,6 +6,7 @@
 import { quoted } from "../../config/ingest/names.ts";
 import { Buckets, EARLIEST, LATEST, Zone } from "../../platform/time/buckets.ts";
 import { BUCKET } from "../tables/figures.ts";
+import type { RollupDefinition } from "../tables/rollup_definition.ts";
 import type { CheckReport } from "./report.ts";
 
 export const STORED_ROLLUPS =
@@ -30,15 +31,6 @@ type Row = readonly unknown[];
 export interface CountedBucket {
   readonly start: number;
   readonly groups: Map<string, number[]>;
-}
-
-interface RollupDefinition {
-  readonly of: string;
-  readonly every: string;
-  readonly time_zone: string;
-  readonly time: string;
-  readonly by: readonly string[];
-  readonly values: readonly string[];
 }
 
 /** One pass over a table, which serves all its rollups that use the same time column. */
@@ -88,7 +80,9 @@ export class RollupCheck {
     private readonly upTo: number,
     private readonly since: number,
   ) {
-    this.#definition = JSON.parse(definition);
+    const stored: RollupDefinition = JSON.parse(definition);
+    const values = stored.values.filter((value) => !stored.unfilled?.includes(value));
+    this.#definition = { ...stored, values };
     this.#buckets = new Buckets(this.#definition.every, new Zone(this.#definition.time_zone));
   }
 
@@ -120,7 +114,8 @@ export class RollupCheck {
    * configuration.
    */
   canCompare(ofTable: readonly string[], ofRollup: readonly string[]): boolean {
-    return [this.time, ...this.columns].every((column) => ofTable.includes(column)) &&
+    return this.#definition.values.length > 0 &&
+      [this.time, ...this.columns].every((column) => ofTable.includes(column)) &&
       [BUCKET, ...this.#storedColumns].every((column) => ofRollup.includes(column));
   }
 

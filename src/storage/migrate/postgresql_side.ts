@@ -1,4 +1,5 @@
 import type { ColumnType, IngestTable, Rollup } from "../../config/ingest/table.ts";
+import { type RollupDefinition, storedValues } from "../tables/rollup_definition.ts";
 import { ENDLESS_LEASE_MS, takeLock, takeNumber } from "../postgresql/ownership/claim.ts";
 import {
   findServer,
@@ -51,8 +52,10 @@ export function storedRollup(
   definition: string,
   typeOf: (column: string) => ColumnType,
 ): [IngestTable, Rollup] {
-  const { of, time_zone: timeZone, ...rest } = JSON.parse(definition);
-  const rollup: Rollup = { name, timeZone, retentionPeriodMs: undefined, ...rest };
+  const stored: RollupDefinition = JSON.parse(definition);
+  const { of, every, time_zone: timeZone, time, by } = stored;
+  const values = storedValues(stored);
+  const rollup: Rollup = { name, every, timeZone, time, by, values, retentionPeriodMs: undefined };
   return [{
     name: of,
     columns: new Map(rollup.by.map((column) => [column, typeOf(column)])),

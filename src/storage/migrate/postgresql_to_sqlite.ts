@@ -101,11 +101,13 @@ async function move(server: Runner, file: DatabaseSync, report: TableReport): Pr
         ? "REAL"
         : "INTEGER";
     createRollup(file, ...storedRollup(name, definition, typeOf));
-    file.prepare("UPDATE saguin_rollups SET up_to = ?, since = ? WHERE name = ?").run(
-      upTo,
-      since,
-      name,
-    );
+    file.prepare("UPDATE saguin_rollups SET up_to = ?, since = ?, definition = ? WHERE name = ?")
+      .run(
+        upTo,
+        since,
+        definition,
+        name,
+      );
     await copy(server, file, name, report);
   }
 }

@@ -173,7 +173,13 @@ class PostgresqlImport {
       );
       await server.run([
         ...createRollup(table, rollup),
-        ["UPDATE saguin_rollups SET up_to = $2, since = $3 WHERE name = $1", name, up_to, since],
+        [
+          "UPDATE saguin_rollups SET up_to = $2, since = $3, definition = $4 WHERE name = $1",
+          name,
+          up_to,
+          since,
+          definition,
+        ],
       ]);
       await this.#copy(name, JSON.parse(definition).by);
       await this.#continueIds(name, tableOfRollup(rollup));

@@ -260,14 +260,19 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     });
   }
 
-  protected loadTables(added: readonly IngestTable[]): Promise<IngestStore> {
+  protected loadTables(wanted: readonly IngestTable[]): Promise<IngestStore> {
     const { writer, writes, ingest } = this.opened();
     const { transactions, tables, maxBytes } = writer.deps;
     return this.#betweenBatches(async () => {
+      const open = ingest?.tables ?? [];
+      const added = wanted.filter(({ name }) => !open.some((table) => table.name === name));
+      for (const table of wanted) {
+        if (!added.includes(table)) await tables.grow(transactions, table);
+      }
       const { maintenances, used } = await openTables(
         transactions,
         added,
-        ingest?.tables ?? [],
+        open,
         maxBytes !== undefined,
       );
       writer.used = used;

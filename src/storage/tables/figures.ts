@@ -2,7 +2,6 @@
  * Stores and merges aggregates, such as the count, sum, minimum and maximum of a numeric column
  * over a time interval.
  */
-import type { Rollup } from "../../config/ingest/table.ts";
 import type { RollupChange, RollupRow } from "../ingest.ts";
 
 export interface Figures {
@@ -65,21 +64,31 @@ export function merged(into: Figures | undefined, later: Figures | undefined): F
 /**
  * - `withdraw` takes source rows out of a bucket.
  * - `complete` adds source rows, unless the bucket already counts as many rows as its table has.
+ * - `refill` replaces figures by those of all stored rows, unless that would lose deleted rows.
  */
-export type Correction = "withdraw" | "complete";
+export type Correction = "withdraw" | "complete" | "refill";
+
+/** Returns the columns that a change reads and writes. Those of removed values come last. */
+export function changedColumns(configured: readonly string[], change: RollupChange): string[] {
+  const { values = configured, state: { removed = [] } } = change;
+  return figureColumns([...new Set([...values, ...removed])]).map(({ name }) => name);
+}
 
 /**
  * Returns the aggregates that a row of a rollup has after a change. If all of them are undefined,
  * the row must be deleted.
- * @param stored the row's cells, or an empty list if there is no row yet
+ * @param stored the row's cells in `columns`, or an empty list if there is no row yet
  */
 export function changedFigures(
+  columns: readonly string[],
   stored: readonly unknown[],
   { figures, others = [] }: RollupRow,
   { replace, correction }: RollupChange,
 ): readonly (Figures | undefined)[] {
   const olds = readFigures(stored);
-  return figures.map((own, i) => {
+  return Array.from({ length: columns.length / FIELDS.length }, (_, i) => {
+    const own = figures[i];
+    if (correction === "refill") return refilled(olds[i], own);
     if (correction === "withdraw") return withdrawn(olds[i], own, others[i]);
     if (correction === "complete") return completed(olds[i], own, others[i]);
     return replace ? own : merged(olds[i], own);
@@ -114,10 +123,8 @@ function completed(stored?: Figures, own?: Figures, others?: Figures): Figures |
   return merged(countOf(stored) < countOf(others) ? { ...others! } : stored, own);
 }
 
-/**
- * This text is stored with the rollup, so that aggregates from different definitions are never
- * merged.
- */
-export function definitionOf(table: string, { every, timeZone, time, by, values }: Rollup): string {
-  return JSON.stringify({ of: table, every, time_zone: timeZone, time, by, values });
+function refilled(stored?: Figures, own?: Figures): Figures | undefined {
+  if (stored === undefined || own === undefined) return stored ?? own;
+  if (stored.last_at < own.first_at) return merged(stored, own);
+  return stored.first_at < own.first_at && stored.count > own.count ? stored : own;
 }

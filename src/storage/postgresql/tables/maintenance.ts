@@ -13,7 +13,7 @@ import type { PostgresqlTransactions } from "../transactions.ts";
 import type { Plan } from "../writes/plan.ts";
 import { cellMaker, LONGEST_INDEXED, SQL_TYPES } from "./cells.ts";
 import { createIndex, indexName, storedIndexes } from "./schema.ts";
-import { tableOfRollup } from "./wide_rollup.ts";
+import { tableBehind } from "./wide_rollup.ts";
 
 /**
  * The start fills the new columns and builds the indexes of a table up to this size. For a larger
@@ -41,17 +41,23 @@ export class TableMaintenance {
   #upTo = 0;
   #building: Promise<void> | undefined;
 
-  private constructor(
-    readonly table: IngestTable,
-    private readonly lowestId: number,
-    readonly highestId: number,
-  ) {}
+  #ids = { lowest: 0, highest: 0 };
+  /** The highest id when the table was opened. The rows up to it are from earlier runs. */
+  highestId = 0;
 
-  /**
-   * Also advances the table's id sequence past the ids already used. The table must already
-   * have its configured columns.
-   */
+  private constructor(public table: IngestTable) {}
+
+  /** The table must already have its configured columns. */
   static async load(runner: Runner, table: IngestTable): Promise<TableMaintenance> {
+    const maintenance = new TableMaintenance(table);
+    await maintenance.read(runner);
+    maintenance.highestId = maintenance.#ids.highest;
+    return maintenance;
+  }
+
+  /** Reads what is left to do, and advances the id sequences past the ids already used. */
+  async read(runner: Runner): Promise<void> {
+    const { table } = this;
     const [[[[lowest, highest]], unfilled], indexes] = await Promise.all([
       runner.run([
         [`SELECT coalesce(min(_id), 0), coalesce(max(_id), 0) FROM ${quoted(table.name)}`],
@@ -61,20 +67,23 @@ export class TableMaintenance {
           table.name,
         ],
         catchUpIds(table.name),
-        ...(table.rollups ?? []).map((rollup) => catchUpIds(rollup.name, tableOfRollup(rollup))),
+        // Removed values can make a rollup wide, so the configuration does not say which it is.
+        ...(table.rollups ?? []).flatMap(({ name }) => [
+          catchUpIds(name),
+          catchUpIds(name, tableBehind(name)),
+        ]),
       ]),
       storedIndexes(runner, table.name),
     ]);
-    const maintenance = new TableMaintenance(table, lowest, highest);
-    maintenance.unfilled = unfilled.map(([name]) => name);
-    maintenance.upgraded = unfilled.filter(([, , upgraded]) => upgraded).map(([name]) => name);
-    maintenance.#upTo = Math.max(0, ...unfilled.map(([, id]) => id));
-    maintenance.indexes = indexes;
-    return maintenance;
+    this.#ids = { lowest, highest };
+    this.unfilled = unfilled.map(([name]) => name);
+    this.upgraded = unfilled.filter(([, , upgraded]) => upgraded).map(([name]) => name);
+    this.#upTo = Math.max(0, ...unfilled.map(([, id]) => id));
+    this.indexes = indexes;
   }
 
   async finishIfSmall(transactions: PostgresqlTransactions): Promise<void> {
-    if (this.highestId - this.lowestId > ROWS_AT_START) return;
+    if (this.#ids.highest - this.#ids.lowest > ROWS_AT_START) return;
     while (this.unfilled.length > 0) {
       const piece = await this.fill(transactions);
       piece.value!(await transactions.transact(piece.statements));
@@ -95,7 +104,8 @@ export class TableMaintenance {
    * rows are filled first.
    */
   async fill(runner: Runner): Promise<Plan> {
-    const { table, unfilled, lowestId, highestId } = this;
+    const { table, unfilled } = this;
+    const { lowest, highest } = this.#ids;
     const columns = columnsOf(table).filter(({ name }) => unfilled.includes(name));
     const rows = await rowsOf(
       runner,
@@ -133,7 +143,7 @@ export class TableMaintenance {
       value: (): IndexProgress => {
         this.#upTo = upTo;
         if (upTo === 0) this.unfilled = [];
-        const done = upTo === 0 ? 1 : (highestId - upTo) / (highestId - lowestId + 2);
+        const done = upTo === 0 ? 1 : (highest - upTo) / (highest - lowest + 2);
         return { table: table.name, index: `values of ${unfilled}`, done };
       },
     };

@@ -23,7 +23,8 @@ import {
 } from "../../../config/ingest/table.ts";
 import { definitionOf as sqliteDefinition } from "../../sqlite/tables/column_sql.ts";
 import { releasedDefinition } from "../../sqlite/tables/released_columns.ts";
-import { BUCKET, definitionOf, figureColumns } from "../../tables/figures.ts";
+import { BUCKET, figureColumns } from "../../tables/figures.ts";
+import { definitionOf, redefine } from "../../tables/rollup_definition.ts";
 import { columnTypes, THIS_SCHEMA } from "../schema.ts";
 import { FLOWING } from "../table_settings.ts";
 import { type Rows, rowsOf, type Runner, type Statement } from "../statement.ts";
@@ -123,15 +124,20 @@ export function createTable(name: string): Statement[] {
 }
 
 export function createRollup(table: IngestTable, rollup: Rollup): Statement[] {
-  const { name, by, values } = rollup;
-  const [wide, stored] = [isWide(rollup), tableOfRollup(rollup)];
-  const figures = wide ? arraysOf(rollup).map(({ array }) => `${array} float8[]`) : [
-    ...figureColumns(values).map(({ name, whole }) => columnSql(name, whole ? "INTEGER" : "REAL")),
-    ...values.map((value) => {
-      const [avg, sum, count] = ["avg", "sum", "count"].map((of) => quoted(`${value}_${of}`));
-      return `${avg} float8 GENERATED ALWAYS AS (${averageSql(sum, count)}) STORED`;
-    }),
+  const { name } = rollup;
+  return [
+    ...createRollupTable(table, rollup),
+    ["DELETE FROM saguin_rollups WHERE name = $1", name],
+    ["INSERT INTO saguin_rollups VALUES ($1, $2, 0)", name, definitionOf(table.name, rollup)],
   ];
+}
+
+function createRollupTable(table: IngestTable, rollup: Rollup): Statement[] {
+  const { by, values } = rollup;
+  const [wide, stored] = [isWide(rollup), tableOfRollup(rollup)];
+  const figures = wide
+    ? arraysOf(rollup).map(({ array }) => `${array} float8[]`)
+    : columnsOfValues(values);
   const columns = [
     ...by.map((column) => columnSql(column, typesOf(table).get(column)!)),
     ...figures,
@@ -148,8 +154,57 @@ export function createRollup(table: IngestTable, rollup: Rollup): Statement[] {
       ? []
       : [createIndex(stored, { name: topicIndex(stored), columns: [...by, BUCKET] })],
     ...wide ? createRollupView(rollup) : [],
-    ["DELETE FROM saguin_rollups WHERE name = $1", name],
-    ["INSERT INTO saguin_rollups VALUES ($1, $2, 0)", name, definitionOf(table.name, rollup)],
+  ];
+}
+
+function columnsOfValues(values: readonly string[]): string[] {
+  return [
+    ...figureColumns(values).map(({ name, whole }) => columnSql(name, whole ? "INTEGER" : "REAL")),
+    ...values.map((value) => {
+      const [avg, sum, count] = ["avg", "sum", "count"].map((of) => quoted(`${value}_${of}`));
+      return `${avg} float8 GENERATED ALWAYS AS (${averageSql(sum, count)}) STORED`;
+    }),
+  ];
+}
+
+async function changesOfValues(
+  runner: Runner,
+  table: IngestTable,
+  rollup: Rollup,
+  stored: string,
+): Promise<Statement[]> {
+  const { name } = rollup;
+  const taken = await rowsOf(runner, "SELECT name FROM saguin_rollups");
+  const next = redefine(stored, table, rollup, taken.flat());
+  if (typeof next === "string") throw mismatch(name, next, "");
+  if (next.text === stored) return [];
+  return [
+    ...next.added.length === 0
+      ? []
+      : addValues(table, { ...rollup, values: next.kept }, next.added),
+    ["UPDATE saguin_rollups SET definition = $2 WHERE name = $1", name, next.text],
+  ];
+}
+
+function addValues(table: IngestTable, old: Rollup, added: readonly string[]): Statement[] {
+  const name = quoted(old.name);
+  const grown = { ...old, values: [...old.values, ...added] };
+  if (!isWide(grown)) {
+    const columns = columnsOfValues(added).map((column) =>
+      `ADD COLUMN ${column}${column.endsWith('_count" numeric') ? " DEFAULT 0" : ""}`
+    );
+    return [[`ALTER TABLE ${name} ${columns}`]];
+  }
+  // The arrays of a wide rollup and its view cannot grow in place.
+  const columns = ["_id", BUCKET, ...old.by, ...figureColumns(old.values).map(({ name }) => name)]
+    .map(quoted);
+  return [
+    [`CREATE TABLE saguin_moved AS SELECT to_jsonb(old) AS cells FROM ${name} old`],
+    [isWide(old) ? `DROP VIEW ${name}` : `DROP TABLE ${name}`],
+    ...createRollupTable(table, grown),
+    [`INSERT INTO ${name} (${columns}) SELECT ${columns}
+      FROM saguin_moved, jsonb_populate_record(NULL::${name}, cells)`],
+    ["DROP TABLE saguin_moved"],
   ];
 }
 
@@ -209,8 +264,9 @@ export async function changesOf(runner: Runner, table: IngestTable): Promise<Sta
   for (const [rollup, [stored], types] of rollups) {
     if (types.size === 0) {
       statements.push(...createRollup(table, rollup));
-    } else if (stored?.[0] !== definitionOf(name, rollup)) {
-      throw mismatch(rollup.name, stored ? `it holds the figures ${stored[0]}` : "it is no rollup");
+    } else if (stored === undefined) throw mismatch(rollup.name, "it is no rollup");
+    else if (stored[0] !== definitionOf(name, rollup)) {
+      statements.push(...await changesOfValues(runner, table, rollup, stored[0]));
     } else if (isWide(rollup) && await isUnusedTable(runner, rollup.name)) {
       // An earlier release created a plain table, in which no row could be stored.
       statements.push([`DROP TABLE ${quoted(rollup.name)}`], ...createRollup(table, rollup));
@@ -316,8 +372,10 @@ function storedForm(column: Column, upgraded?: true): string {
   return JSON.stringify("level" in column.source ? column : { ...column, rules: 2, upgraded });
 }
 
-function mismatch(table: string, why: string): Error {
-  return new Error(
-    `table "${table}" is not what ingest makes of it: ${why}; name another table in ingest.routes, or put this one out of the way`,
-  );
+function mismatch(
+  table: string,
+  why: string,
+  advice = "; name another table in ingest.routes, or put this one out of the way",
+): Error {
+  return new Error(`table "${table}" is not what ingest makes of it: ${why}${advice}`);
 }

@@ -13,6 +13,7 @@ import {
   type ScannedRow,
 } from "../../ingest.ts";
 import { withLongDocuments } from "../../tables/long_documents.ts";
+import { stateOf } from "../../tables/rollup_definition.ts";
 import { storageFailure } from "../failures.ts";
 import type { Ownership } from "../ownership/ownership.ts";
 import { cutAt } from "../reads/messages.ts";
@@ -29,7 +30,6 @@ const CONNECTIONS = 4;
 
 /** Reads and maintains the ingest tables in a PostgreSQL database. */
 export class PostgresqlIngest implements IngestStore, Runner {
-  tables: readonly IngestTable[];
   readonly longestIndexed = LONGEST_INDEXED;
   readonly #idle: PostgresqlReader[];
   readonly #waiting = new Set<(reader: PostgresqlReader) => void>();
@@ -42,7 +42,6 @@ export class PostgresqlIngest implements IngestStore, Runner {
     private readonly place: string,
     private readonly timeoutMs: number,
   ) {
-    this.tables = maintenances.map(({ table }) => table);
     const settings = {
       statement_timeout: timeoutMs,
       jit: "off",
@@ -60,7 +59,10 @@ export class PostgresqlIngest implements IngestStore, Runner {
 
   add(maintenances: readonly TableMaintenance[]): void {
     this.maintenances = [...this.maintenances, ...maintenances];
-    this.tables = this.maintenances.map(({ table }) => table);
+  }
+
+  get tables(): readonly IngestTable[] {
+    return this.maintenances.map(({ table }) => table);
   }
 
   trim(table: number, before: number, after?: number): Promise<number> {
@@ -76,16 +78,21 @@ export class PostgresqlIngest implements IngestStore, Runner {
   }
 
   async rollupState(rollup: string): Promise<RollupState> {
-    const [[upTo, since]] = await rowsOf(
+    const [[definition, upTo, since]] = await rowsOf(
       this,
-      "SELECT up_to, since FROM saguin_rollups WHERE name = $1",
+      "SELECT definition, up_to, since FROM saguin_rollups WHERE name = $1",
       rollup,
     );
-    return { upTo, since: since ?? undefined };
+    return stateOf(definition, upTo, since);
   }
 
   get unfilled(): boolean {
     return this.maintenances.some(({ unfilled }) => unfilled.length > 0);
+  }
+
+  unreadable(name: string): string[] {
+    const { unfilled, upgraded } = this.maintenances.find(({ table }) => table.name === name)!;
+    return unfilled.filter((column) => !upgraded.includes(column));
   }
 
   async buildIndexes(): Promise<IndexProgress | undefined> {
@@ -170,11 +177,8 @@ export class PostgresqlIngest implements IngestStore, Runner {
   }
 
   /** A query on a column that is still being filled would give a wrong result. */
-  #demandFilled(
-    { table, unfilled, upgraded }: TableMaintenance,
-    columns: readonly unknown[],
-  ): void {
-    const column = unfilled.find((name) => columns.includes(name) && !upgraded.includes(name));
+  #demandFilled({ table }: TableMaintenance, columns: readonly unknown[]): void {
+    const column = this.unreadable(table.name).find((name) => columns.includes(name));
     if (column === undefined) return;
     this.#fail(new Error(`the new column ${column} of table ${table.name} is still being filled`));
   }

@@ -23,9 +23,12 @@ export function isWide({ values, by }: Rollup): boolean {
 
 /** A wide rollup's own name belongs to its view, so its table has another. */
 export function tableOfRollup(rollup: Rollup): string {
-  if (!isWide(rollup)) return rollup.name;
-  const hash = createHash("sha256").update(rollup.name).digest("hex").slice(0, 8);
-  return `saguin_${rollup.name.slice(0, 40)}_${hash}`;
+  return isWide(rollup) ? tableBehind(rollup.name) : rollup.name;
+}
+
+export function tableBehind(view: string): string {
+  const hash = createHash("sha256").update(view).digest("hex").slice(0, 8);
+  return `saguin_${view.slice(0, 40)}_${hash}`;
 }
 
 /**

@@ -1,17 +1,21 @@
 import { quoted } from "../../../config/ingest/names.ts";
-import { beginsWith, columnsOf } from "../../../config/ingest/table.ts";
+import { beginsWith, columnsOf, type IngestTable } from "../../../config/ingest/table.ts";
 import { toMilliseconds } from "../../../platform/time/clock.ts";
 import { epochOf } from "../../../platform/time/stepping_clock.ts";
 import type { Write } from "../../database/messages.ts";
 import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 import type { RollupChange } from "../../ingest.ts";
 import { documentOf } from "../../tables/document.ts";
-import { BUCKET, changedFigures, figureCells, figureColumns } from "../../tables/figures.ts";
+import { BUCKET, changedColumns, changedFigures, figureCells } from "../../tables/figures.ts";
+import { definitionAfter } from "../../tables/rollup_definition.ts";
+import { GatheringRunner } from "../gathering.ts";
 import { type Runner, type Statement, transposed, unnest } from "../statement.ts";
+import type { PostgresqlTransactions } from "../transactions.ts";
 import { counting, type Plan, plan } from "../writes/plan.ts";
 import type { PackedRow } from "../writes/publishes.ts";
 import { cellMaker, SQL_TYPES, storableGroup } from "./cells.ts";
 import type { TableMaintenance } from "./maintenance.ts";
+import { changesOf } from "./schema.ts";
 import { PostgresqlWhere } from "./where.ts";
 
 const TRIM_ROWS = 1000;
@@ -39,6 +43,17 @@ export class TableWrites {
     for (const ids of this.#beforeEpoch.values()) {
       for (const { highestId } of maintenances) ids.push(highestId);
     }
+  }
+
+  /** Gives an open table its new columns and rollups. No batch of writes may run meanwhile. */
+  async grow(transactions: PostgresqlTransactions, table: IngestTable): Promise<void> {
+    const maintenance = this.maintenances.find((each) => each.table.name === table.name)!;
+    await transactions.atLength(await changesOf(new GatheringRunner(transactions), table), []);
+    // Every later row needs the new columns, also if one of the next steps fails.
+    maintenance.table = table;
+    this.#inserts = this.maintenances.map(inserter);
+    await maintenance.read(new GatheringRunner(transactions));
+    await maintenance.finishIfSmall(transactions);
   }
 
   nameOf(index: number): string {
@@ -111,16 +126,20 @@ export class TableWrites {
       { name },
     ) => name === rollup)!;
     const table = quoted(rollup);
-    const columns = figureColumns(values).map(({ name }) => quoted(name));
+    const columns = changedColumns(values, change).map(quoted);
     const named = [BUCKET, ...by];
     const keys = rows.map(({ bucket, group }) => [bucket, ...storableGroup(by, group)]);
-    const stored = rows.length === 0 ? [] : await this.runner.run(keys.map((key) => {
+    const selects = keys.map((key): Statement => {
       const where = key.reduce(
         (where, cell, i) => where.among(named[i], [cell]),
         new PostgresqlWhere(),
       );
       return [`SELECT _id, ${columns} FROM ${table} WHERE ${where}`, ...where.values];
-    }));
+    });
+    const [[[definition]], ...stored] = await this.runner.run([
+      ["SELECT definition FROM saguin_rollups WHERE name = $1", rollup],
+      ...selects,
+    ]);
     const all = [...named.map(quoted), ...columns];
     const insert = `INSERT INTO ${table} (${all}) VALUES (${all.map((_, i) => `$${i + 1}`)})`;
     const update = `UPDATE ${table} SET ${
@@ -129,16 +148,17 @@ export class TableWrites {
     return plan(
       ...rows.map((row, i): Statement => {
         const [id, ...cells] = stored[i][0] ?? [];
-        const figures = changedFigures(cells, row, change);
+        const figures = changedFigures(columns, cells, row, change);
         if (!figures.some(Boolean)) return [`DELETE FROM ${table} WHERE _id = $1`, id ?? null];
         if (id === undefined) return [insert, ...keys[i], ...figureCells(figures)];
         return [update, id, ...figureCells(figures)];
       }),
       [
-        "UPDATE saguin_rollups SET up_to = $2, since = $3 WHERE name = $1",
+        "UPDATE saguin_rollups SET up_to = $2, since = $3, definition = $4 WHERE name = $1",
         rollup,
         state.upTo,
         state.since,
+        definitionAfter(definition, change),
       ],
     );
   }

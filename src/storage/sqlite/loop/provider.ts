@@ -183,9 +183,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     return added as AddedStores;
   }
 
-  protected async loadTables(added: readonly IngestTable[]): Promise<IngestStore> {
+  protected async loadTables(wanted: readonly IngestTable[]): Promise<IngestStore> {
     const { writer, writes, queryPool, ingest } = this.opened();
-    const tables = [...ingest?.tables ?? [], ...added];
+    const byName = [...ingest?.tables ?? [], ...wanted].map((each) => [each.name, each] as const);
+    const tables = [...new Map(byName).values()];
     await this.#threads.ask(writer, { ask: "setTables", tables });
     if (!(ingest instanceof SqliteIngest)) {
       return new SqliteIngest(tables, writes, queryPool, this.options.clock);

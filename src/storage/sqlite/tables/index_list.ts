@@ -48,4 +48,9 @@ export function isInSchema(database: DatabaseSync, name: string): boolean {
  * Thrown when an existing table, column or index conflicts with the configuration. The database
  * file is not damaged.
  */
-export class Mismatch extends Error {}
+export class Mismatch extends Error {
+  /** @param advised true if the message also says what to do */
+  constructor(message: string, readonly advised = false) {
+    super(message);
+  }
+}

@@ -8,19 +8,22 @@ import { type IngestTable, type Rollup, typesOf } from "../../../config/ingest/t
 import type { RollupChange, RollupState } from "../../ingest.ts";
 import {
   BUCKET,
+  changedColumns,
   changedFigures,
-  definitionOf,
   figureCells,
   figureColumns,
 } from "../../tables/figures.ts";
+import {
+  definitionAfter,
+  definitionOf,
+  redefine,
+  stateOf,
+} from "../../tables/rollup_definition.ts";
 import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch } from "./index_list.ts";
 import { cached } from "../workers/statements.ts";
 
-/**
- * Throws if the rollup exists with a different definition. Such a rollup is never rebuilt, because
- * the rows that it was computed from may already be deleted.
- */
+/** Throws if the rollup exists, and differs in more than its values. */
 export function createRollup(database: DatabaseSync, table: IngestTable, rollup: Rollup): void {
   const { name, by, values } = rollup;
   const run = (sql: string, ...bound: string[]) => database.prepare(sql).run(...bound);
@@ -28,13 +31,8 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
     "CREATE TABLE IF NOT EXISTS saguin_rollups(name TEXT PRIMARY KEY COLLATE NOCASE, " +
       "definition TEXT NOT NULL, up_to INTEGER NOT NULL, since INTEGER) WITHOUT ROWID",
   );
-  const definition = definitionOf(table.name, rollup);
   if (isInSchema(database, name)) {
-    const stored = database.prepare("SELECT definition FROM saguin_rollups WHERE name = ?").get(
-      name,
-    )?.definition;
-    if (stored === undefined) throw new Mismatch("it is no rollup");
-    if (stored !== definition) throw new Mismatch(`it holds the figures ${stored}`);
+    changeValues(database, table, rollup);
     // An ingest table that was dropped and created again starts its row ids at 1.
     run(
       "UPDATE saguin_rollups SET up_to = 0 WHERE name = ? AND up_to > " +
@@ -47,13 +45,7 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
   const types = typesOf(table);
   const columns = [
     ...by.map((column) => `${quoted(column)} ${storedType(types.get(column)!)}`),
-    ...figureColumns(values).map(({ name, whole }) =>
-      `${quoted(name)} ${whole ? "INTEGER" : "REAL"}`
-    ),
-    ...values.map((value) => {
-      const [avg, sum, count] = ["avg", "sum", "count"].map((of) => quoted(`${value}_${of}`));
-      return `${avg} REAL GENERATED ALWAYS AS (${sum} / ${count}) VIRTUAL`;
-    }),
+    ...columnsOfValues(values),
   ];
   run(
     `CREATE TABLE ${quoted(name)}(_id INTEGER PRIMARY KEY, ${BUCKET} INTEGER NOT NULL, ${
@@ -65,12 +57,44 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
     run(`CREATE INDEX ${indexOn(name, { name: topicIndex(name), columns: [...by, BUCKET] })}`);
   }
   run("DELETE FROM saguin_rollups WHERE name = ?", name);
-  run("INSERT INTO saguin_rollups VALUES (?, ?, 0, NULL)", name, definition);
+  run("INSERT INTO saguin_rollups VALUES (?, ?, 0, NULL)", name, definitionOf(table.name, rollup));
+}
+
+function columnsOfValues(values: readonly string[]): string[] {
+  return [
+    ...figureColumns(values).map(({ name, whole }) =>
+      `${quoted(name)} ${whole ? "INTEGER" : "REAL"}`
+    ),
+    ...values.map((value) => {
+      const [avg, sum, count] = ["avg", "sum", "count"].map((of) => quoted(`${value}_${of}`));
+      return `${avg} REAL GENERATED ALWAYS AS (${sum} / ${count}) VIRTUAL`;
+    }),
+  ];
+}
+
+function changeValues(database: DatabaseSync, table: IngestTable, rollup: Rollup): void {
+  const { name } = rollup;
+  const stored = storedDefinition(database, name);
+  if (stored === undefined) throw new Mismatch("it is no rollup");
+  if (stored === definitionOf(table.name, rollup)) return;
+  const taken = database.prepare("SELECT name FROM saguin_rollups").all();
+  const next = redefine(stored, table, rollup, taken.map(({ name }) => name as string));
+  if (typeof next === "string") throw new Mismatch(next, true);
+  for (const column of columnsOfValues(next.added)) {
+    const counts = column.endsWith('_count" INTEGER') ? " DEFAULT 0" : "";
+    database.prepare(`ALTER TABLE ${quoted(name)} ADD COLUMN ${column}${counts}`).run();
+  }
+  database.prepare("UPDATE saguin_rollups SET definition = ? WHERE name = ?").run(next.text, name);
+}
+
+function storedDefinition(database: DatabaseSync, name: string): string | undefined {
+  return cached(database, "SELECT definition FROM saguin_rollups WHERE name = ?").get(name)
+    ?.definition as string | undefined;
 }
 
 export function rollupState(database: DatabaseSync, name: string): RollupState {
-  const row = cached(database, "SELECT up_to, since FROM saguin_rollups WHERE name = ?").get(name)!;
-  return { upTo: row.up_to as number, since: row.since as number | null ?? undefined };
+  const row = cached(database, "SELECT * FROM saguin_rollups WHERE name = ?").get(name)!;
+  return stateOf(row.definition as string, row.up_to as number, row.since as number | null);
 }
 
 export function changeRollup(
@@ -81,7 +105,7 @@ export function changeRollup(
   const { rows, state } = change;
   const table = quoted(name);
   const keys = [BUCKET, ...by].map(quoted);
-  const columns = figureColumns(values).map(({ name }) => quoted(name));
+  const columns = changedColumns(values, change).map(quoted);
   const all = [...keys, ...columns];
   const find = cached(
     database,
@@ -96,12 +120,13 @@ export function changeRollup(
   for (const row of rows) {
     const { bucket, group } = row;
     const [id, ...cells] = find.get(bucket, ...group) as unknown as number[] | undefined ?? [];
-    const figures = changedFigures(cells, row, change);
+    const figures = changedFigures(columns, cells, row, change);
     if (!figures.some(Boolean)) {
       cached(database, `DELETE FROM ${table} WHERE _id = ?`).run(id ?? null);
     } else if (id === undefined) insert.run(bucket, ...group, ...figureCells(figures));
     else update.run(...figureCells(figures), id);
   }
-  cached(database, "UPDATE saguin_rollups SET up_to = ?, since = ? WHERE name = ?")
-    .run(state.upTo, state.since ?? null, name);
+  const definition = definitionAfter(storedDefinition(database, name)!, change);
+  cached(database, "UPDATE saguin_rollups SET up_to = ?, since = ?, definition = ? WHERE name = ?")
+    .run(state.upTo, state.since ?? null, definition, name);
 }

@@ -59,9 +59,11 @@ function making<T>(table: string, make: () => T): T {
     return make();
   } catch (error) {
     if (!isMismatch(error)) throw error;
+    const advice = error instanceof Mismatch && error.advised
+      ? ""
+      : "; name another table in ingest.routes, or put this one out of the way";
     throw new Error(
-      `table "${table}" is not what ingest makes of it: ${(error as Error).message}; ` +
-        "name another table in ingest.routes, or put this one out of the way",
+      `table "${table}" is not what ingest makes of it: ${(error as Error).message}${advice}`,
       { cause: error },
     );
   }
