@@ -19,6 +19,8 @@ interface UserRow {
   readonly roles: readonly string[] | null;
   readonly unknown_roles: readonly string[];
   readonly client_id: string | null;
+  /** Present if the user was given no roles, and may do everything for lack of an ACL file. */
+  readonly warning?: string;
 }
 
 interface Grant {
@@ -266,7 +268,8 @@ function formButton(label: string, form: () => UserForm, tone?: string): Content
     : closedButton(label, USERS_NEED);
 }
 
-function rolesOf({ roles, unknown_roles: unknown }: UserRow): Content {
+function rolesOf({ roles, unknown_roles: unknown, warning }: UserRow): Content {
+  if (warning) return badge("may do everything: no ACL file", "warn");
   if (roles === null) return "–";
   if (roles.length === 0) return badge("may do nothing", "warn");
   return roles.map((role, i) => [
@@ -314,7 +317,8 @@ const USERS: List<UserRow> = {
     words("roles", "Roles", { kind: "sentence", show: rolesOf }),
     words("client_id", "Client id", { show: (row) => row.client_id ?? "–" }),
   ],
-  facts: ({ name, state }) => [
+  facts: ({ name, state, warning }) => [
+    ["Warning", warning ?? ""],
     ["Note", state === "shadowed" ? "A password file has this name too, and is asked first." : ""],
     [
       "Connections",

@@ -2260,4 +2260,5 @@ components:
         has_password: {type: boolean}
         roles: {type: [array, "null"], items: {type: string}}
         unknown_roles: {type: array, items: {type: string}}
+        warning: {type: string, description: "Says that roles: [] has no effect, because there is no ACL file."}
         client_id: {type: [string, "null"]}

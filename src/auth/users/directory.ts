@@ -104,7 +104,7 @@ export class UserDirectory {
     const { name } = record;
     const { maxUsers } = this.options;
     return this.#inTurn(name, async () => {
-      const user = withNewId({ ...record, roles: this.#rolesAfter(null, record.roles) });
+      const user = withNewId(this.#withRoles(record, null));
       this.#check(user, undefined);
       if (this.#users.has(name)) throw new UserRefused("taken", "this user exists already");
       if (this.options.inPasswordFile(name)) {
@@ -127,7 +127,8 @@ export class UserDirectory {
   change(name: string, change: UserChange): Promise<StoredUser> {
     return this.#inTurn(name, async () => {
       const before = this.#existing(name);
-      const user = { ...before, ...change, roles: this.#rolesAfter(before.roles, change.roles) };
+      const asked = { ...before, ...change };
+      const user = change.roles === undefined ? asked : this.#withRoles(asked, before.roles);
       this.#check(user, before);
       await this.#write(name, user, change.disabled ? { ...before, disabled: true } : undefined);
       return user;
@@ -159,9 +160,11 @@ export class UserDirectory {
   }
 
   /** Without an ACL file there are no roles to choose, so an empty list takes nothing away. */
-  #rolesAfter(before: UserRecord["roles"], asked = before): UserRecord["roles"] {
-    const isChoice = before !== null || asked?.length !== 0 || this.options.roles() !== undefined;
-    return isChoice ? asked : null;
+  #withRoles<User extends UserRecord>(asked: User, before: UserRecord["roles"]): User {
+    const { askedNoRoles: _, ...user } = asked;
+    const isChoice = before !== null || asked.roles?.length !== 0 ||
+      this.options.roles() !== undefined;
+    return (isChoice ? user : { ...user, roles: null, askedNoRoles: true }) as User;
   }
 
   #check(user: StoredUser, before: StoredUser | undefined): void {

@@ -5,7 +5,12 @@
 import { scopesAllow, USERS } from "../../../auth/scopes.ts";
 import { LockedOutOnly, type UserChange, UserRefused } from "../../../auth/users/directory.ts";
 import type { UserSource } from "../../../auth/users/source.ts";
-import { LONGEST_PASSWORD_BYTES, MOST_ROLES, type StoredUser } from "../../../auth/users/user.ts";
+import {
+  ignoredRolesWarning,
+  LONGEST_PASSWORD_BYTES,
+  MOST_ROLES,
+  type StoredUser,
+} from "../../../auth/users/user.ts";
 import {
   failureResponse,
   HttpError,
@@ -135,6 +140,7 @@ function rowOf(users: UserSource, user: StoredUser) {
     roles: user.roles,
     unknown_roles: users.directory.unknownRoles(user.roles),
     client_id: user.clientId ?? null,
+    ...users.ignoresRolesOf(user.name) && { warning: ignoredRolesWarning("this user") },
   };
 }
 
