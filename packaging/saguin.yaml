@@ -4,6 +4,7 @@
 
 broker:
   id: saguin # what log lines and metrics call this broker
+  start_link: false # the log never gets a link that allows everything on the page
   mqtt:
     listen:
       tcp:

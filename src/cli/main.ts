@@ -11,6 +11,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { Findings } from "../config/yaml/finding.ts";
 import { visible } from "../platform/text/visible.ts";
 import { ignoredVariableWarnings } from "../config/defaults/ignored_variables.ts";
+import type { ConfigurationPair } from "../config/in_force.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { anonymousBeyondLoopback } from "../config/checks/listeners.ts";
 import { wideTableWarnings } from "../config/checks/postgresql.ts";
@@ -58,6 +59,7 @@ export interface Dependencies {
   readonly missingFolders?: typeof missingFolders;
   /** Optional, like the two above, so that tests can run without real files. */
   readonly retainedWarnings?: (configuration: Configuration) => Promise<RetainedWarnings>;
+  readonly settingWarnings?: (loaded: ConfigurationPair) => Promise<readonly string[]>;
   readonly options: LoadOptions;
 }
 
@@ -76,6 +78,8 @@ export function realDependencies(
     missingFolders,
     retainedWarnings: async (configuration) =>
       (await import("./retained_warnings.ts")).retainedWarnings(configuration),
+    settingWarnings: async (loaded) =>
+      (await import("../server/warnings/for_check.ts")).warningsForCheck(loaded),
     options: {
       ...DEFAULT_LOAD_OPTIONS,
       readFile: (path) => readNamedFile(path, true),
@@ -249,6 +253,9 @@ async function checkConfig(file: string, output: boolean, on: Dependencies): Pro
   if (good) {
     const retained = await on.retainedWarnings?.(loaded.configuration);
     warn(loaded, on);
+    for (const sentence of await on.settingWarnings?.(loaded) ?? []) {
+      on.stderr(`warning: ${visible(sentence)}\n`);
+    }
     for (const sentence of loaded.skippedKeys) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const sentence of retained?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
     summary = summaryOf(file, loaded) + (retained?.note ? `note: ${visible(retained.note)}\n` : "");

@@ -74,6 +74,8 @@ export function loadConfiguration(
   const settings = walk(prepared.root, findings, options);
   settings.overrides = overrides;
   settings.complete = prepared.complete;
+  settings.shortBlocks = prepared.shortBlocks;
+  settings.formerPlaces = prepared.formerPlaces;
   settings.emptyFile = root.form === "empty" && path !== NO_FILE;
   checkLimits(settings, findings);
   checkStorage(settings, findings, options.emptyDatabaseBytes);

@@ -4,6 +4,7 @@
  */
 import type { Place } from "./yaml/finding.ts";
 import { NO_OVERRIDES } from "./defaults/overrides.ts";
+import type { FormerPlaces } from "./defaults/storage.ts";
 import { type Key, NONE, type SettingValue } from "./table/key.ts";
 
 export interface Setting {
@@ -110,6 +111,9 @@ export class Settings extends Block {
    * compatibility, such a file keeps the old defaults.
    */
   complete = true;
+  /** The paths of the blocks without which the file would be complete. */
+  shortBlocks: readonly string[] = [];
+  formerPlaces: FormerPlaces = { folders: [], written: [] };
   /** True if the file has no key at all, which may be the result of a failed copy. */
   emptyFile = false;
 

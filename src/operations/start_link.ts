@@ -10,13 +10,15 @@ import type { Settings } from "../config/settings.ts";
 /** The user of the startup link. No real user has this name, because it contains a colon. */
 export const LINK_USER = "link:start";
 
-/**
- * Returns undefined, which disables the link, if `actions: false` is written, or if the file sets
- * every key that an early release required. Such a file keeps the old defaults.
- */
+/** Returns undefined if the settings give no link. */
 export function tokenFor(settings: Settings): string | undefined {
-  if (settings.complete || hidesPayloads(settings)) return undefined;
-  return randomBytes(18).toString("base64url");
+  return hasStartLink(settings) ? randomBytes(18).toString("base64url") : undefined;
+}
+
+/** A file that sets every key that an early release required keeps that release's default. */
+export function hasStartLink(settings: Settings): boolean {
+  const wanted = settings.block("broker").flag("start_link") ?? !settings.complete;
+  return wanted && !hidesPayloads(settings);
 }
 
 /** Returns true if `actions: false` is written, and is not just the default. */

@@ -17,6 +17,7 @@ import { logRetention, oneAtATime, reload } from "./reload/reload.ts";
 import { Services } from "./services/services.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
 import { awaitLeases, standBy } from "./standby.ts";
+import { settingWarnings } from "./warnings/settings.ts";
 
 /**
  * Runs a broker until a signal stops it, and returns the exit code. Ports are bound before storage
@@ -79,6 +80,7 @@ export async function startBroker(
       services.bindForClients();
       for (const socket of sockets) socket.bindFurther(log);
     } else if (!await awaitLeases(providers, stop.requested, log)) return STOPPED;
+    services.warnOf(await settingWarnings({ configuration, settings }));
     broker = await Broker.open(
       context,
       configuration,
@@ -109,7 +111,7 @@ export async function startBroker(
     );
     stop.progress = () => stopProgress(providers);
     stop.running();
-    if (!settings.complete) {
+    if (!settings.complete || operations?.token !== undefined) {
       (await import("./banner.ts")).printBanner(broker, running.inForce, services.addresses);
     }
     const tried = warnOfFewDescriptors(maxConnections, () => admission.open, log);

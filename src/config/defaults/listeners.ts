@@ -25,9 +25,12 @@ function portVariable(service: Service) {
   return service === "http" ? undefined : PORT_VARIABLES[service];
 }
 
-/** Early saguin versions required `address`, so a file without it is for a newer version. */
-export function lacksAddress(root: MapNode): boolean {
-  return SERVICES.some((service) => {
+/**
+ * Returns the paths of the blocks with a listener that has no address. Early saguin versions
+ * required `address`, so a file without it is for a newer version.
+ */
+export function blocksWithoutAddress(root: MapNode): string[] {
+  return SERVICES.filter((service) => {
     const block = lookUp(root, "broker", service);
     if (block === undefined) return false;
     const listen = lookUp(block, "listen");
@@ -36,7 +39,13 @@ export function lacksAddress(root: MapNode): boolean {
       lookUp(listen, kind)?.form === "empty" ||
       mappings(lookUp(listen, kind)).some((listener) => lookUp(listener, "address") === undefined)
     );
-  });
+  }).map((service) => `broker.${service}`);
+}
+
+/** Returns true if the start prints a link, and so opens the page that the link leads to. */
+export function wantsStartLink(root: MapNode, complete: boolean): boolean {
+  const written = textAt(root, "broker", "start_link");
+  return written === undefined ? !complete : /^true$/i.test(written);
 }
 
 export class DefaultListeners {
@@ -78,7 +87,8 @@ export class DefaultListeners {
     }
     if (asked) return true;
     if (service === "mqtt") return !this.complete || variables.SAGUIN_BIND !== undefined;
-    return block !== undefined || (service === "operations" && !this.complete);
+    return block !== undefined ||
+      (service === "operations" && wantsStartLink(this.root, this.complete));
   }
 
   #fillAddress(service: Service, kind: "tcp" | "ws", listener: MapNode): void {

@@ -9,10 +9,15 @@
  * 4. Shortcut variables, such as `SAGUIN_DATA`.
  * 5. Defaults.
  */
-import { DefaultListeners, lacksAddress, PORT_VARIABLES } from "./listeners.ts";
-import { completeStorage } from "./storage.ts";
+import {
+  blocksWithoutAddress,
+  DefaultListeners,
+  PORT_VARIABLES,
+  wantsStartLink,
+} from "./listeners.ts";
+import { completeStorage, type FormerPlaces, formerPlaces } from "./storage.ts";
 import { type DocumentNode, type MapNode, readDocument } from "../yaml/document.ts";
-import { fill, lookUp, outsideFile, put, scalar, section } from "./draft.ts";
+import { fill, lookUp, outsideFile, put, scalar, section, textAt } from "./draft.ts";
 import { environmentPasswordFile, LOGIN_VARIABLES } from "./environment_login.ts";
 import { Findings } from "../yaml/finding.ts";
 import type { ReadFile } from "../named_files.ts";
@@ -42,6 +47,9 @@ interface PreparedDocument {
    * compatibility, such a file keeps the old defaults.
    */
   readonly complete: boolean;
+  /** The paths of the blocks without which the file would be complete. */
+  readonly shortBlocks: readonly string[];
+  readonly formerPlaces: FormerPlaces;
 }
 
 export function configures(variables: Variables): boolean {
@@ -61,10 +69,12 @@ export function prepare(
   const { variables } = overrides;
   inlineIncludes(lookUp(file, "channels"), readFile, findings);
   inlineIncludes(lookUp(file, "broker", "storage", "providers"), readFile, findings);
-  const complete = isComplete(file);
+  const short = shortBlocks(file);
+  const complete = short?.length === 0;
   const before = findings.all.length;
   const root = substitute(file, variables, complete, findings) as MapNode;
   if (findings.all.length > before) return undefined;
+  const former = formerPlaces(root, overrides);
   expandPresence(root);
   expandHttp(root);
   const hasHttp = lookUp(root, "broker", "http") !== undefined;
@@ -74,7 +84,7 @@ export function prepare(
   fillIngest(root, variables.SAGUIN_INGEST);
   completeStorage(root, overrides);
   if (LOGIN_VARIABLES.some((name) => name in variables)) {
-    const page = !complete || PORT_VARIABLES.operations in variables ||
+    const page = wantsStartLink(root, complete) || PORT_VARIABLES.operations in variables ||
       lookUp(root, "broker", "operations") !== undefined;
     fillLogin(root, page ? ["mqtt", "operations"] : ["mqtt"]);
     try {
@@ -85,16 +95,25 @@ export function prepare(
     }
   }
   new DefaultListeners(root, overrides, complete, findings).apply();
-  return { root, complete };
+  return { root, complete, shortBlocks: short ?? [], formerPlaces: former };
 }
 
-function isComplete(file: MapNode): boolean {
+/**
+ * Returns the paths of the blocks that leave an address or a provider's type or location to the
+ * defaults. Returns undefined if the file would not be complete without those blocks either.
+ */
+function shortBlocks(file: MapNode): string[] | undefined {
   const storage = lookUp(file, "broker", "storage");
-  if (lookUp(file, "broker", "id") === undefined || storage === undefined) return false;
-  if (ONCE_REQUIRED.some((key) => lookUp(storage, key) === undefined)) return false;
+  if (lookUp(file, "broker", "id") === undefined || storage === undefined) return undefined;
+  if (ONCE_REQUIRED.some((key) => lookUp(storage, key) === undefined)) return undefined;
   const copy: MapNode = { form: "map", place: file.place, entries: [] };
   put(section(copy, "broker")!, "storage", structuredClone(storage));
-  return !completeStorage(copy, NO_OVERRIDES) && !lacksAddress(file);
+  const providers = [...completeStorage(copy, NO_OVERRIDES)];
+  if (providers.some((name) => name === textAt(storage, "default"))) return undefined;
+  return [
+    ...blocksWithoutAddress(file),
+    ...providers.map((name) => `broker.storage.providers.${name}`),
+  ];
 }
 
 /**

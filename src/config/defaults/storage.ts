@@ -12,12 +12,42 @@ import { DEFAULT_DATA_FOLDER, DEFAULT_PROVIDER_NAME } from "../table/storage.ts"
  * The default if `file_path` is not configured. Such a broker usually runs on a small gateway,
  * where small pages reduce the wear on the SD card.
  */
-const GATEWAY_PAGE_SIZE = "512";
+export const GATEWAY_PAGE_SIZE = "512";
 
-/** Returns true if a missing key was required in early saguin versions. */
-export function completeStorage(root: MapNode, { data, variables }: Overrides): boolean {
+/** The places in which a broker may have kept its data before its file or its flags changed. */
+export interface FormerPlaces {
+  /** The default data folder, and those that `--data` and `SAGUIN_DATA` name. */
+  readonly folders: readonly string[];
+  /** The values of `file_path` and `snapshot_dir` in the file. A flag or a variable may replace them. */
+  readonly written: readonly string[];
+}
+
+/** Call it before variables and flags are written into `root`. */
+export function formerPlaces(root: MapNode, { data, variables }: Overrides): FormerPlaces {
+  const given = [data, variables.SAGUIN_DATA].filter((folder) => folder !== undefined);
+  return {
+    folders: [
+      absolutePath(DEFAULT_DATA_FOLDER, root.place),
+      ...given.map((folder) => absolutePath(folder, outsideFile("--data"))),
+    ],
+    written: mappings(lookUp(root, "broker", "storage", "providers"))
+      .flatMap(({ entries }) => entries)
+      .flatMap(({ value }) => [lookUp(value, "file_path"), lookUp(value, "snapshot_dir")])
+      .flatMap((node) => node?.form === "scalar" ? absolutePath(node.text, node.place) : []),
+  };
+}
+
+/** Returns the name of a provider's database or snapshot folder inside the data folder. */
+export function defaultLocation(provider: string, type: "sqlite" | "memory"): string {
+  const stem = provider === DEFAULT_PROVIDER_NAME ? "saguin" : encodeURIComponent(provider);
+  return type === "sqlite" ? `${stem}.db` : `${stem}-snapshots`;
+}
+
+/** Returns the names of the providers that lacked a key which early saguin versions required. */
+export function completeStorage(root: MapNode, { data, variables }: Overrides): Set<string> {
+  const filled = new Set<string>();
   const storage = section(root, "broker", "storage");
-  if (storage === undefined) return false;
+  if (storage === undefined) return filled;
   const given = data ?? variables.SAGUIN_DATA;
   const place = given === undefined
     ? root.place
@@ -32,22 +62,20 @@ export function completeStorage(root: MapNode, { data, variables }: Overrides): 
     section(storage, "providers", textAt(storage, "default") ?? DEFAULT_PROVIDER_NAME);
   }
   const names: string[] = [];
-  let filled = false;
   for (const group of mappings(lookUp(storage, "providers"))) {
     for (const { key: name } of [...group.entries]) {
       names.push(name);
       const provider = section(group, name);
       if (provider === undefined) continue;
-      filled ||= lookUp(provider, "type") === undefined;
+      if (lookUp(provider, "type") === undefined) filled.add(name);
       fill(provider, "type", typeByKeys(provider));
       const type = textAt(provider, "type");
       if (type !== "sqlite" && type !== "memory") continue;
       const key = type === "sqlite" ? "file_path" : "snapshot_dir";
       const written = textAt(provider, key);
       if (lookUp(provider, key) === undefined) {
-        filled = true;
-        const stem = name === DEFAULT_PROVIDER_NAME ? "saguin" : encodeURIComponent(name);
-        put(provider, key, inFolder(type === "sqlite" ? `${stem}.db` : `${stem}-snapshots`));
+        filled.add(name);
+        put(provider, key, inFolder(defaultLocation(name, type)));
         if (type === "sqlite") fill(provider, "page_size", GATEWAY_PAGE_SIZE);
       } else if (data !== undefined && written && !(type === "memory" && written === "none")) {
         put(provider, key, inFolder(basename(written)));

@@ -33,6 +33,14 @@ export const PROCESS_KEYS = [
     doc: "Whether to wait for another broker on the same storage to stop, and then take over.",
   },
   {
+    path: "broker.start_link",
+    field: false,
+    kind: flag,
+    default: { says: "true unless the file is complete" },
+    doc: "Whether a start prints the [link with the token](page.md#the-link-with-the-token), and " +
+      "opens the page without an `operations` block.",
+  },
+  {
     path: "broker.mqtt",
     kind: block,
     doc: "MQTT and its logins.",

@@ -26,6 +26,7 @@ import { PresenceSwitch } from "./presence_switch.ts";
 import { type Prepare, reloadListener, reloadLogLevel } from "../reload/reload.ts";
 import { reloadBridges } from "../reload/bridges.ts";
 import { reloadChannels, reloadIngest } from "../reload/data.ts";
+import { problemsOf, type SettingWarning } from "../warnings/settings.ts";
 
 /** How long connections have to receive their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
@@ -46,6 +47,7 @@ export class Services {
   readonly #presence: PresenceSwitch;
   /** `join` sets it. A reload runs only after the broker is open. */
   #broker!: Broker;
+  #warnings: readonly SettingWarning[] = [];
 
   private constructor(
     private readonly configuration: Configuration,
@@ -105,6 +107,12 @@ export class Services {
   bindForClients(): void {
     const { amqp, http } = this.features;
     for (const listener of [...this.mqtt, amqp, http]) listener?.bind();
+  }
+
+  /** Logs the warnings, and keeps them for the page. */
+  warnOf(warnings: readonly SettingWarning[]): void {
+    for (const { message, fields } of warnings) this.context.log.warn(message, fields);
+    this.#warnings = warnings;
   }
 
   /** Opens what the features have stored. The core calls it before it restores the sessions. */
@@ -172,7 +180,8 @@ export class Services {
       },
       problems: () =>
         [certificates, sources, backups, this.#presence.service]
-          .flatMap((service) => service?.problems() ?? []),
+          .flatMap((service) => service?.problems() ?? [])
+          .concat(problemsOf(this.#warnings)),
       parked: (name: string) => features.bridges?.parked(name),
       seekable: (name: string) => features.bridges?.seekable(name),
       bridges: () => features.bridges?.reports(),

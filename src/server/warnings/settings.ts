@@ -1,0 +1,87 @@
+/**
+ * Finds the settings that are valid, but do not do what their writer expects. `--check-config`, the
+ * log of a start and the page's "Needs attention" all show what is found here.
+ */
+import { providersInUse } from "../../broker/broker.ts";
+import { GATEWAY_PAGE_SIZE } from "../../config/defaults/storage.ts";
+import type { ConfigurationPair } from "../../config/in_force.ts";
+import type { Block } from "../../config/settings.ts";
+import { hasStartLink } from "../../operations/start_link.ts";
+import type { LogFields } from "../../platform/log/log.ts";
+import type { Problem } from "../../platform/problem.ts";
+import { emptyProviders, unusedData } from "./unused_data.ts";
+
+export interface SettingWarning {
+  /** The constant text for the log. `text` is the sentence for the check and the page. */
+  readonly message: string;
+  readonly fields: LogFields;
+  readonly text: string;
+  /** Undefined for a warning that the page does not show. */
+  readonly problem?: Pick<Problem, "kind" | "subject">;
+}
+
+/** The keys that only say where a provider is. A provider with no others may be a spare one. */
+const LOCATION_KEYS = ["type", "file_path", "snapshot_dir", "url", "schema", "password_file"];
+
+/** Call it before the providers are opened, because opening creates their files. */
+export async function settingWarnings(loaded: ConfigurationPair): Promise<SettingWarning[]> {
+  return [...await ofUnusedData(loaded), ...ofUnusedProviders(loaded), ...ofStartLink(loaded)];
+}
+
+export function problemsOf(warnings: readonly SettingWarning[]): Problem[] {
+  return warnings.flatMap(({ problem, text }) =>
+    problem === undefined ? [] : { ...problem, severity: "warning", text }
+  );
+}
+
+async function ofUnusedData(loaded: ConfigurationPair): Promise<SettingWarning[]> {
+  const unused = unusedData(loaded).join(", ");
+  if (unused === "") return [];
+  return (await emptyProviders(loaded.configuration)).map(({ name, unread }) => ({
+    message: "a provider starts empty while stored data lies unused",
+    fields: { provider: name, unused, unread },
+    text: `provider ${name} ${unread === undefined ? "starts" : "may start"} empty, while the ` +
+      `data in ${unused} lies unused; to keep using that data, give the provider its place, or ` +
+      `migrate it${unread === undefined ? "" : ` (the provider cannot be read: ${unread})`}`,
+    problem: { kind: "unused_data", subject: name },
+  }));
+}
+
+function ofUnusedProviders({ configuration, settings }: ConfigurationPair): SettingWarning[] {
+  const used = providersInUse(configuration);
+  return settings.block("broker").block("storage").list("providers").flatMap((provider) => {
+    const { name } = provider;
+    const keys = writtenKeys(provider).filter((key) => !LOCATION_KEYS.includes(key)).join(", ");
+    if (used.has(name) || keys === "") return [];
+    const inUse = [...used].join(" or ");
+    return {
+      message: "a provider has settings but stores nothing",
+      fields: { provider: name, settings: keys, in_use: inUse },
+      text: `provider ${name} stores nothing, so its settings have no effect (${keys}); ` +
+        `move them to provider ${inUse}, or name ${name} in a storage key`,
+      problem: { kind: "unused_provider", subject: name },
+    };
+  });
+}
+
+/** The defaults write the small page size into a provider without a `file_path`. */
+function writtenKeys({ settings }: Block): string[] {
+  return [...settings].filter(([key, { written, text }]) =>
+    written && !(key === "page_size" && text === GATEWAY_PAGE_SIZE)
+  ).map(([key]) => key);
+}
+
+/** The page does not show this, because its readers need not learn where to find the link. */
+function ofStartLink({ configuration, settings }: ConfigurationPair): SettingWarning[] {
+  const blocks = settings.shortBlocks.join(", ");
+  const isChosen = settings.at("broker.start_link")?.written === true;
+  const hasPage = configuration.operations?.listeners.some(({ kind }) => kind !== "unix");
+  if (blocks === "" || isChosen || !hasPage || !hasStartLink(settings)) return [];
+  return [{
+    message: "a block gives this file the link with the token",
+    fields: { block: blocks, advice: "write broker.start_link: false to start without the link" },
+    text: `only because an address, type or location is left out in ${blocks}, each start opens ` +
+      "the page and prints a link with a token that allows everything there, also to readers of " +
+      "the journal; write broker.start_link: false, or true if you want the link",
+  }];
+}

@@ -1,0 +1,184 @@
+/** What the check, the start and the page say of settings that do not do what they seem to. */
+import assert from "node:assert/strict";
+import { hasStartLink } from "../../src/operations/start_link.ts";
+import { accepted, load } from "../config/support.ts";
+import { ShortStart } from "../operations/short_start.ts";
+import { temporaryPlace } from "../support/broker_process.ts";
+import { published } from "../support/clients.ts";
+import { WireClient } from "../support/wire.ts";
+import { command } from "./checked.ts";
+
+async function warnings(file: string, ...flags: string[]): Promise<string> {
+  const { code, stderr } = await command(["--check-config", file, ...flags]);
+  assert.equal(code, 0, stderr);
+  return stderr.replaceAll(/^.* needs the folder .*\n/gm, "");
+}
+
+async function problems(start: ShortStart): Promise<string> {
+  const { problems } = await (await start.ask("operations/overview/status")).json();
+  return problems.map(({ text }: { text: string }) => text).join("\n");
+}
+
+/** A folder with files that have a content, and a way to check a configuration in it. */
+function folderWith(...files: string[]) {
+  const { directory } = temporaryPlace();
+  for (const file of files) {
+    Deno.mkdirSync(`${directory}/${file}`.replace(/[^/]+$/, ""), { recursive: true });
+    Deno.writeTextFileSync(`${directory}/${file}`, "data");
+  }
+  return {
+    directory,
+    async check(text: string, ...flags: string[]): Promise<string> {
+      Deno.writeTextFileSync(`${directory}/saguin.yaml`, text);
+      return (await warnings(`${directory}/saguin.yaml`, ...flags)).replaceAll(`${directory}/`, "");
+    },
+    [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }),
+  };
+}
+
+const providers = (text: string, keys = "") => `broker: {storage: {${keys}providers: {${text}}}}`;
+
+Deno.test("S240 the check names the data that an empty provider leaves behind", async () => {
+  const cases = [
+    ["saguin-data/saguin.db", providers("shared: {file_path: shared.db}")],
+    ["saguin-data/saguin.db", providers("renamed: {}")],
+    ["saguin-data/first.db", "broker: {id: a}"],
+    ["saguin-data/saguin.db", providers("disk: {type: memory}")],
+    ["saguin-data/saguin.db", providers("disk: {snapshot_dir: none}")],
+    ["saguin-data/saguin-snapshots/saguin.sessions", "broker: {id: a}"],
+    ["var/saguin.db", providers("disk: {file_path: var/other.db}")],
+    ["old.db", providers("a: {file_path: old.db}, b: {}", "default: b, ")],
+    ["old/saguin.sessions", providers("a: {snapshot_dir: old}, disk: {}")],
+    ["old.db", providers("a: {file_path: old.db}"), "--data", "/nowhere"],
+    ["saguin-data/saguin.db", "broker: {id: a}", "--data", "/nowhere"],
+  ];
+  for (const [file, text, ...flags] of cases) {
+    using folder = folderWith(file);
+    const unused = file.replace("/saguin.sessions", "");
+    const said = await folder.check(text, ...flags);
+    assert.ok(said.includes(`starts empty, while the data in ${unused} lies unused`), text + said);
+  }
+});
+
+Deno.test("S240 other files, a link to the database and a provider without snapshots are no finding", async () => {
+  using folder = folderWith("var/another-program.db", "saguin-data/notes.txt", "old.db");
+  assert.equal(await folder.check(providers("disk: {file_path: var/new.db}")), "");
+  Deno.symlinkSync(`${folder.directory}/old.db`, `${folder.directory}/saguin-data/saguin.db`);
+  assert.equal(await folder.check(providers("disk: {file_path: old.db}")), "");
+  using moved = folderWith("saguin-data/saguin.db", "new/saguin.sessions");
+  const channel = "\nchannels: {a: {type: latest, storage: ram, retention_period: none}}";
+  const both = providers("disk: {snapshot_dir: new}, ram: {snapshot_dir: none}");
+  assert.equal(await moved.check(both + channel), "");
+});
+
+Deno.test("S241 a provider that stores nothing is warned of if it has more than a place", async () => {
+  using folder = folderWith();
+  const spare = (keys: string) => folder.check(providers(`a: {}, b: {${keys}}`, "default: a, "));
+  assert.equal(await spare(""), "");
+  assert.equal(await spare("type: sqlite, file_path: b.db"), "");
+  for (
+    const key of ["acknowledge: synced", "backup_dir: b", "max_bytes: 1GiB", "page_size: 4096"]
+  ) {
+    assert.match(await spare(key), new RegExp(`b stores nothing.*\\(${key.split(":")[0]}\\).* a,`));
+  }
+});
+
+Deno.test("S240, S241 the start and the page warn too, until the new provider has data", async () => {
+  await using start = await ShortStart.open();
+  const { broker } = start;
+  const retain = async () => {
+    using client = await WireClient.connected(start.port);
+    await published(client, "a", "1", { retain: true });
+  };
+  await retain();
+  const text = Deno.readTextFileSync(broker.configurationPath)
+    .replace("providers: {", "default: new, $&new: {}, ")
+    .replace("type: sqlite", "acknowledge: synced");
+  broker.configure(() => text);
+  const empty = new RegExp(`provider new starts empty, while the data in ${broker.database} lies`);
+  assert.match(await warnings(broker.configurationPath), empty);
+  await start.restart();
+  await broker.line(/WARN.*a provider starts empty while stored data lies unused.*broker\.db/);
+  await broker.line(/WARN.*a provider has settings but stores nothing.*acknowledge/);
+  // By now the new file exists, and has the history of the page.
+  await start.restart();
+  assert.match(await problems(start), empty);
+  assert.match(await problems(start), /provider disk stores nothing/);
+  await retain();
+  assert.doesNotMatch(await warnings(broker.configurationPath), /starts empty/);
+});
+
+const COMPLETE = (more: string, provider = "") =>
+  `broker:
+  id: a
+  mqtt: {listen: {tcp: {address: "127.0.0.1:1883"}}}
+  storage:
+    default: a
+    default_retention_period: 7d
+    default_retention_bytes: none
+    providers: {a: {type: sqlite, file_path: a.db}, ${provider}}
+  ${more}`;
+
+Deno.test("05 17.40 a link that only a block brings is warned of, unless the file chooses", async () => {
+  using folder = folderWith();
+  for (const block of ["http: {}", "http: true", "amqp: {}", "operations: {}"]) {
+    assert.match(
+      await folder.check(COMPLETE(block)),
+      /left out in broker\.\w+, .* link with a token/,
+    );
+  }
+  assert.match(await folder.check(COMPLETE("", "b: {}")), /broker.storage.providers.b, .* link/);
+  for (const chosen of ["start_link: true", "start_link: false", "operations: {actions: false}"]) {
+    assert.equal(await folder.check(COMPLETE(`http: {}\n  ${chosen}`)), "");
+  }
+  assert.equal(await folder.check(COMPLETE("")), "");
+  assert.equal(await folder.check("broker: {id: a, http: {}}"), "");
+});
+
+Deno.test("05 17.40 start_link decides on the link and on the page that comes with it", () => {
+  const granted = (more: string) => {
+    const loading = load(COMPLETE(more));
+    return [accepted(loading).operations !== undefined, hasStartLink(loading.settings)];
+  };
+  assert.deepEqual(granted("http: {}"), [true, true]);
+  assert.deepEqual(granted("http: {}\n  start_link: false"), [false, false]);
+  assert.deepEqual(granted("operations: {}\n  start_link: false"), [true, false]);
+  assert.deepEqual(granted("start_link: true"), [true, true]);
+});
+
+Deno.test("05 17.40 no shipped file gets the link because of a block", () => {
+  const root = new URL("../../", import.meta.url).pathname;
+  const variables = { SAGUIN_BROKER__HTTP__LISTEN__TCP__ADDRESS: "127.0.0.1:9999" };
+  const fixtures = [...Deno.readDirSync(`${root}fixtures`)].map(({ name }) => `fixtures/${name}`);
+  for (const file of ["packaging/saguin.yaml", ...fixtures]) {
+    if (!/(?<!\.acl|annotated)\.yaml$/.test(file)) continue;
+    const text = Deno.readTextFileSync(root + file);
+    if (/^ {2}http:/m.test(text)) continue;
+    const [before, after] = [text, text.replace(/^broker:\n/m, "$&  http: {}\n")]
+      .map((each) => load(each, {}, { overrides: { variables } })).map((loading) =>
+        accepted(loading) && hasStartLink(loading.settings)
+      );
+    assert.equal(after, before, file);
+  }
+});
+
+Deno.test("G3.13 roles: [] without an ACL file is warned of everywhere, until the roles are chosen", async () => {
+  await using start = await ShortStart.open("auth: {users: {}}");
+  const { broker } = start;
+  const post = async (verb: string, body: object) =>
+    (await start.ask(`users/${verb}`, body)).json();
+  const said = /roles: \[\] has no effect without an ACL file.* may do everything/;
+  assert.equal((await post("add", { name: "plain", password: "secret" })).warning, undefined);
+  assert.doesNotMatch(await problems(start) + await warnings(broker.configurationPath), said);
+  assert.match((await post("add", { name: "ada", password: "secret", roles: [] })).warning, said);
+  await broker.line(said);
+  assert.match((await post("change", { name: "plain", roles: [] })).warning, said);
+  assert.match((await post("change", { name: "ada", password: "another" })).warning, said);
+  await start.restart();
+  assert.match(await broker.line(said), /users=2/);
+  assert.match(await problems(start), said);
+  assert.match(await warnings(broker.configurationPath), /user (ada|plain) and 1 more may do/);
+  assert.equal((await post("disable", { name: "plain" })).warning, undefined);
+  assert.equal((await post("change", { name: "ada", roles: null })).warning, undefined);
+  assert.doesNotMatch(await problems(start) + await warnings(broker.configurationPath), said);
+});
