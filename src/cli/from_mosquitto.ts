@@ -114,6 +114,9 @@ export async function fromMosquitto(
       "the files are written, but mosquitto's database could not be read in full; see the note about persistence above",
     );
   }
+  on.stdout(
+    `the web page is off; to turn it on, uncomment the block "operations" in ${visible(file)}\n`,
+  );
   on.stdout(`start with: saguin --config ${visible(file)}\n`);
   return 0;
 }

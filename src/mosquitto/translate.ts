@@ -30,6 +30,16 @@ const CLIENT_ID_BYTES = 256;
 
 const UNIT_SECONDS = { s: 1, h: 3_600, d: 86_400, w: 604_800, m: 2_592_000, y: 31_536_000 };
 
+/** mosquitto had no page, so the import opens none. */
+const COMMENTED_PAGE =
+  `  # The web page, /health and /metrics are off. To serve them to this machine, remove the "# " of
+  # the next four lines and restart.
+  # operations:
+  #   listen:
+  #     tcp:
+  #       address: 127.0.0.1:9883
+`;
+
 /** Collects the generated files in `move`, and returns the path of the new saguin.yaml. */
 export function translate(
   installation: Installation,
@@ -61,10 +71,12 @@ export function translate(
   const document = {
     broker: {
       id: "saguin",
+      start_link: false,
       log_level: logLevel(broker),
       auth: auth.size > 0 ? auth : undefined,
       mqtt: {
         listen: new Map([...byKind].map(([kind, all]) => [kind, all.map(({ keys }) => keys)])),
+        password_file: sharedPasswordFile(listeners),
         acl_file: permissions.restricted ? aclFile : undefined,
         control_characters: "refuse",
         sys_interval: seconds(sysInterval),
@@ -86,8 +98,14 @@ export function translate(
       "Messages, topics, client ids and sessions have limits here, also where mosquitto had none.",
       "The retention is that of channels, when you add some; retained messages stay.",
       ...move.notes,
-    ]),
+    ]).replace(/^ {2}limits:$/m, `${COMMENTED_PAGE}$&`),
   );
+}
+
+/** A listener that is added later inherits this file. Without it, that one would admit everybody. */
+function sharedPasswordFile(listeners: readonly MosquittoListener[]): unknown {
+  const files = new Set(listeners.map(({ keys }) => keys.password_file));
+  return files.size === 1 ? [...files][0] : undefined;
 }
 
 /**
