@@ -124,11 +124,8 @@ function draw(): void {
   Object.assign(state, { me, gone });
   const status = statusFeed().body;
   const view = VIEWS.has(place().view) ? place().view : "overview";
-  const mark = gone
-    ? "(no answer) "
-    : status?.problems.length
-    ? `(${status.problems.length}) `
-    : "";
+  const count = (status?.problems.length ?? 0) + (status?.alerts_total ?? 0);
+  const mark = gone ? "(no answer) " : count ? `(${count}) ` : "";
   document.title = `${mark}${status ? `${status.id} – ` : ""}saguin`;
   const asking = me && state.dialog;
   patch(document.getElementById("page")!, [

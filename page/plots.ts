@@ -5,6 +5,7 @@ import { errorText } from "./closed.ts";
 import { type Content, h } from "./dom.ts";
 import { bytes, clockTime, count, rate } from "./figures.ts";
 import { change, feed, place, setQuery, state, withQuery } from "./state.ts";
+import type { Alert } from "./views/alerts.ts";
 
 export interface Problem {
   readonly kind: string;
@@ -18,6 +19,9 @@ export interface Status {
   readonly version: string;
   readonly uptime_ms: number;
   readonly problems: readonly Problem[];
+  /** The newest of the firing alerts that the operator may see, and the number of all. */
+  readonly alerts?: readonly Alert[];
+  readonly alerts_total?: number;
   readonly counters: Readonly<Record<string, number>>;
   readonly gauges: Readonly<Record<string, number>>;
   readonly memory?: { readonly resident: number; readonly limit: number };

@@ -25,6 +25,8 @@ export interface Me {
   readonly amqp: boolean;
   readonly bridges: boolean;
   readonly tables: boolean;
+  /** The names of the alert rules, and the column in which the file has them, if it has `alerts`. */
+  readonly alert_rules?: { readonly names: readonly string[]; readonly column?: number };
   /** What the operator may do with run-time users. It is absent if they are not configured. */
   readonly users?: "none" | "read" | "change";
   /** True if the broker printed a link with a token at its start. */

@@ -4,6 +4,7 @@ import { bytes } from "../figures.ts";
 import { plotSection, type Problem, statusFeed } from "../plots.ts";
 import { type Query, state, withQuery } from "../state.ts";
 import { badge, figure, type List, listSection, words } from "../table.ts";
+import { firingAlerts } from "./alerts.ts";
 import { memorySections } from "./memory.ts";
 import { recentTopics } from "./topics.ts";
 
@@ -63,8 +64,10 @@ function problemLines(): Content {
 }
 
 export function overviewView(): Content {
+  const { alerts, problems } = statusFeed().body ?? {};
   return [
-    h(
+    firingAlerts(),
+    (state.gone || !alerts || problems?.length !== 0) && h(
       "section",
       { "aria-label": "Needs attention" },
       (state.gone || statusFeed().body?.problems.length !== 0) &&

@@ -31,6 +31,7 @@ import {
   words,
 } from "../table.ts";
 import { chosenRange, fieldChoice, rangeControls } from "../time_plot.ts";
+import { ruleButton } from "./alerts.ts";
 
 interface StoredRow {
   readonly id: number;
@@ -84,11 +85,13 @@ const LAST_VALUES_SHOWN = 50;
 function seriesSection(open: OpenTable): Content {
   const { fields = [], others = [], first = others[0] } = plottable(open) ?? {};
   const field = [...fields, ...others].find((name) => name === place().query.get("field")) ?? first;
+  const { table, selection: { topic }, items: [by], last } = open;
   return field !== undefined && h(
     "section",
     { key: "plot", id: "plot", "aria-label": "Series" },
     h("div.title", null, fieldChoice(fields, field, others), rangeControls()),
     seriesPlot(open, field),
+    ruleButton({ table, topic, field, by, value: last.body?.rows[0]?.[field] }),
   );
 }
 

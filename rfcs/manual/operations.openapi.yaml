@@ -131,6 +131,40 @@ paths:
               schema: {type: object, required: [channels], properties: {channels: {type: array, items: {}}}}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/alerts:
+    get:
+      tags: [monitoring]
+      summary: List the firing alerts.
+      description: >-
+        It needs no scope of its own. An operator gets the alerts of the tables that it may read, and
+        those of the broker if it may read the overview. Each is the message that announced it.
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [alerts]
+                properties:
+                  alerts:
+                    type: array
+                    items:
+                      type: object
+                      required: [state, rule, topic, value, since, text]
+                      properties:
+                        state: {type: string}
+                        rule: {type: string}
+                        topic: {type: string}
+                        by: {type: string}
+                        value: {}
+                        since: {type: string}
+                        text: {type: string}
+                        table: {type: string}
+                        value_column: {type: string}
+                        by_column: {type: string}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/groups:
     get:
       tags: [monitoring]
@@ -1033,6 +1067,21 @@ paths:
       requestBody:
         required: true
         content: {application/json: {schema: {type: object, required: [topic], properties: {topic: {type: string}}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/dismiss-device:
+    post:
+      tags: [actions]
+      summary: End the alerts of a device until it reports again.
+      description: >-
+        Without `by`, it dismisses all devices of the topic.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {type: object, required: [topic], properties: {topic: {type: string}, by: {type: string}}}}
       responses:
         "200": {$ref: "#/components/responses/Done"}
         "202": {$ref: "#/components/responses/Done"}

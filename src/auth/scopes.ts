@@ -26,6 +26,7 @@ export const ACTION_NAMES = [
   "stop-trace",
   "publish",
   "delete-retained",
+  "dismiss-device",
 ] as const;
 
 export const MESSAGES = "/v1/operations/messages";

@@ -3,7 +3,7 @@ import { BridgeRoutes, type Crossing } from "../bridge/describe.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import type { LoadOptions } from "../config/walk.ts";
-import { filterFault, isPresence, isSystem } from "../topics/filter.ts";
+import { filterFault, isAlert, isPresence, isSystem } from "../topics/filter.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { type Input, LineTooLong } from "./input.ts";
@@ -59,8 +59,11 @@ class RouteTable {
     );
   }
 
-  get hasPresence(): boolean {
-    return this.configuration.presence !== undefined;
+  /** Returns true if the broker stores what it publishes on these topics below `$SYS`. */
+  stores(subject: string): boolean {
+    const { presence, alerts } = this.configuration;
+    return presence !== undefined && isPresence(subject) ||
+      alerts !== undefined && isAlert(subject);
   }
 
   /** A topic gives one row. A filter gives one row for each matching channel, sorted by name. */
@@ -132,7 +135,7 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
 }
 
 function subjectFault(subject: string, table: RouteTable): string | undefined {
-  if (isSystem(subject) && !(table.hasPresence && isPresence(subject))) {
+  if (isSystem(subject) && !table.stores(subject)) {
     return "there is no $SYS tree; broker.mqtt.sys_interval serves a few such topics, outside every channel";
   }
   switch (subject.split("/", 1)[0]) {

@@ -12,6 +12,7 @@ import type { AuthConfiguration } from "./resolve/auth.ts";
 import type { LoginSourceName } from "./table/auth.ts";
 import type { Fields } from "./resolve/fields.ts";
 import type { Place } from "./yaml/finding.ts";
+import type { AlertsConfiguration } from "./resolve/alerts.ts";
 import type { BridgeConfiguration } from "./resolve/bridges.ts";
 import type { NamedFiles } from "./named_files.ts";
 
@@ -35,6 +36,7 @@ export interface Configuration extends Fields<"broker"> {
   readonly limits: Limits;
   readonly amqp: AmqpConfiguration | undefined;
   readonly ingest: IngestConfiguration | undefined;
+  readonly alerts?: AlertsConfiguration;
   readonly bridges: readonly BridgeConfiguration[];
   /**
    * Sorted by name in UTF-16 code units, except that each queue is followed by its dead-letter

@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { intersects } from "../topics/filter.ts";
+import { tableFaults } from "./checks/alerts.ts";
 import type { ChannelConfiguration, Configuration } from "./configuration.ts";
 import { columnsOf, type IngestTable, type Rollup } from "./ingest/table.ts";
 import { Block, Settings } from "./settings.ts";
@@ -59,6 +60,7 @@ export function settingsInForce(
   takeLoginSources(broker, written);
   takeChannels(next, running.configuration, now, room);
   takeIngest(next, running.configuration, now, room);
+  takeAlerts(next, now.settings);
   next.lists.set("bridges", [...now.settings.list("bridges")]);
   return next;
 }
@@ -82,6 +84,20 @@ export function growsInto(table: IngestTable, next: IngestTable): boolean {
       JSON.stringify(part)
     );
   return new Set(parts(table)).isSubsetOf(new Set(parts(next)));
+}
+
+/** A rule whose table or column waits for a restart stays as it is until then. */
+function takeAlerts(next: Settings, now: Settings): void {
+  const running = next.blocks.get("alerts")?.list("rules") ?? [];
+  const written = now.blocks.get("alerts");
+  if (written === undefined) return void next.blocks.delete("alerts");
+  const fits = (rule: Block | undefined) => rule && [...tableFaults(rule, next)].length === 0;
+  const alerts = copyOf(written);
+  const rules = written.list("rules").flatMap((rule) =>
+    [rule, running.find(({ name }) => name === rule.name)].find(fits) ?? []
+  );
+  alerts.lists.set("rules", rules);
+  next.blocks.set("alerts", alerts);
 }
 
 function copyOf(block: Block): Block {

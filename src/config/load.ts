@@ -1,3 +1,4 @@
+import { checkAlerts } from "./checks/alerts.ts";
 import { checkAmqp } from "./checks/amqp.ts";
 import { checkAuth } from "./checks/auth.ts";
 import { checkBridges } from "./checks/bridges.ts";
@@ -86,6 +87,7 @@ export function loadConfiguration(
   checkAuth(settings, findings);
   checkBridges(settings, findings);
   checkIngest(settings, findings);
+  checkAlerts(settings, findings);
   if (findings.stopsAStart) {
     if (openFiles) new NamedFiles(settings).check(options.readFile, findings);
     return { findings: findings.report(path) };

@@ -18,6 +18,7 @@ const SECTIONS: readonly (readonly [heading: string, paths: RegExp])[] = [
   ["Channels", /^channels\b/],
   ["Bridges", /^bridges\b/],
   ["Ingest", /^ingest\b/],
+  ["Alerts", /^alerts\b/],
 ];
 
 const INTRODUCTION = `# Configuration

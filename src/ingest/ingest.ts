@@ -13,6 +13,12 @@ import { IngestRetention } from "./retention.ts";
 import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance.ts";
 
+/** Is told of each row when its message is accepted, before the row is handed to storage. */
+interface RowWatcher {
+  /** The payload is valid only during the call. */
+  take(table: string, message: Message): void;
+}
+
 interface OrderedRoute extends TableRoute {
   /**
    * If a message matches several routes to the same table, the earliest route decides how the
@@ -30,6 +36,7 @@ export class Ingest implements Copying {
   readonly store: IngestStore;
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
+  watcher: RowWatcher | undefined;
   readonly #decoders: Decoders;
   #retention: IngestRetention;
   #routes = new SubscriptionTree<OrderedRoute, number>();
@@ -138,6 +145,10 @@ export class Ingest implements Copying {
     if (routes.length > 1) routes.sort((a, b) => a.order - b.order);
     const copies = new IngestedCopies(this.provider, this.store, message, this.tables);
     for (const route of routes) copies.enter(route);
+    if (this.watcher === undefined) return copies;
+    for (const row of copies.rows) {
+      if (row.kind === "ingest") this.watcher.take(this.tables[row.table].name, row.message);
+    }
     return copies;
   }
 }

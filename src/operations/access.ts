@@ -76,9 +76,9 @@ const OPEN_TO_NAMED = "/metrics";
 
 /**
  * Every user in the password file may read these, whatever its scopes. `/` is the web page, which
- * contains no data itself.
+ * contains no data itself, and the list of alerts keeps to the scopes of its caller.
  */
-const OPEN_TO_OPERATORS = ["/", "/v1/operations/me"];
+const OPEN_TO_OPERATORS = ["/", "/v1/operations/me", "/v1/operations/alerts"];
 
 /**
  * This check is skipped for `/health`.

@@ -85,20 +85,24 @@ function* ofStorage(dashboard: Dashboard): Iterable<Problem> {
         `Storage ${name} has had ${some(errors, "error")} since the start`,
       );
     }
-    if (most > 0 && bytes > NEARLY_FULL * most) {
-      yield critical("storage", name, `Storage ${name} is ${Math.floor(100 * bytes / most)}% full`);
-    }
-    if (free < Math.min(LOW_DISK.bytes, LOW_DISK.share * size)) {
-      yield critical(
-        "disk",
-        name,
-        `The disk of storage ${name} has ${Math.floor(100 * free / size)}% left`,
-      );
-    }
+    yield* ofSpace(name, bytes, most, free, size);
   }
 }
 
-function* ofMemory(): Iterable<Problem> {
+export function* ofSpace(name: string, bytes: number, most: number, free: number, size: number) {
+  if (most > 0 && bytes > NEARLY_FULL * most) {
+    yield critical("storage", name, `Storage ${name} is ${Math.floor(100 * bytes / most)}% full`);
+  }
+  if (free < Math.min(LOW_DISK.bytes, LOW_DISK.share * size)) {
+    yield critical(
+      "disk",
+      name,
+      `The disk of storage ${name} has ${Math.floor(100 * free / size)}% left`,
+    );
+  }
+}
+
+export function* ofMemory(): Iterable<Problem> {
   const state = memory.status()?.state;
   if (state !== "slowing" && state !== "refusing" && state !== "full") return;
   const effect = {

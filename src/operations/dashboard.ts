@@ -1,4 +1,5 @@
 /** Provides the page's data: the current statistics, cached for one second, and their history. */
+import type { Alerts } from "../alerts/alerts.ts";
 import { type Plot, plotTotal } from "../broker/diagnostics/counter_table.ts";
 import { BROKER_COUNTERS } from "../broker/diagnostics/counters.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -39,6 +40,8 @@ export interface DashboardDependencies {
   readonly parked?: (bridge: string) => ParkedView | undefined;
   /** Returns undefined if no table is configured. */
   readonly ingest?: () => Ingest | undefined;
+  /** Returns undefined if alerts have never been on. */
+  readonly alerts?: () => Alerts | undefined;
   /** Returns the problems that other parts of the process have found, such as a failed backup. */
   readonly problems?: () => readonly Problem[];
 }

@@ -12,6 +12,7 @@ import { Scrapes } from "./metrics/scrape.ts";
 import type { HttpRoute, HttpRoutes } from "./router.ts";
 import { unconfirmed } from "./standby.ts";
 import { acl } from "./v1/users/acl.ts";
+import { alertsFor } from "./v1/alerts.ts";
 import { ConfigRoute } from "./v1/config.ts";
 import { consumers } from "./v1/channels/consumers.ts";
 import { TableRoutes } from "./tables/routes.ts";
@@ -80,7 +81,13 @@ export function routesOf(
     broker.context.log,
     clock,
   );
-  const { tables, data } = new TableRoutes(broker, deps.ingest, actions, dashboard.topics);
+  const { tables, data } = new TableRoutes(
+    broker,
+    deps.ingest,
+    actions,
+    dashboard.topics,
+    deps.alerts,
+  );
   const unguarded = () =>
     credentials().acl === undefined &&
     configuration.amqp!.listeners.some((listener) =>
@@ -103,6 +110,10 @@ export function routesOf(
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
     ...deps.api ? [["/api/{rest}", apiRoute(deps.api, actions, clock, unguarded)] as const] : [],
     listing("acl", ({ request: { query } }) => acl(credentials().acl, query, deps.users?.source)),
+    listing(
+      "alerts",
+      ({ caller }) => jsonResponse(200, { alerts: alertsFor(deps.alerts?.(), caller) }),
+    ),
     listing(
       "bridges",
       ({ request: { query } }) =>

@@ -523,6 +523,8 @@ export interface Provider {
   awaitLease?(stop: AbortSignal): Promise<void>;
   /** True if this broker has not renewed its lease in time, so another may have taken over. */
   readonly unconfirmed?: boolean;
+  /** True from a write that a full disk or a fault has refused until the next commit. */
+  readonly failing?: boolean;
   /**
    * The stores that have data in the database but were not passed to `open`. Those whose names
    * begin with `$saguin/` are left out.

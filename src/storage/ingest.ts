@@ -79,6 +79,9 @@ export interface IngestAnswer {
  */
 export type Cell = string | number | null;
 
+/** The `_message_id` of the rows that an import has written. */
+export const IMPORTED_ID = "import";
+
 export const LONGEST_CELL = 4096;
 
 /** A row is selected if it meets all of these conditions. */

@@ -267,6 +267,14 @@ export function isPresence(topicOrFilter: string): boolean {
   return topicOrFilter.startsWith(PRESENCE_EVENTS) || topicOrFilter.startsWith(PRESENCE_STATES);
 }
 
+/** The beginning of the topics of alerts. */
+export const ALERTS = "$SYS/alerts/";
+
+/** Returns true if a topic, or every topic of a filter, is that of an alert. */
+export function isAlert(topicOrFilter: string): boolean {
+  return topicOrFilter.startsWith(ALERTS);
+}
+
 /**
  * Returns the topic filter after the `$share/<ShareName>/` prefix, or undefined if `filter` is not
  * a valid shared subscription.

@@ -15,6 +15,7 @@ const ENTRIES = [
 const OPTIONAL = [
   "@noble/",
   "jose",
+  "src/alerts/",
   "src/auth/http/",
   "src/auth/jwt/",
   "src/auth/users/",
@@ -25,6 +26,7 @@ const OPTIONAL = [
   "src/operations/v1/users/run_time_users.ts",
   "src/platform/http/client.ts",
   "src/platform/http/connection_pool.ts",
+  "src/server/services/alerts.ts",
   "src/server/services/http.ts",
   "src/server/services/presence.ts",
 ];

@@ -2,6 +2,7 @@ import type { Copies } from "../../broker/publishing/copies.ts";
 import type { OptionalSpace } from "../../broker/publishing/optional_space.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
+import { isAlert } from "../../topics/filter.ts";
 import type { KeptSource } from "./kept_source.ts";
 import type { BridgeLane } from "./lane.ts";
 import type { LiveSource } from "./live_source.ts";
@@ -78,7 +79,8 @@ export class OrdinarySource implements BridgeSource {
   copies(message: Message): Copies | undefined {
     const { own, live, rule: { settings, deps } } = this;
     if (own === undefined) return live.copies(message);
-    if (settings.keep!.written) return own.copies(message);
+    // An alert waits and is published again if it cannot be stored, so it need never be optional.
+    if (settings.keep!.written || isAlert(message.topic)) return own.copies(message);
     // A retained QoS 0 message must not overtake the older values of its topic in the buffer.
     const waits = message.qos > 0 || deps.settings.webhook !== undefined ||
       (message.retain && (!deps.connected || this.#buffered));

@@ -1,6 +1,6 @@
 import type { Timer } from "../../platform/time/timers.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
-import { isSystem, matches } from "../../topics/filter.ts";
+import { isAlert, isPresence, isSystem, matches } from "../../topics/filter.ts";
 import { VERSION } from "../../version.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "../session/session.ts";
@@ -31,6 +31,8 @@ interface SystemTopicSources {
 export class SystemTopics {
   /** True if `broker.presence` is written. Its topics are stored, so they are not served here. */
   hasPresence = false;
+  /** True if `alerts` is written. Its topics are stored too. */
+  hasAlerts = false;
   readonly #startedAt: number;
   /** Maps each `$SYS` topic to the value that was last sent to all its subscribers. */
   readonly #lastSent = new Map<string, string>();
@@ -51,7 +53,13 @@ export class SystemTopics {
 
   /** True if the broker publishes any topic under `$SYS`. */
   get exist(): boolean {
-    return this.intervalMs !== undefined || this.#given.size > 0 || this.hasPresence;
+    return this.intervalMs !== undefined || this.#given.size > 0 || this.hasPresence ||
+      this.hasAlerts;
+  }
+
+  /** Returns true if the topics of `filter` are stored and delivered like those of clients. */
+  stores(filter: string): boolean {
+    return this.hasPresence && isPresence(filter) || this.hasAlerts && isAlert(filter);
   }
 
   set(topic: string, value: string): void {

@@ -2,7 +2,7 @@ import { toMilliseconds } from "../../platform/time/clock.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 import type { Channel } from "../channels/channel.ts";
-import { isPresence } from "../../topics/filter.ts";
+import { isAlert, isPresence } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
 import type { Routes } from "../routes.ts";
 import { isExpired } from "../session/delivery.ts";
@@ -39,7 +39,7 @@ export class TopicValues {
   ) {}
 
   kindOf(topic: string): ValueKind {
-    if (isPresence(topic)) {
+    if (isPresence(topic) || isAlert(topic)) {
       const kind = this.routes.holder(topic)?.kind;
       return kind === undefined ? "retained" : kind === "latest" ? kind : "none";
     }

@@ -4,7 +4,6 @@ import type { Headers, QoS } from "../../storage/record.ts";
 import {
   filterFault,
   isFault,
-  isPresence,
   isSystem,
   levels,
   sharedInner,
@@ -48,7 +47,7 @@ export class FilterAdmission {
   constructor(
     private readonly routes: Routes<Channel>,
     private readonly limits: Limits,
-    private readonly systemTopics: { readonly exist: boolean; readonly hasPresence: boolean },
+    private readonly systemTopics: { readonly exist: boolean; stores(filter: string): boolean },
   ) {}
 
   packet(
@@ -123,8 +122,8 @@ export class FilterAdmission {
       if (!inside && SEEK_REPLY.test(filter)) return { qos: asked.qos };
       return notAllowed("nothing is delivered under that topic of $saguin/");
     }
-    const presence = this.systemTopics.hasPresence && isPresence(filter);
-    if (isSystem(filter) && !presence && (inside || !this.systemTopics.exist)) {
+    const stored = this.systemTopics.stores(filter);
+    if (isSystem(filter) && !stored && (inside || !this.systemTopics.exist)) {
       return notAllowed(
         this.systemTopics.exist
           ? "$SYS is not shared"

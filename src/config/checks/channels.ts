@@ -4,7 +4,14 @@ import {
   hasDeadLetterLevel,
 } from "../../topics/dead_letter.ts";
 import { expandBraces } from "../../topics/braces.ts";
-import { filterFault, isFault, isSystem, levels, PRESENCE_EVENTS } from "../../topics/filter.ts";
+import {
+  filterFault,
+  isAlert,
+  isFault,
+  isSystem,
+  levels,
+  PRESENCE_EVENTS,
+} from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
 import { at, type Findings } from "../yaml/finding.ts";
 import { quoted } from "../../platform/text/visible.ts";
@@ -25,6 +32,7 @@ export function checkChannels(settings: Settings, findings: Findings): void {
     levels: settings.at("broker.limits.max_topic_levels"),
     length: settings.at("broker.limits.max_topic_length"),
     presence: settings.blocks.get("broker")?.blocks.has("presence") === true,
+    alerts: settings.blocks.has("alerts"),
   };
   for (const channel of settings.list("channels")) {
     const fault = nameFault(channel.name);
@@ -67,6 +75,7 @@ interface TopicBounds {
   readonly length: Setting | undefined;
   /** True if `broker.presence` is written, so that a channel may take its events. */
   readonly presence: boolean;
+  readonly alerts: boolean;
 }
 
 function checkFilter(
@@ -120,6 +129,8 @@ function plainFilterFault(filter: string, bounds: TopicBounds): string | undefin
   }
   if (filter.startsWith(PRESENCE_EVENTS)) {
     if (!bounds.presence) return "claims presence events, which are off; write broker.presence";
+  } else if (isAlert(filter)) {
+    if (!bounds.alerts) return "claims alerts, which are off; write alerts";
   } else if (bounds.presence && isSystem(filter)) {
     return `claims more of $SYS than the presence events; begin it with ${PRESENCE_EVENTS}`;
   } else if (first.startsWith("$")) {

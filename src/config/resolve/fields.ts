@@ -16,6 +16,7 @@ const READERS = {
   address: readString,
   filter: readString,
   provider: readString,
+  number: readNumber,
   count: readNumber,
   size: readNumber,
   duration: readNumber,

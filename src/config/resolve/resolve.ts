@@ -4,6 +4,7 @@ import { expandBraces } from "../../topics/braces.ts";
 import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../../topics/dead_letter.ts";
 import { isFault } from "../../topics/filter.ts";
 import { type Address, parseAddress } from "../values/address.ts";
+import { resolveAlerts } from "./alerts.ts";
 import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
 import { resolveBridge } from "./bridges.ts";
 import { httpListenersOf, type ListenerBlock, listenersOf } from "../checks/listeners.ts";
@@ -60,6 +61,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     limits: fieldsOf(broker.block("limits"), "broker.limits"),
     amqp: resolveAmqp(broker),
     ingest: resolveIngest(settings.blocks.get("ingest")),
+    ...settings.blocks.has("alerts") && { alerts: resolveAlerts(settings) },
     bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels")),
   };

@@ -26,6 +26,8 @@ export type Kind =
   /** `noun` describes the value in error messages, such as "a log level". */
   | { readonly of: "word"; readonly noun: string; readonly words: readonly string[] }
   | { readonly of: "flag" }
+  /** Any finite number, also a negative one or a fraction. */
+  | { readonly of: "number" }
   | {
     readonly of: "count";
     readonly min: number;

@@ -9,6 +9,7 @@ const UNBOUNDED = Number.MAX_SAFE_INTEGER;
 
 export const text = { of: "text" } as const satisfies Kind;
 export const flag = { of: "flag" } as const satisfies Kind;
+export const number = { of: "number" } as const satisfies Kind;
 export const path = { of: "path" } as const satisfies Kind;
 export const file = { of: "path", read: true } as const satisfies Kind;
 export const address = { of: "address" } as const satisfies Kind;

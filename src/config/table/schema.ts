@@ -2,6 +2,7 @@
  * Joins the definitions of all configuration keys into one schema. The manual and `--check-config
  * --output` show the keys in this order.
  */
+import { ALERT_KEYS } from "./alerts.ts";
 import { AUTH_KEYS } from "./auth.ts";
 import { BRIDGE_KEYS } from "./bridges.ts";
 import { CHANNEL_KEYS } from "./channels.ts";
@@ -25,6 +26,7 @@ const ROWS = [
   ...CHANNEL_KEYS,
   ...BRIDGE_KEYS,
   ...EXTENSION_KEYS,
+  ...ALERT_KEYS,
 ] as const;
 
 /** The union of the definitions of all configuration keys. */

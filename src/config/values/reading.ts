@@ -29,6 +29,13 @@ export function readFlag({ text, quoted }: Written, { why }: Key): ParsedValue {
   return fault(says, why, "write true or false");
 }
 
+export const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
+
+export function readNumber({ text }: Written): ParsedValue {
+  if (NUMBER.test(text) && Number.isFinite(Number(text))) return { value: Number(text) };
+  return fault("is not a number", undefined, "write one such as -12.5, without a unit");
+}
+
 export function readTexts(
   kind: KindOf<"texts">,
   node: DocumentNode,

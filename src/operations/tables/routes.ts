@@ -1,5 +1,6 @@
 /** The routes that read tables, and those that delete the stored data of a device. */
 import { unescape } from "node:querystring";
+import type { Alerts } from "../../alerts/alerts.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
 import { typesOf } from "../../config/ingest/table.ts";
 import { KeyReader } from "../../ingest/document_keys.ts";
@@ -11,6 +12,7 @@ import { toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { TemporaryFileFailure } from "../../platform/temporary_file.ts";
 import { StorageFailure } from "../../storage/contract.ts";
+import type { RowChoice } from "../../storage/ingest.ts";
 import type { Actions } from "../actions.ts";
 import {
   type HttpRequest,
@@ -38,6 +40,7 @@ export class TableRoutes {
     private readonly tablesNow: () => Ingest | undefined,
     private readonly actions: Actions,
     private readonly topics: TopicsRoute | undefined,
+    private readonly alerts?: () => Alerts | undefined,
   ) {}
 
   /**
@@ -84,7 +87,7 @@ export class TableRoutes {
         return this.#deleting(
           request,
           operator,
-          ingest.maintenance.erase(place, readChoice(table, query, [])),
+          this.#eraseRows(ingest, place, readChoice(table, query, [])),
         );
       });
     }
@@ -147,13 +150,18 @@ export class TableRoutes {
       await this.topics?.forget(filter);
       await ingest?.eraseBirths(filter);
       for (const table of ingest?.store.tables.keys() ?? []) {
-        const { rows, figures } = await ingest!.maintenance.erase(table, { ...EVERY_ROW, filter });
+        const { rows, figures } = await this.#eraseRows(ingest!, table, { ...EVERY_ROW, filter });
         gone.rows += rows;
         gone.figures += figures;
       }
       return gone;
     };
     return this.#deleting(request, operator, erase());
+  }
+
+  #eraseRows({ maintenance, store }: Ingest, table: number, choice: RowChoice) {
+    const erase = () => maintenance.erase(table, choice);
+    return this.alerts?.()?.tables.erasing(store.tables[table].name, choice, erase) ?? erase();
   }
 
   #deleting(

@@ -167,6 +167,16 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
       run: (body, done) => publishMessage(broker, body).then(() => done(1)),
     },
     "delete-retained": onOne("retained value", ["topic"], (topic) => deleteRetained(broker, topic)),
+    "dismiss-device": {
+      keys: ["topic", "by"],
+      async run(body, done) {
+        const device = { topic: textIn(body, "topic"), by: body.by?.toString() };
+        if (!await deps.alerts?.()?.dismiss(device)) {
+          throw new HttpError(404, "no alert rule watches such a device");
+        }
+        done(1);
+      },
+    },
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
     "forget-session": onOne("session", ["client_id"], async (id) => {
       const hadSession = await forgetSession(broker.sessions, id);

@@ -21,6 +21,7 @@ import type { Dashboard } from "../dashboard.ts";
 import { HttpError, type HttpRequest, jsonResponse } from "../../listeners/http/message.ts";
 import type { HttpRoute, OperationsCall } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "./actions.ts";
+import { alertsFor } from "./alerts.ts";
 import { groupRows } from "./channels/groups.ts";
 import { lossRow } from "./channels/position_lost.ts";
 import { refusalRows } from "./clients/refused.ts";
@@ -37,6 +38,8 @@ import { ENVIRONMENT_LOGIN } from "../../config/table/key.ts";
 import { memory } from "../../platform/memory/account.ts";
 
 type PageHandlers = Record<string, HttpRoute["answer"]>;
+
+const ALERTS_SHOWN = 50;
 
 /** The scopes that open a view or a button of the page. */
 const SCOPES = [...SCOPED_ROUTES, ...ACTION_NAMES.map((name) => `${ACTIONS}/${name}`), EVERYTHING];
@@ -98,6 +101,9 @@ export function pageAnswers(
         payloads: gate.showsTopics(caller),
         messages: gate.showsTopics(caller, MESSAGES),
         amqp: amqp !== undefined,
+        alert_rules: scopesAllow(caller?.scopes, "/v1/operations/config")
+          ? alertRules(settings())
+          : undefined,
         bridges: bridges?.() !== undefined,
         tables: ingest?.() !== undefined,
         users: configuration.auth?.users && usersFor(caller),
@@ -124,11 +130,14 @@ export function pageAnswers(
       const namesClients = scopesAllow(caller?.scopes, "/v1/operations/refused");
       const began = clock.monotonic();
       const { takenAt, counters, gauges } = await dashboard.reading();
+      const alerts = alertsFor(dashboard.deps.alerts?.(), caller);
       return jsonResponse(200, {
         id: configuration.brokerId,
         version,
         uptime_ms: Math.round(takenAt - startedAt),
         problems: await problems(dashboard, namesClients),
+        ...alerts.length > 0 &&
+          { alerts: alerts.slice(0, ALERTS_SHOWN), alerts_total: alerts.length },
         counters,
         gauges,
         memory: memoryUse(),
@@ -179,6 +188,12 @@ function amqpQueueRows(amqp: AmqpView): Iterable<object> {
 function refusalsFor(caller: Caller | undefined, rows: readonly object[]): readonly object[] {
   if (scopesAllow(caller?.scopes, "/v1/operations/sessions")) return rows;
   return rows.map((row) => ({ ...row, address: "" }));
+}
+
+/** Tells the page where a new rule belongs. Undefined if the configuration has no `alerts`. */
+function alertRules(settings: Settings) {
+  const rules = settings.blocks.get("alerts")?.list("rules");
+  return rules && { names: rules.map(({ name }) => name), column: rules.at(0)?.place.column };
 }
 
 function memoryUse() {

@@ -37,6 +37,8 @@ export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
   "cannot remove delivered messages from the broadcast log",
   "cannot resolve a job; it is offered again",
   "cannot serve retained values to a subscriber",
+  "alerts wait for their storage; they are tried again every second",
+  "an alert rule has no room for more devices; narrow its topic",
   "cannot start another read worker",
   "cannot store a dead letter of a group; it is tried again",
   "cannot store dead letters of an AMQP queue; it is tried again",

@@ -52,6 +52,11 @@ export class BackupService {
     }));
   }
 
+  /** Returns the providers whose first backup since the start has not ended. */
+  untried(): string[] {
+    return this.#schedules.filter(({ tried }) => !tried).map(({ provider }) => provider.name);
+  }
+
   get families(): readonly Family<Scrape>[] {
     return [{
       name: "saguin_backup_age_seconds",
@@ -76,6 +81,7 @@ export class BackupService {
 class BackupSchedule {
   failures = 0;
   failing = false;
+  tried = false;
   /** The monotonic time at which the last successful backup began. */
   #goodAt: number;
   #timer: Timer | undefined;
@@ -154,6 +160,7 @@ class BackupSchedule {
       const ms = Math.round(clock.monotonic() - began);
       this.#goodAt = began;
       this.failing = false;
+      this.tried = true;
       log.info("made a backup", { provider: name, ...news, ms });
       // The pause is never shorter than the backup, so that slow backups leave the disk some rest.
       this.#plan(Math.max(backupIntervalMs - ms, ms));
@@ -184,7 +191,7 @@ class BackupSchedule {
   #failed(error: string): void {
     if (this.#cancelled[0] !== 0) return;
     this.failures++;
-    this.failing = true;
+    this.failing = this.tried = true;
     this.context.log.error("a scheduled backup failed", { provider: this.provider.name, error });
   }
 }

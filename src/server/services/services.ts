@@ -11,6 +11,7 @@ import type { Listener } from "../../listeners/listener.ts";
 import { MqttListener } from "../../mqtt/listeners/listener.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { VERSION } from "../../version.ts";
+import { AlertsSwitch } from "./alerts_switch.ts";
 import type { AmqpService } from "./amqp.ts";
 import type { BackupService } from "./backups.ts";
 import type { BoundAddresses } from "../banner.ts";
@@ -45,6 +46,7 @@ export class Services {
   readonly sockets: readonly Listener[];
   readonly #certificates: CertificateWatch;
   readonly #presence: PresenceSwitch;
+  readonly #alerts: AlertsSwitch;
   /** `join` sets it. A reload runs only after the broker is open. */
   #broker!: Broker;
   #warnings: readonly SettingWarning[] = [];
@@ -66,6 +68,12 @@ export class Services {
     ];
     this.#certificates = new CertificateWatch(this.sockets, context);
     this.#presence = new PresenceSwitch(() => this.#broker, mqttSockets, amqp);
+    this.#alerts = new AlertsSwitch(() => this.#broker, {
+      ingest: () => features.ingest?.tables,
+      bridges: () => features.bridges?.reports() ?? [],
+      backups: features.backups,
+      certificates: this.#certificates,
+    }, configuration);
   }
 
   static async load(
@@ -95,6 +103,7 @@ export class Services {
       (_now, next) => this.identities.reread(next),
       ...amqp === undefined ? [] : [() => amqp.reread()],
       this.#presence.reload,
+      this.#alerts.reload,
       ...http === undefined
         ? []
         : [(_now: Configuration, next: Configuration) => http.reread(next)],
@@ -123,6 +132,7 @@ export class Services {
     await operations?.join();
     await bridges?.join(broker);
     await ingest?.join(broker, providers);
+    await this.#alerts.join();
     await amqp?.join(broker, providers);
   }
 
@@ -130,6 +140,7 @@ export class Services {
   async prepare(): Promise<void> {
     this.features.ingest?.start();
     await this.#presence.start(this.configuration);
+    await this.#alerts.service?.start();
   }
 
   /**
@@ -175,17 +186,19 @@ export class Services {
       timers: this.context.timers,
       extensions: () => {
         const { ingest, bridges } = features;
-        return [sources, amqp, http, ingest, bridges, backups, this.#presence.service, certificates]
+        const [presence, alerts] = [this.#presence.service, this.#alerts.service];
+        return [sources, amqp, http, ingest, bridges, backups, presence, alerts, certificates]
           .flatMap((service) => service?.families ?? []);
       },
       problems: () =>
-        [certificates, sources, backups, this.#presence.service]
+        [certificates, sources, backups, this.#presence.service, this.#alerts.service]
           .flatMap((service) => service?.problems() ?? [])
           .concat(problemsOf(this.#warnings)),
       parked: (name: string) => features.bridges?.parked(name),
       seekable: (name: string) => features.bridges?.seekable(name),
       bridges: () => features.bridges?.reports(),
       ingest: () => features.ingest?.tables,
+      alerts: () => this.#alerts.service?.alerts,
       amqp: amqp?.view,
       api: amqp?.api,
     });
@@ -212,6 +225,7 @@ export class Services {
     // Presence would not report a client that connected from now on.
     if (this.#broker.presence !== undefined) this.#stopAccepting();
     await this.#presence.stop();
+    await this.#alerts.service?.stop();
     features.ingest?.stop();
     await features.bridges?.stop();
     context.log.info("the broker is stopping");

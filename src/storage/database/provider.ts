@@ -94,7 +94,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   unopened: readonly string[] = [];
   protected failures = 0;
   /** True from a failed transaction until the next successful commit. */
-  protected failing = false;
+  failing = false;
   readonly #additions = new Serial();
 
   constructor(readonly name: string, private readonly log: Log) {}

@@ -69,7 +69,7 @@ const NOBODY: Assignments = { entries: [], anonymous: undefined };
 
 export type AclContext =
   & Pick<Configuration, "channels" | "limits" | "mqtt">
-  & Partial<Pick<Configuration, "bridges" | "http" | "presence">>;
+  & Partial<Pick<Configuration, "bridges" | "http" | "presence" | "alerts">>;
 
 /** The result holds the valid parts, and must not be used if `findings` got errors. */
 export function readAcl(
@@ -111,7 +111,7 @@ class AclReader {
   ) {
     const { bridges = [], channels, limits, mqtt } = aclContext;
     const systemTopics = mqtt.sysIntervalMs !== undefined || bridges.length > 0 ||
-      aclContext.presence !== undefined;
+      aclContext.presence !== undefined || aclContext.alerts !== undefined;
     this.#rules = new RuleReader(
       { channels, maxTopicLevels: limits.maxTopicLevels, systemTopics },
       findings,

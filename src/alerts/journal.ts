@@ -1,0 +1,234 @@
+import type { Context } from "../broker/context.ts";
+import { OwnPublish } from "../broker/publishing/own_publish.ts";
+import type { Publisher } from "../broker/publishing/publish.ts";
+import { messagesOf } from "../broker/peers/values.ts";
+import { errorText } from "../platform/log/log.ts";
+import type { LatestStore, Provider } from "../storage/contract.ts";
+import { type MessageRecordRow, noted, retainedText, storeRows } from "../storage/notes.ts";
+import { NO_PROPERTIES } from "../storage/record.ts";
+import { type AlertMessage, alertPayloadOf, alertTopicOf } from "./messages.ts";
+
+/** The internal store that has the states of alerts, and the changes that are not yet published. */
+const ALERT_NOTES = "$saguin/alerts";
+
+/** While this many changes wait, alerts stay as they were last announced, and catch up later. */
+const MOST_WAITING = 10_000;
+
+/** The most notes in one transaction, and the most publishes that wait for storage at once. */
+const AT_ONCE = 256;
+
+interface AlertChange {
+  readonly key: string;
+  readonly message: AlertMessage;
+  /** True once the change's note is stored. */
+  noted: boolean;
+  publish?: OwnPublish;
+}
+
+/**
+ * Stores the notes of alerts and publishes their changes. It does not decide what fires.
+ *
+ * A change is first stored as a note, in one transaction with the alert's new state. Its publish
+ * deletes that note, again in one transaction. So a kill neither loses a change nor repeats it.
+ */
+export class AlertJournal {
+  /** The number of changes that have yet to be published. */
+  waiting = 0;
+  /** True from a write that storage has refused until one that it takes. */
+  failing = false;
+  /** The monotonic time at which a change was last refused. */
+  refusedAt = -Infinity;
+  /** The changes of each topic, oldest first. Only the first is being published. */
+  readonly #changes = new Map<string, AlertChange[]>();
+  /** The keys of the notes to write. */
+  readonly #due = new Set<string>();
+  /** The newest content of each note that is not yet stored, so that a retry writes no older one. */
+  readonly #newest = new Map<string, { readonly content: unknown }>();
+  /** The changes that go into the next write of each note. */
+  readonly #unnoted = new Map<string, AlertChange[]>();
+  readonly #writes = new Set<Promise<void>>();
+  #lastNumber = 0;
+  #publishing = false;
+  #round: Promise<void> | undefined;
+
+  /** @param atomic true if no other database than `provider` can take part in a publish */
+  private constructor(
+    private readonly context: Context,
+    private readonly publisher: Publisher,
+    private readonly provider: Provider,
+    private readonly notes: LatestStore,
+    private readonly atomic: boolean,
+  ) {}
+
+  /**
+   * Returns the journal, and the notes that earlier runs have left, by key.
+   * @throws StorageFailure
+   */
+  static async open(context: Context, publisher: Publisher, provider: Provider, atomic: boolean) {
+    await provider.addStores([{ channel: ALERT_NOTES, kind: "latest" }]);
+    const store = provider.latest(ALERT_NOTES);
+    const journal = new AlertJournal(context, publisher, provider, store, atomic);
+    const notes = new Map<string, unknown>();
+    const changes: [number, AlertMessage][] = [];
+    for await (const message of messagesOf(store, "#", false)) {
+      const [, number] = /^change\/(\d+)$/.exec(message.topic) ?? [];
+      const note = noted(message);
+      if (number === undefined) notes.set(message.topic, note);
+      else if (note) changes.push([Number(number), note as AlertMessage]);
+    }
+    for (const [number, message] of changes.sort(([a], [b]) => a - b)) {
+      journal.#queue(number, message).noted = true;
+    }
+    return { journal, notes };
+  }
+
+  /** A number that rises with each change. */
+  get count(): number {
+    return this.#lastNumber;
+  }
+
+  get hasRoom(): boolean {
+    return this.waiting < MOST_WAITING;
+  }
+
+  /** Returns true if a change of the alert on `topic` has yet to be published. */
+  isBusy(topic: string): boolean {
+    return this.#changes.has(topic);
+  }
+
+  /**
+   * Schedules a note for the next `flush`.
+   * @param content what the note says, or undefined to delete it
+   * @param message a change to publish once it is stored together with the note
+   */
+  note(key: string, content: unknown, message?: AlertMessage): void {
+    this.#due.add(key);
+    this.#newest.set(key, { content });
+    if (message === undefined) return;
+    const change = this.#queue(this.#lastNumber + 1, message);
+    this.#unnoted.set(key, [...this.#unnoted.get(key) ?? [], change]);
+  }
+
+  #queue(number: number, message: AlertMessage): AlertChange {
+    const topic = alertTopicOf(message.rule, message);
+    const change = { key: `change/${this.#lastNumber = number}`, message, noted: false };
+    if (this.#changes.get(topic)?.push(change) === undefined) this.#changes.set(topic, [change]);
+    this.waiting++;
+    return change;
+  }
+
+  /**
+   * Hands the scheduled notes to storage before it returns. Storage commits in order, so the notes
+   * that a reading has caused are stored by the time that the reading is acknowledged.
+   */
+  flush(): void {
+    if (this.failing) return;
+    while (this.#due.size > 0) this.#write();
+  }
+
+  /** Tries again what has failed. Call it every second. */
+  retry(): void {
+    // Only a write can show that storage has room again.
+    if (this.provider.failing) this.note("probe", this.context.clock.monotonic());
+    if (this.#writes.size === 0 && this.#due.size > 0) this.#write();
+    this.#publish();
+  }
+
+  #write(): void {
+    const due = [...this.#due.values().take(AT_ONCE)].map((key) =>
+      [key, this.#newest.get(key)!] as const
+    );
+    const changes = due.map(([key]) => this.#unnoted.get(key) ?? []);
+    const rows = [
+      ...due.map(([key, { content }]) => this.#row(key, content)),
+      ...changes.flat().map(({ key, message }) => this.#row(key, message)),
+    ];
+    for (const [key] of due) {
+      this.#due.delete(key);
+      this.#unnoted.delete(key);
+    }
+    const write = storeRows(this.provider, rows).then(() => {
+      for (const change of changes.flat()) change.noted = true;
+      for (const [key, note] of due) {
+        if (this.#newest.get(key) === note && !this.#due.has(key)) this.#newest.delete(key);
+      }
+      this.failing = false;
+      this.flush();
+    }, (error) => {
+      for (const [i, [key, note]] of due.entries()) {
+        this.#due.add(key);
+        if (!this.#newest.has(key)) this.#newest.set(key, note);
+        this.#unnoted.set(key, [...changes[i], ...this.#unnoted.get(key) ?? []]);
+      }
+      this.failing = true;
+      this.#warn(errorText(error));
+    }).finally(() => {
+      this.#writes.delete(write);
+      this.#publish();
+    });
+    this.#writes.add(write);
+  }
+
+  #row(key: string, content: unknown): MessageRecordRow {
+    const text = content === undefined ? "" : JSON.stringify(content);
+    const message = retainedText(key, text, this.context.clock.wall());
+    // Unlike `set`, `retain` leaves no marker behind when it deletes.
+    return { kind: "retain", store: this.notes, message, offset: 0 };
+  }
+
+  /** Begins to publish. Call it once sessions and bridges can take the messages. */
+  start(): void {
+    this.#publishing = true;
+    this.#publish();
+  }
+
+  /** Resolves when all that is due has been written or has failed. */
+  async quiet(): Promise<void> {
+    while (this.#writes.size > 0 || this.#round) await Promise.all([...this.#writes, this.#round]);
+  }
+
+  /** Later changes are still stored, and the next start publishes them. */
+  stop(): void {
+    this.#publishing = false;
+  }
+
+  #publish(): void {
+    if (!this.#publishing || this.#round !== undefined) return;
+    const ready = [...this.#changes.entries().filter(([, [{ noted }]]) => noted).take(AT_ONCE)];
+    if (ready.length === 0) return;
+    this.#round = Promise.all(ready.map(([topic, changes]) => this.#publishFirst(topic, changes)))
+      .then((published) => {
+        this.#round = undefined;
+        if (published.includes(true)) this.#publish();
+      });
+  }
+
+  async #publishFirst(topic: string, changes: AlertChange[]): Promise<boolean> {
+    const { provider, atomic, publisher } = this;
+    const [change] = changes;
+    const payload = alertPayloadOf(change.message);
+    const request = { topic, payload, qos: 1, retain: true, properties: NO_PROPERTIES } as const;
+    const deletion = atomic ? { provider, row: this.#row(change.key, undefined) } : undefined;
+    const refusal = await (change.publish ??= new OwnPublish(publisher, request)).attempt(deletion);
+    // The topic goes to the end, so that one that is always refused holds up no other.
+    this.#changes.delete(topic);
+    if (refusal !== undefined) this.#warn(refusal.reason);
+    else {
+      changes.shift();
+      this.waiting--;
+      if (!atomic) this.note(change.key, undefined);
+      this.flush();
+    }
+    if (changes.length > 0) this.#changes.set(topic, changes);
+    return refusal === undefined;
+  }
+
+  #warn(reason: string): void {
+    if (this.waiting === 0) return;
+    this.refusedAt = this.context.clock.monotonic();
+    this.context.log.warn("alerts wait for their storage; they are tried again every second", {
+      changes: this.waiting,
+      reason,
+    });
+  }
+}

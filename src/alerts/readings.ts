@@ -1,0 +1,114 @@
+/** Finds in a row what a rule is about: the device, its value and its time. */
+import { numberMeant } from "../config/checks/alerts.ts";
+import { columnName } from "../config/ingest/names.ts";
+import type { Column, ColumnSource } from "../config/ingest/table.ts";
+import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
+import { queriedColumn } from "../ingest/document_keys.ts";
+import { LONGEST_CELL } from "../storage/ingest.ts";
+import { numberOf, RowValues } from "../storage/tables/column_values.ts";
+import type { Document } from "../storage/tables/document.ts";
+
+export type ReadingValue = string | number | boolean;
+
+export interface DeviceName {
+  readonly topic: string;
+  /** The value of the rule's `by` column, if it has one. */
+  readonly by?: string;
+}
+
+export interface DeviceReading extends DeviceName {
+  /** Undefined if the rule names no value. */
+  readonly value?: ReadingValue;
+  /** In Unix milliseconds, and never later than the receipt. */
+  readonly time: number;
+}
+
+const keySources = new WeakMap<RuleColumn, ColumnSource>();
+
+/** One row of a table, which all rules share. Its payload is parsed when a rule first needs it. */
+export class WatchedRow {
+  #parsed: unknown;
+  #values: RowValues | undefined;
+
+  constructor(
+    readonly topic: string,
+    readonly receivedAt: number,
+    private readonly messageId: string | null,
+    private readonly document: () => Pick<Document, "doc" | "parsed">,
+  ) {}
+
+  /** Returns undefined if the row lacks the rule's value or device, or has a misfit there. */
+  readingFor(rule: AlertRule): DeviceReading | undefined {
+    const { topic, receivedAt } = this;
+    const cell = rule.value && this.#cell(rule.value);
+    const value = cell === undefined || cell === null ? cell : comparable(rule, cell);
+    const by = rule.by && this.#cell(rule.by);
+    if (value === null || by === null) return undefined;
+    const dated = rule.silentForMs === undefined ? this.#cell(rule.time) as number | null : null;
+    const time = Math.min(dated ?? receivedAt, receivedAt);
+    // A query shows true and false as 1 and 0 in a column of numbers.
+    const name = typeof by === "boolean" && rule.by!.type !== undefined ? Number(by) : by;
+    return { topic, by: name?.toString().toWellFormed(), value, time };
+  }
+
+  #cell(column: RuleColumn): ReadingValue | null {
+    const { name, type, source } = column;
+    if (type !== undefined && source === undefined) {
+      if (name === "_received_at") return this.receivedAt;
+      return name === "_topic" ? this.topic : this.messageId;
+    }
+    if (this.#values === undefined) {
+      const { doc, parsed } = this.document();
+      this.#values = new RowValues(this.topic, doc, this.#parsed = parsed ?? JSON.parse(doc));
+    }
+    const values = this.#values;
+    const from = source ?? this.#sourceOfKey(column);
+    const found = values.found(from);
+    if (typeof found === "object") return null;
+    if (typeof found === "boolean" && type !== "TEXT" && type !== "TIMESTAMP") return found;
+    if (type !== undefined && type !== "TEXT") return values.cell(column as Column);
+    const isExact = typeof found === "number" && Math.abs(found) <= Number.MAX_SAFE_INTEGER;
+    if (isExact && type === undefined) return found;
+    const text = values.text(from)!;
+    return text.length > LONGEST_CELL ? structuredClone(text.slice(0, LONGEST_CELL)) : text;
+  }
+
+  #sourceOfKey(key: RuleColumn): ColumnSource {
+    let source = keySources.get(key);
+    if (source === undefined) keySources.set(key, source = queriedColumn(key.name).source);
+    if (this.#values!.found(source) !== null || !/[_.]/.test(key.name)) return source;
+    const name = columnName(key.name);
+    const path = pathNamed(this.#parsed, name) ??
+      (name.startsWith("doc_") ? pathNamed(this.#parsed, name.slice(4)) : undefined);
+    return path === undefined ? source : { path, decimalComma: false };
+  }
+}
+
+/** Returns the path of the key that a query's answer calls `name`, such as `pos_lat`. */
+function pathNamed(object: unknown, name: string): string[] | undefined {
+  if (typeof object !== "object" || object === null || Array.isArray(object)) return undefined;
+  for (const key in object) {
+    if ((name[key.length] ?? "_") !== "_" || !name.startsWith(columnName(key))) continue;
+    const inner = (object as Record<string, unknown>)[key];
+    const rest = key.length === name.length ? [] : pathNamed(inner, name.slice(key.length + 1));
+    if (rest !== undefined) return [key, ...rest];
+  }
+}
+
+/** Returns null for a value that the rule cannot compare, such as "unavailable" with a number. */
+function comparable({ value, equals, silentForMs }: AlertRule, cell: ReadingValue) {
+  if (typeof cell !== "string" || silentForMs !== undefined) return cell;
+  if (equals === undefined) return numberOf(cell);
+  const isText = value!.type === "TEXT" || numberMeant(equals) === undefined;
+  return isText || numberMeant(cell) !== undefined ? cell : null;
+}
+
+export function meets(rule: AlertRule, value: ReadingValue): boolean {
+  const { above = Infinity, below = -Infinity, equals } = rule;
+  if (equals === undefined) return Number(value) > above || Number(value) < below;
+  const text = String(value);
+  if (text === equals || rule.value!.type === "TEXT") return text === equals;
+  // Two integers that are too long for floating point could seem equal.
+  const number = numberMeant(text) ?? NaN;
+  return number === numberMeant(equals) && Math.abs(number) <= Number.MAX_SAFE_INTEGER;
+}

@@ -1,0 +1,57 @@
+/** Keeps the retained messages of alerts true. Nothing that is done here reaches a subscriber. */
+import { messagesOf } from "../broker/peers/values.ts";
+import type { Publisher } from "../broker/publishing/publish.ts";
+import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
+import type { LatestStore } from "../storage/contract.ts";
+import { noted, retainedText, storeRows } from "../storage/notes.ts";
+import { ALERTS } from "../topics/filter.ts";
+import { type AlertMessage, alertPayloadOf } from "./messages.ts";
+
+const RESOLVED_KEPT_MS = 86_400_000;
+
+const PAGE = 256;
+
+/**
+ * Removes the resolved states that are old, from the retained messages and from `latest` channels.
+ * @throws StorageFailure
+ */
+export async function removeResolved(store: LatestStore, now: Nanoseconds): Promise<void> {
+  if (store.size() === 0) return;
+  const scan = store.scan(`${ALERTS}#`, 0, false);
+  for (let page; (page = await scan.next(PAGE)).length > 0;) {
+    const old = page.filter(({ message }) =>
+      toMilliseconds(ageOf(message.timestamp, now)) > RESOLVED_KEPT_MS &&
+      (noted(message) as AlertMessage | undefined)?.state === "resolved"
+    ).map(({ offset, message: { topic } }) => ({ topic, offset }));
+    if (old.length > 0) await store.removeMany(old);
+  }
+}
+
+/**
+ * Returns the retained states that say "firing", by topic, each with its age in milliseconds.
+ * @throws StorageFailure
+ */
+export async function retainedFiring(store: LatestStore, now: Nanoseconds) {
+  const found = new Map<string, { message: AlertMessage; ageMs: number }>();
+  for await (const stored of messagesOf(store, `${ALERTS}#`, false)) {
+    const message = noted(stored) as AlertMessage | undefined;
+    const ageMs = toMilliseconds(ageOf(stored.timestamp, now));
+    if (message?.state === "firing") found.set(stored.topic, { message, ageMs });
+  }
+  return found;
+}
+
+/**
+ * Writes a firing state again, which retention or a restart of memory storage would take away.
+ * @throws StorageFailure
+ */
+export function retainAgain(
+  publisher: Publisher,
+  topic: string,
+  alert: AlertMessage,
+  now: Nanoseconds,
+): Promise<void> {
+  const store = publisher.destinations.retained;
+  const message = { ...retainedText(topic, "", now), payload: alertPayloadOf(alert) };
+  return storeRows(publisher.homeOf(store), [{ kind: "retain", store, message, offset: 0 }]);
+}

@@ -1,0 +1,105 @@
+/** Reads what a table knew of its devices before a rule began to watch it. */
+import type { AlertRule } from "../config/resolve/alerts.ts";
+import { EVERY_ROW } from "../ingest/removal.ts";
+import {
+  DOCUMENT,
+  IMPORTED_ID,
+  type IngestPlace,
+  type IngestStore,
+  type RowChoice,
+} from "../storage/ingest.ts";
+import { matches } from "../topics/filter.ts";
+import { type DeviceReading, WatchedRow } from "./readings.ts";
+import { deviceKey } from "./watch.ts";
+
+/**
+ * A last reading is looked for among this many of a topic's newest rows, so that a value that a
+ * device never sends does not cost a scan of the table. With `by`, the topics share `inAll` rows.
+ */
+const ROWS_SEARCHED = { ofATopic: 100, inAll: 100_000 };
+
+const LARGEST_PAGE = 500;
+
+/** The newest reading of each device, by `deviceKey`. */
+type LastReadings = Map<string, DeviceReading>;
+
+/**
+ * Returns the devices that have rows, each with the time of its last one.
+ * @throws StorageFailure
+ */
+export async function storedDevices(
+  store: IngestStore,
+  rule: AlertRule,
+  choice: RowChoice = { ...EVERY_ROW, filter: rule.topic },
+): Promise<LastReadings> {
+  const { table, by } = rule;
+  const isKey = by !== undefined && by.type === undefined;
+  const columns = ["_topic", ...by === undefined ? [] : [isKey ? DOCUMENT : by.name]];
+  const scan = { ...choice, table, time: "_received_at", columns };
+  const naming = { ...rule, value: undefined };
+  const found: LastReadings = new Map();
+  for await (const rows of store.scan(isKey ? scan : { ...scan, newestBy: columns })) {
+    for (const [, time, name, cell] of rows) {
+      const topic = name as string;
+      if (isKey) keepNewer(found, storedRow(topic, time, null, `${cell}`).readingFor(naming));
+      else if (cell !== null) keepNewer(found, { topic, by: cell?.toString(), time });
+    }
+  }
+  return found;
+}
+
+/**
+ * Returns the last readings for each of the rules of one table. Imported rows are left out.
+ * @param goesOn returns false if the search is to be given up
+ * @throws StorageFailure
+ */
+export async function lastReadings(
+  store: IngestStore,
+  rules: readonly AlertRule[],
+  goesOn: () => boolean,
+): Promise<LastReadings[]> {
+  const found = rules.map((): LastReadings => new Map());
+  if (rules.length === 0) return found;
+  const table = store.tables.findIndex(({ name }) => name === rules[0].table);
+  const topics = await storedDevices(store, { ...rules[0], by: undefined }, EVERY_ROW);
+  const share = Math.max(ROWS_SEARCHED.ofATopic, ROWS_SEARCHED.inAll / topics.size);
+  for (const topic of topics.keys()) {
+    let open = [...rules.keys()].filter((i) => matches(rules[i].topic ?? topic, topic));
+    let before: IngestPlace | undefined;
+    for (let read = 0, limit = 2; open.length > 0 && goesOn(); limit *= 7) {
+      limit = Math.min(limit, LARGEST_PAGE);
+      const page = await store.query({ table, topic, conditions: [], before, limit });
+      for (const { receivedAt, messageId, doc } of page.rows) {
+        if (messageId === IMPORTED_ID) continue;
+        const row = storedRow(topic, receivedAt, messageId, doc);
+        for (const i of open) keepNewer(found[i], row.readingFor(rules[i]));
+      }
+      if ((before = page.next) === undefined) break;
+      read += limit;
+      // No reading is dated after its receipt, so older rows cannot have a later one.
+      const isFound = (i: number) => (found[i].get(topic)?.time ?? -1) >= before!.receivedAt;
+      open = open.filter((i) =>
+        rules[i].by ? read < share : read < ROWS_SEARCHED.ofATopic && !isFound(i)
+      );
+    }
+  }
+  return found;
+}
+
+/** Of two readings with the same time, the one that was found first is the later row. */
+function keepNewer(found: LastReadings, reading: DeviceReading | undefined): void {
+  if (reading === undefined) return;
+  const key = deviceKey(reading);
+  if (reading.time > (found.get(key)?.time ?? -Infinity)) found.set(key, reading);
+}
+
+function storedRow(topic: string, time: number, id: string | null, doc: string): WatchedRow {
+  return new WatchedRow(topic, time, id, () => {
+    try {
+      return { doc, parsed: JSON.parse(doc) };
+    } catch {
+      // Another program has written something that is no JSON, which has no readings.
+      return { doc: "{}" };
+    }
+  });
+}

@@ -1,0 +1,96 @@
+/** Checks that each alert rule has one condition, on a table and columns that exist. */
+import { filterFault, intersects } from "../../topics/filter.ts";
+import { columnsOf, type IngestTable } from "../ingest/table.ts";
+import { ruleColumn, tableNamed } from "../resolve/alerts.ts";
+import type { Block, Settings } from "../settings.ts";
+import { list, NUMBER } from "../values/reading.ts";
+import type { Findings } from "../yaml/finding.ts";
+
+/** The name under which the broker's own problems are published. */
+export const BROKER_RULE = "broker";
+
+/** An error in one key of a rule, or in the whole rule if the key is not written. */
+type RuleFault = readonly [key: string, says: string];
+
+export function checkAlerts(settings: Settings, findings: Findings): void {
+  for (const rule of settings.blocks.get("alerts")?.list("rules") ?? []) {
+    const faults = [...nameFaults(rule.name), ...conditionFaults(rule)];
+    for (const [key, says] of [...faults, ...tableFaults(rule, settings)]) {
+      const setting = rule.settings.get(key);
+      findings.add(rule.placeOf(key), setting?.path ?? rule.path, says, setting?.text);
+    }
+  }
+}
+
+function* nameFaults(name: string): Iterable<RuleFault> {
+  if (name === BROKER_RULE) yield ["", "is the name of the broker's own alerts; write another"];
+  if (/^[A-Za-z0-9][\w.-]{0,63}$/.test(name)) return;
+  yield ["", "is no rule name; write a letter or digit, then up to 63 of these and - _ ."];
+}
+
+function* conditionFaults(rule: Block): Iterable<RuleFault> {
+  const has = (key: string) => rule.settings.has(key);
+  const [first, ...others] = ["silent_for", "equals", "above", "below"].filter(has);
+  if (first === "above") {
+    if (rule.number("below")! > rule.number("above")!) {
+      yield ["below", "is more than above, so every value would fire; swap the two"];
+    }
+  } else {
+    for (const key of others) yield [key, `does not go with ${first}; write a rule for each`];
+  }
+  if (first === "silent_for" && has("for")) {
+    yield ["for", "does not go with silent_for; write a longer silent_for"];
+  }
+  if (rule.blamed || first === "silent_for") return;
+  if (first === undefined) yield ["", "has no condition; write above, below, equals or silent_for"];
+  else if (!has("value")) yield ["", `has no value; write the column that ${first} is about`];
+}
+
+/** Returns what is wrong with `rule`, given the tables of `settings`. */
+export function* tableFaults(rule: Block, settings: Settings): Iterable<RuleFault> {
+  const name = rule.text("table");
+  if (name === undefined) return;
+  const routes = settings.blocks.get("ingest")?.list("routes") ?? [];
+  const table = tableNamed(settings, name);
+  if (table === undefined) {
+    const names = [...new Set(routes.flatMap((route) => route.text("table") ?? []))];
+    const remedy = names.length === 0 ? "add a route for it" : `write ${list(names)}`;
+    return yield ["table", `is no table of ingest.routes; ${remedy}`];
+  }
+  yield* columnFaults(rule, table);
+  const topic = rule.text("topic");
+  if (topic === undefined) return;
+  const fault = filterFault(topic);
+  const filters = routes.filter((route) => route.text("table") === name)
+    .flatMap((route) => route.text("filter") ?? []);
+  if (fault !== undefined) {
+    yield ["topic", `is no topic filter: ${fault}; write whole levels, + for one, # for the rest`];
+  } else if (!filters.some((filter) => intersects(filter, topic))) {
+    yield ["topic", `matches no topic of table ${name}; write one within ${list(filters)}`];
+  }
+}
+
+function* columnFaults(rule: Block, table: IngestTable): Iterable<RuleFault> {
+  const names = columnsOf(table).map(({ name }) => name);
+  for (const key of ["value", "by"]) {
+    const word = rule.text(key);
+    if (word === undefined || ruleColumn(table, word) !== undefined) continue;
+    const remedy = names.length === 0 ? "a key of the payloads" : `${list(names)}, or add it`;
+    yield [key, `is no column of table ${table.name}; write ${remedy}`];
+  }
+  const { name, type } = ruleColumn(table, rule.text("value") ?? "") ?? {};
+  const equals = rule.text("equals");
+  if (type === "TEXT") {
+    for (const key of ["above", "below"].filter((each) => rule.settings.has(each))) {
+      yield [key, `needs numbers, and column ${name} is TEXT; make it REAL, or write equals`];
+    }
+  } else if (type !== undefined && equals !== undefined && numberMeant(equals) === undefined) {
+    yield ["equals", `is no value of the ${type} column ${name}; write a number, true or false`];
+  }
+}
+
+/** Returns the number that a text stands for. As in a column, true is 1 and false is 0. */
+export function numberMeant(text: string): number | undefined {
+  if (NUMBER.test(text)) return Number(text);
+  return /^true$/i.test(text) ? 1 : /^false$/i.test(text) ? 0 : undefined;
+}

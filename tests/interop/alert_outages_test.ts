@@ -1,0 +1,115 @@
+/** Alerts over long times and through a full disk, on clocks that libfaketime sets or speeds up. */
+import assert from "node:assert/strict";
+import { Receiver } from "../bridge/receiver.ts";
+import { AlertSite, FAKETIME } from "../alerts/site.ts";
+import { freePort } from "../support/ports.ts";
+import { executable } from "../support/broker_process.ts";
+import { SmallDisk } from "../support/small_disk.ts";
+import { until } from "../support/wait.ts";
+
+const LEAK = { table: "zigbee", value: "water_leak", equals: true };
+
+Deno.test("K10 old resolved states go without a message, and firing ones outlive retention", async () => {
+  using phone = new Receiver();
+  await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
+    clock: true,
+    edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
+  });
+  await site.publish(
+    ...["a", "b"].map((name) => [`zigbee/${name}`, { water_leak: true }] as const),
+  );
+  await site.publish(["zigbee/b", { water_leak: false }]);
+  await until("three changes", () => phone.accepted.length >= 3);
+  const firing = { "leak/zigbee/a": "firing" };
+  assert.deepEqual(await site.retained(), { ...firing, "leak/zigbee/b": "resolved" });
+  for (const [days, retention_period] of [[2, "none"], [9, "3d"]]) {
+    await site.broker.stop();
+    Deno.writeTextFileSync(`${site.broker.directory}/clock`, `+${days}d\n`);
+    site.document.broker.retained = { retention_period };
+    await site.restart("kill");
+    assert.deepEqual(await site.retained(), firing);
+  }
+  await site.publish(["zigbee/c", { water_leak: true }]);
+  await until("the next change", () => phone.accepted.at(-1)!.topic.endsWith("/c"));
+  assert.equal(new Set(phone.accepted.map(({ id }) => id)).size, 4);
+});
+
+Deno.test("K11 the broker's own problems fire after a minute, survive a kill, and are resolved", async () => {
+  await using disk = await SmallDisk.mount("64m");
+  const fast = ["env", `LD_PRELOAD=${FAKETIME}`, "FAKETIME=+0 x15", executable()];
+  await using site = await AlertSite.start({ broker: true }, {
+    command: [...disk.command().slice(0, -1), ...fast],
+    edit(document) {
+      const { providers } = document.broker.storage;
+      providers.small = { type: "sqlite", file_path: `${disk.path}/small.db` };
+      Object.assign(providers.store, { backup_dir: disk.path, backup_interval: "5s" });
+      document.channels = { log: { type: "append", storage: "small" } };
+      const topics = [{ direction: "out", filter: "log/#", topic: "log/$#" }];
+      document.bridges = { up: { peer: `tcp://127.0.0.1:${freePort()}`, client_id: "up", topics } };
+    },
+  });
+  disk.fill();
+  const changes = async (count: number) =>
+    (await until(
+      "the changes",
+      async () => {
+        const told = await site.told();
+        return told.length >= count && told;
+      },
+      120_000,
+      200,
+    )).map(({ on, state }) => `${on} ${state}`).sort();
+  const subjects = ["backup/store", "bridge/up", "disk/small"].map((each) => `broker/${each}`);
+  assert.deepEqual(await site.told(), []);
+  assert.deepEqual(await changes(3), subjects.map((each) => `${each} firing`));
+  const failures = () => site.broker.lines.filter((line) => line.includes("backup failed")).length;
+  await site.restart("kill");
+  const before = failures();
+  await until("more failed backups", () => failures() > before + 1);
+  assert.equal((await site.told()).length, 3);
+
+  disk.empty();
+  delete site.document.bridges;
+  await site.reload();
+  assert.deepEqual(
+    await changes(6),
+    subjects.flatMap((each) => [`${each} firing`, `${each} resolved`]),
+  );
+});
+
+Deno.test("K11 while the disk is full, changes wait and silence is not counted", async () => {
+  await using disk = await SmallDisk.mount("12m");
+  await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
+    database: `${disk.path}/broker.db`,
+    command: disk.command(),
+  });
+  await site.publish(["zigbee/quiet", {}]);
+  disk.fill();
+  const waits = () => site.broker.lines.filter((line) => line.includes("alerts wait for")).length;
+  let flips = 0;
+  await until("alerts to wait", async () => {
+    await site.offer(["zigbee/sink", { water_leak: flips++ % 2 === 0, more: "x".repeat(9_000) }]);
+    return waits() > 0;
+  });
+  site.document.alerts.rules.silent = { table: "zigbee", topic: "zigbee/quiet", silent_for: "3s" };
+  await site.reload();
+  const from = Date.now();
+  await until(
+    "the period to pass",
+    async () => {
+      await site.offer(["zigbee/filler", { more: "x".repeat(200_000) }]);
+      return Date.now() - from > 4_500;
+    },
+    60_000,
+    100,
+  );
+  assert.match((await site.request("/metrics")).body, /^saguin_alerts_firing\{rule="silent"\} 0$/m);
+  disk.empty();
+  await site.expect(
+    ...Array.from(
+      { length: flips },
+      (_, i) => `leak/zigbee/sink ${i % 2 === 0 ? "firing true" : "resolved false"}`,
+    ),
+    "silent/zigbee/quiet firing null",
+  );
+});
