@@ -17,11 +17,17 @@ import {
   type Release,
   unpack,
 } from "./release.ts";
+import { RELEASE_3D60CF96 } from "./release_3d60cf96.ts";
 import { RELEASE_6D4F713 } from "./release_6d4f713.ts";
 import { RELEASE_9B16071 } from "./release_9b16071.ts";
 import { RELEASE_F744DC1F } from "./release_f744dc1f.ts";
 
-const RELEASES: readonly Release[] = [RELEASE_9B16071, RELEASE_6D4F713, RELEASE_F744DC1F];
+const RELEASES: readonly Release[] = [
+  RELEASE_9B16071,
+  RELEASE_6D4F713,
+  RELEASE_F744DC1F,
+  RELEASE_3D60CF96,
+];
 /** These files start first, so that no long file runs alone at the end. */
 const SLOW = /\/(interop|crash|bridge|model)\//;
 const TEST = ["test", "--allow-all", "--cached-only", "--no-check"];

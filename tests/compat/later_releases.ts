@@ -1,0 +1,35 @@
+/** The exceptions for tests that are the same in releases f744dc1f and 3d60cf96. */
+import { type Exception, fewer } from "./exception.ts";
+import { NOT_BLACK_BOX } from "./first_two_releases.ts";
+
+export const LATER_NOT_BLACK_BOX = {
+  ...NOT_BLACK_BOX,
+  "compat/": "It tests how earlier releases are run.",
+};
+
+export const LATER_EXCEPTIONS: readonly Exception[] = [
+  {
+    file: "interop/postgresql/hand_over_test.ts",
+    reason: "a step that uses the release's own source",
+    detail: "The unpacked release has no history, so today's clone supplies the one before it.",
+    replace: [["../../compat/release.ts", import.meta.resolve("./release.ts")]],
+  },
+  {
+    file: "interop/ledger/ledger_test.ts",
+    reason: "fewer rounds",
+    detail: "Two of the ten seeds are played.",
+    replace: [["asked ?? SEEDS", "asked ?? SEEDS.slice(0, 2)"]],
+  },
+  fewer("bridge/bad_link_test.ts", "ROUNDS", "3", "1"),
+  fewer("crash/amqp_test.ts", "KILLS", "30", "4"),
+  fewer("crash/broadcast_test.ts", "KILLS", "8", "3"),
+  fewer("crash/dead_letters_test.ts", "KILLS", "10", "3"),
+  fewer("crash/groups_test.ts", "RECORDS", "100_000", "20_000"),
+  fewer("crash/ingest_test.ts", "KILLS", "8", "3"),
+  fewer("crash/migration_test.ts", "RECORDS", "60_000", "30_000"),
+  fewer("crash/publishes_test.ts", "KILLS", "30", "5"),
+  fewer("crash/snapshots_test.ts", "ROUNDS", "8", "3"),
+  fewer("interop/postgresql/takeover_test.ts", "KILLS", "5", "2"),
+  fewer("model/process_test.ts", "SEEDS", "2", "1"),
+  fewer("wire/malformed_streams_test.ts", "STREAMS", "10_000", "2_000"),
+];

@@ -1,0 +1,11 @@
+/** What differs between the tests of release 3d60cf96 and today's executable. */
+import { LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX } from "./later_releases.ts";
+import type { Release } from "./release.ts";
+
+export const RELEASE_3D60CF96: Release = {
+  commit: "3d60cf96",
+  notBlackBox: LATER_NOT_BLACK_BOX,
+  exceptions: [
+    ...LATER_EXCEPTIONS,
+  ],
+};
