@@ -20,6 +20,15 @@ export const LATER_EXCEPTIONS: readonly Exception[] = [
     detail: "Two of the ten seeds are played.",
     replace: [["asked ?? SEEDS", "asked ?? SEEDS.slice(0, 2)"]],
   },
+  {
+    file: "http/openapi_test.ts",
+    reason: "a test that forbids additions",
+    detail: "Every route of the release is still there, and later ones are left out.",
+    replace: [[
+      "routed.map(entry).sort()",
+      "routed.map(entry).filter((name) => described.has(name)).sort()",
+    ]],
+  },
   fewer("bridge/bad_link_test.ts", "ROUNDS", "3", "1"),
   fewer("crash/amqp_test.ts", "KILLS", "30", "4"),
   fewer("crash/broadcast_test.ts", "KILLS", "8", "3"),

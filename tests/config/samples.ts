@@ -87,6 +87,8 @@ function sample(key: Key): string {
       return key.path.endsWith(".direction") ? "both" : kind.words[0];
     case "flag":
       return "true";
+    case "number":
+      return "-1.5";
     case "count":
       return String(kind.min);
     case "size":
@@ -164,7 +166,17 @@ export function documentWith(
     root.set("channels", "{failed: {type: append}, narrow: {type: append, filter: a/+}}");
   }
   if (key.path.startsWith("broker.auth.jwt.")) completeTokens(root, tree, last);
+  if (key.path.startsWith("alerts.rules.*.")) completeRule(root, tree, last);
   return write(root, 0);
+}
+
+/** Gives an alert rule its table, and exactly one condition, which suits the key under test. */
+function completeRule(root: Tree, rule: Tree, tested: string): void {
+  root.set("ingest", '{routes: [{filter: "sample/#", table: sample}]}');
+  if (tested === "value") return void rule.set("silent_for", "1s");
+  rule.set("value", "sample");
+  if (["above", "below", "equals", "silent_for"].some((name) => rule.has(name))) return;
+  rule.set(tested === "above" ? "below" : "above", "0");
 }
 
 /** Gives the block of tokens exactly one source of keys, which suits the key under test. */
