@@ -100,7 +100,7 @@ export class Ingest implements Copying {
         this.tables[i] ??= new TableCounts(table, this.context.log, this.store.longestIndexed);
         this.tables[i].adopt(table);
       }
-      this.#routes = routes;
+      this.#use(routes, next);
       this.maintenance.reconfigure({ ...next, tables });
       this.#retention.stop();
       this.#retention = this.#retentionOf(tables);
@@ -110,7 +110,13 @@ export class Ingest implements Copying {
 
   /** Loads the payload decoders of the routes. Call it before the first publish. */
   async loadRoutes(): Promise<void> {
-    this.#routes = await this.#routesOf(this.configuration);
+    this.#use(await this.#routesOf(this.configuration), this.configuration);
+  }
+
+  #use(tree: SubscriptionTree<OrderedRoute, number>, { routes }: IngestConfiguration): void {
+    this.#routes = tree;
+    const byTable = Map.groupBy(routes, ({ table }) => table);
+    for (const counts of this.tables) counts.routes = byTable.get(counts.name) ?? [];
   }
 
   start(): void {

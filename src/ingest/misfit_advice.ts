@@ -1,8 +1,15 @@
 /**
- * Explains why a payload value does not fit its SQL column, and suggests a setting that fixes the
- * problem.
+ * Explains why a payload value does not fit its SQL column, and finds the setting that would make
+ * this one value fit. `offered_advice.ts` decides whether the user is shown that setting.
  */
-import { type Column, type DocumentPath, TIME_UNITS } from "../config/ingest/table.ts";
+import { isDeepStrictEqual } from "node:util";
+import { pathOf } from "../config/ingest/items.ts";
+import {
+  type Column,
+  type DocumentPath,
+  TIME_UNITS,
+  type TimeOptions,
+} from "../config/ingest/table.ts";
 import { numberOf } from "../storage/tables/column_values.ts";
 import { timeOfNumber, timeOfText } from "../storage/tables/times.ts";
 
@@ -38,6 +45,12 @@ const FORMATS = [
 
 const OWN_ZONE = "If the device's clock does not show UTC, write its zone, such as Europe/Berlin.";
 
+/** What devices send in place of a reading that they do not have. */
+const NO_READING =
+  /^\s*(err(or)?\b.*|fail(ed|ure)?|fault|invalid|unavailable|unknown|undefined|n\/?a|null|none|nil|-*)\s*$/i;
+
+const CHECK_SENSOR = "The device sent no valid reading. Check its sensor.";
+
 function lost(kind: string, reason: string, fix: string, setting: string | null = null): Advice {
   return { kind, lost: true, reason, fix, setting };
 }
@@ -45,16 +58,22 @@ function lost(kind: string, reason: string, fix: string, setting: string | null 
 export function adviceForNumber(found: unknown, text: string, path: DocumentPath): Advice {
   const reason = "it is no number";
   if (typeof found === "number" || /^\s*[+-]?(nan|inf|infinity|ovf)\s*$/i.test(text)) {
-    const fix = "The device sent no valid reading. Check its sensor.";
-    return lost("not_finite", "it is no finite number", fix);
+    return lost("not_finite", "it is no finite number", CHECK_SENSOR);
   }
+  if (isNoReading(text)) return lost("not_a_number", reason, CHECK_SENSOR);
   if (typeof found === "string" && numberOf(found.replace(",", ".")) !== null) {
     return lost("decimal_comma", reason, "Let the column read a decimal comma.", "decimal: comma");
   }
   const inner = typeof found === "object" &&
     search(found, (_, value) => typeof value === "number", path);
-  if (inner) return lost("nested", reason, "Name one number inside the value.", from(inner));
+  if (inner) {
+    return lost("nested", reason, "Name one number inside the value.", pathSetting("from", inner));
+  }
   return lost("not_a_number", reason, "Store the value as text.", "type: TEXT");
+}
+
+function isNoReading(text: string): boolean {
+  return text.length <= 64 && NO_READING.test(text);
 }
 
 export function adviceForTime(text: string, { source }: Column, receivedMs: number): Advice {
@@ -62,8 +81,9 @@ export function adviceForTime(text: string, { source }: Column, receivedMs: numb
     const fix = `Give the column a time zone. ${OWN_ZONE}`;
     return lost("no_zone", "it is a time without a zone", fix, "time_zone: UTC");
   }
-  const setting = timeSetting(text, receivedMs);
+  const setting = timeSetting(text, source as TimeOptions, receivedMs);
   if (setting !== undefined) return lost("time_format", "it is no time", fixFor(setting), setting);
+  if (isNoReading(text)) return lost("not_a_time", "it is no time", "Check the device's clock.");
   if (numberOf(text) === null) {
     const fix = "Give the column a format, or store the value as text.";
     return lost("not_a_time", "it is no time", fix, "type: TEXT");
@@ -72,9 +92,9 @@ export function adviceForTime(text: string, { source }: Column, receivedMs: numb
   return lost("not_an_epoch", "it is a number that gives no plausible year", fix, "type: REAL");
 }
 
-export function adviceForFarTime(text: string, receivedMs: number): Advice {
+export function adviceForFarTime(text: string, { source }: Column, receivedMs: number): Advice {
   const reason = "the time is stored, but lies years from its receipt";
-  const setting = timeSetting(text, receivedMs);
+  const setting = timeSetting(text, source as TimeOptions, receivedMs);
   if (setting !== undefined) {
     return { kind: "far_time_format", lost: false, reason, fix: fixFor(setting), setting };
   }
@@ -84,16 +104,15 @@ export function adviceForFarTime(text: string, receivedMs: number): Advice {
 }
 
 function fixFor(setting: string): string {
-  return setting.startsWith("unit")
-    ? "Give the column a unit."
-    : `Give the column a format. ${OWN_ZONE}`;
+  if (setting.startsWith("unit")) return "Give the column a unit.";
+  return `Give the column a format.${setting.includes("time_zone") ? ` ${OWN_ZONE}` : ""}`;
 }
 
 /**
  * Returns the `unit` or `format` setting that gives the time closest to the message's arrival, or
- * undefined if no setting gives a plausible time.
+ * undefined if no setting gives a plausible time. A column cannot have both, and keeps its zone.
  */
-function timeSetting(text: string, receivedMs: number): string | undefined {
+function timeSetting(text: string, has: TimeOptions, receivedMs: number): string | undefined {
   if (text.length > 64) return undefined;
   const number = numberOf(text);
   let best: string | undefined;
@@ -102,13 +121,25 @@ function timeSetting(text: string, receivedMs: number): string | undefined {
     const distance = Math.abs((ms ?? Infinity) - receivedMs);
     if (distance < least) [best, least] = [setting, distance];
   };
-  if (number !== null) {
+  if (number !== null && has.format === undefined) {
     for (const unit of TIME_UNITS) attempt(timeOfNumber(number, unit), `unit: ${unit}`);
   }
-  for (const format of FORMATS) {
-    attempt(timeOfText(text, { format, timeZone: "UTC" }), `format: "${format}", time_zone: UTC`);
+  const { timeZone = "UTC" } = has;
+  const zone = has.timeZone === undefined ? ", time_zone: UTC" : "";
+  for (const format of has.unit === undefined ? FORMATS : []) {
+    attempt(timeOfText(text, { format, timeZone }), `format: "${format}"${zone}`);
   }
   return best;
+}
+
+const NO_VALUE = "the payload gives no column a value";
+
+export function adviceForBinary(payload: Uint8Array, topic: string): Advice {
+  const fix = "The payload is no text. Name its format, which may be cbor or sparkplug.";
+  if (topic.startsWith("spBv1.0/")) return lost("binary", NO_VALUE, fix, "payload: sparkplug");
+  // The top three bits of CBOR's first byte are 4 for an array, 5 for a map and 6 for a tag.
+  const mayBeCbor = [4, 5, 6].includes(payload[0] >> 5);
+  return lost("binary", NO_VALUE, fix, mayBeCbor ? "payload: cbor" : null);
 }
 
 /** @param wrapped true if the payload is not a JSON object */
@@ -117,12 +148,8 @@ export function adviceForPayload(
   paths: readonly DocumentPath[],
   wrapped: boolean,
 ): Advice {
-  const reason = "the payload gives no column a value";
-  const { payload } = (parsed ?? {}) as { payload?: unknown };
-  if (parsed === undefined) {
-    const fix = "The payload is no text. Name its format, which may be cbor or sparkplug.";
-    return lost("binary", reason, fix, "payload: cbor");
-  }
+  const reason = NO_VALUE;
+  const { payload } = parsed as { payload?: unknown };
   if (Array.isArray(payload) && payload.slice(0, 2).some(isSenml)) {
     return lost("senml", reason, "Let the route read SenML.", "payload: senml");
   }
@@ -130,12 +157,12 @@ export function adviceForPayload(
   const near = search(parsed, (key, value) => keys.includes(key) && value !== null, []);
   const item = near ? near.findIndex((step) => typeof step === "number") : -1;
   if (near && item > 0) {
-    const setting = `each: ${pathText(near.slice(0, item))}`;
+    const setting = pathSetting("each", near.slice(0, item));
     return lost("array", reason, "Let the route store one row for each item.", setting);
   }
   if (near) {
     const fix = `The payload has the key ${near.at(-1)} in another place. Change that column.`;
-    return { kind: "other_path", lost: wrapped, reason, fix, setting: from(near) };
+    return { kind: "other_path", lost: wrapped, reason, fix, setting: pathSetting("from", near) };
   }
   if (!wrapped) {
     const fix = "Compare the names of the columns with the keys of the payload.";
@@ -173,14 +200,12 @@ function search(
   }
 }
 
-function from(path: DocumentPath): string {
-  return `from: ${pathText(path)}`;
-}
-
-function pathText(path: DocumentPath): string {
+/** Returns null for a path that the configuration cannot spell, such as one with a `"` in a key. */
+function pathSetting(key: "from" | "each", path: DocumentPath): string | null {
   const text = path.map((step) => {
     if (typeof step === "number") return `[${step}]`;
     return /^\w+$/.test(step) ? `.${step}` : `["${step.slice(0, 100)}"]`;
   }).join("").replace(/^\./, "");
-  return /^[\w.]+$/.test(text) ? text : `'${text.replaceAll("'", "''")}'`;
+  if (!isDeepStrictEqual(pathOf(text), path) || text.includes("${env:")) return null;
+  return `${key}: ${/^[\w.]+$/.test(text) ? text : `'${text.replaceAll("'", "''")}'`}`;
 }

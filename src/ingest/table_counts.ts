@@ -1,3 +1,4 @@
+import type { IngestRoute } from "../config/configuration.ts";
 import {
   type Column,
   columnsOf,
@@ -8,6 +9,7 @@ import {
 } from "../config/ingest/table.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import type { Log } from "../platform/log/log.ts";
+import type { IngestStore } from "../storage/ingest.ts";
 import { type Message, utf8Length } from "../storage/record.ts";
 import { numberOf, RowValues } from "../storage/tables/column_values.ts";
 import { documentOf } from "../storage/tables/document.ts";
@@ -17,12 +19,14 @@ import { isEarlyTime } from "../storage/tables/times.ts";
 import { EarlyTimes } from "./early_times.ts";
 import {
   type Advice,
+  adviceForBinary,
   adviceForFarTime,
   adviceForNumber,
   adviceForPayload,
   adviceForTime,
   FAR_MS,
 } from "./misfit_advice.ts";
+import { hasRecentValue, offered, RecentValues } from "./offered_advice.ts";
 import { LONGEST_READ_BYTES, type PayloadFault } from "./payloads/decoded.ts";
 
 const LONGEST_EXAMPLE = 200;
@@ -105,6 +109,11 @@ export class TableCounts {
   readonly examinedTimes = new Set<string>();
   readonly earlyTimes = new EarlyTimes();
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
+  /** The routes that write to the table. */
+  routes: readonly IngestRoute[] = [];
+  /** By column, like `misfits`. */
+  readonly #recent = new Map<string, RecentValues>();
+  #table!: IngestTable;
   #columns!: readonly (Column & { source: { path: DocumentPath } })[];
   #paths!: readonly DocumentPath[];
   #indexed!: ReadonlySet<string>;
@@ -123,6 +132,7 @@ export class TableCounts {
 
   /** Takes the columns that the table has now. The counts stay. */
   adopt(table: IngestTable): void {
+    this.#table = table;
     this.#columns = columnsOf(table).flatMap(({ source, ...column }) =>
       "path" in source ? [{ ...column, source }] : []
     );
@@ -158,11 +168,29 @@ export class TableCounts {
       if (found === null) continue;
       empty = false;
       const advice = this.#check(row, column, found, at);
+      this.#recentOf(column.name).add(topic, advice);
       if (advice) this.#count(column.name, advice, topic, row.text(column.source)!, at);
     }
-    if (!empty || payload.length === 0 || !isReading) return;
-    const advice = adviceForPayload(parsed, this.#paths, wrapped === true);
-    this.#count("doc", advice, topic, exampleOf(payload), at);
+    if (payload.length === 0 || !isReading) return;
+    let advice: Advice | undefined;
+    if (empty) {
+      advice = parsed === undefined
+        ? adviceForBinary(payload, topic)
+        : adviceForPayload(parsed, this.#paths, wrapped === true);
+    }
+    this.#recentOf("doc").add(topic, advice);
+    if (advice) this.#count("doc", advice, topic, exampleOf(payload), at);
+  }
+
+  #recentOf(column: string): RecentValues {
+    let recent = this.#recent.get(column);
+    if (recent === undefined) this.#recent.set(column, recent = new RecentValues());
+    return recent;
+  }
+
+  #offered(advice: Advice, column: string, topic: string): Advice {
+    const recent = this.#recentOf(column);
+    return offered(advice, { table: this.#table, routes: this.routes, column, topic, recent });
   }
 
   /** Returns undefined if the value fits its column. */
@@ -192,7 +220,9 @@ export class TableCounts {
       return rounded ? ROUNDED : undefined;
     }
     if (cell === null) return adviceForTime(row.text(source)!, column, at);
-    return Math.abs(cell - at) > FAR_MS ? adviceForFarTime(row.text(source)!, at) : undefined;
+    return Math.abs(cell - at) > FAR_MS
+      ? adviceForFarTime(row.text(source)!, column, at)
+      : undefined;
   }
 
   misfit({ example, ...advice }: PayloadFault, { topic, payload, timestamp }: Message): void {
@@ -202,13 +232,30 @@ export class TableCounts {
   /** The most frequent cause comes first. */
   report(): Misfit[] {
     return [...this.#causes.values()].sort((a, b) => b.count - a.count)
-      .map(({ at, ...misfit }) => ({ ...misfit, last_at: new Date(at).toISOString() }));
+      .map(({ at, ...misfit }) => ({
+        ...misfit,
+        ...this.#offered(misfit, misfit.column, misfit.topic),
+        last_at: new Date(at).toISOString(),
+      }));
+  }
+
+  /** Like `report`, but also respects the values that were stored before the broker started. */
+  async reportBeside(store: IngestStore, table: number): Promise<Misfit[]> {
+    const all = this.#columns.map(({ name }) => name);
+    for (const { column, setting, lost } of this.report()) {
+      // A doubtful time is in its column too, so the stored rows cannot tell it from a good one.
+      if (setting === null || !lost && column !== "doc") continue;
+      const stored = await hasRecentValue(store, table, column === "doc" ? all : [column]);
+      this.#recentOf(column).anyFitted ||= stored;
+    }
+    return this.report();
   }
 
   /** Erases the sample values and topics, so that the report shows no data of a deleted device. */
   forgetExamples(): void {
     for (const [key, cause] of this.#causes) {
-      this.#causes.set(key, { ...cause, topic: "", example: "" });
+      const advice = this.#offered(cause, cause.column, cause.topic);
+      this.#causes.set(key, { ...cause, ...advice, topic: "", example: "" });
     }
   }
 
@@ -222,12 +269,14 @@ export class TableCounts {
     const before = this.misfits.get(column) ?? 0;
     this.misfits.set(column, before + 1);
     if (before > 0) return;
+    // This is the column's first misfit, and one value is no reason for another type.
+    const { setting } = this.#offered(advice, column, topic);
     this.log.warn("a value does not fit its column and stays in the document", {
       table: this.name,
       column,
       topic,
       reason: advice.reason,
-      try: advice.setting ?? undefined,
+      try: setting?.startsWith("type:") ? undefined : setting ?? undefined,
     });
   }
 }

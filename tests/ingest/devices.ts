@@ -89,7 +89,7 @@ export const SAMPLES: readonly Sample[] = [
   [".NET ticks", TIME, '{"t":639184968000000000}', [639184968000], "t far_time_format unit: ticks"],
   [".NET ticks with a unit", time("unit: ticks"), '{"t":639184968000000000}', [NOW]],
   ["Arduino millis()", TIME, '{"t":3000000000}', [3e12], "t far_time type: REAL"],
-  ["an early time with a unit", time("unit: s"), '{"t":100}', [100_000], "t far_time type: REAL"],
+  ["an early time with a unit", time("unit: s"), '{"t":100}', [100_000], "t far_time null"],
   ["a German PLC", time('format: "%d.%m.%Y %H:%M", time_zone: Europe/Berlin'), '{"t":"01.07.2026 12:00"}', [NOW]],
   ["a month's name", time('format: "%d %b %Y %H:%M:%S %z"'), '{"t":"01 Jul 2026 10:00:00 GMT"}', [NOW]],
   ["PostgreSQL's offset", TIME, '{"t":"2026-07-01 07:00:00-03"}', [NOW]],

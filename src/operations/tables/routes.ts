@@ -104,7 +104,7 @@ export class TableRoutes {
       return jsonResponse(200, {
         table: name,
         rows: counts?.rows ?? 0,
-        misfits: counts?.report() ?? [],
+        misfits: await counts?.reportBeside(store, place) ?? [],
       });
     }
     if (kind !== "last" && kind !== "series") {
