@@ -53,7 +53,7 @@ function ofUnusedProviders({ configuration, settings }: ConfigurationPair): Sett
     const { name } = provider;
     const keys = writtenKeys(provider).filter((key) => !LOCATION_KEYS.includes(key)).join(", ");
     if (used.has(name) || keys === "") return [];
-    const inUse = [...used].join(" or ");
+    const inUse = configuration.session.storage;
     return {
       message: "a provider has settings but stores nothing",
       fields: { provider: name, settings: keys, in_use: inUse },
