@@ -76,6 +76,12 @@ Deno.test("S241 a provider that stores nothing is warned of if it has more than 
   const spare = (keys: string) => folder.check(providers(`a: {}, b: {${keys}}`, "default: a, "));
   assert.equal(await spare(""), "");
   assert.equal(await spare("type: sqlite, file_path: b.db"), "");
+  assert.equal(await spare("acknowledge: committed, read_connections: 2"), "");
+  assert.equal(
+    await spare("url: 'postgresql://a@127.0.0.1/a', acknowledge: synced, lease: 5s"),
+    "",
+  );
+  assert.match(await spare("url: 'postgresql://a@127.0.0.1/a', lease: 9s"), /nothing.*\(lease\)/);
   for (
     const key of ["acknowledge: synced", "backup_dir: b", "max_bytes: 1GiB", "page_size: 4096"]
   ) {

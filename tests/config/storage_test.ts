@@ -375,8 +375,8 @@ Deno.test("02b 3.4 there is no switch and no bound in the blocks of stores", () 
 Deno.test("a key in the wrong place is refused with the place it belongs", () => {
   assert.deepEqual(findings(load(broker("max_connections: 5", "flush_intervall: 1s"))), [
     "10:3 broker.max_connections is not a key here; it belongs at broker.limits.max_connections",
-    "11:3 broker.flush_intervall is not a key here; the keys are id, log_level, pid_file, standby, mqtt, " +
-    "operations, auth, http, storage, retained, qos2, share, session, presence, limits or amqp",
+    "11:3 broker.flush_intervall is not a key here; the keys are id, log_level, pid_file, standby, start_link, " +
+    "mqtt, operations, auth, http, storage, retained, qos2, share, session, presence, limits or amqp",
   ]);
 });
 

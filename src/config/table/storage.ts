@@ -41,6 +41,10 @@ export const DEFAULT_DATA_FOLDER = "saguin-data";
 
 const KEEP = "keep everything";
 
+export function defaultAcknowledge(providerType: unknown): string {
+  return providerType === "postgresql" ? "synced" : "committed";
+}
+
 export const STORAGE_KEYS = [
   { path: "broker.storage", kind: block, doc: "Where the broker stores data, and for how long." },
   {
@@ -85,7 +89,7 @@ export const STORAGE_KEYS = [
     required: SQLITE,
     default: { says: "NAME.db in the data folder; saguin.db for the provider named disk" },
     only: SQLITE,
-    doc: "The database file.",
+    doc: "The database file. `--data` replaces its folder.",
   },
   {
     path: "broker.storage.providers.*.file_mode",
@@ -128,7 +132,7 @@ export const STORAGE_KEYS = [
     kind: word("an acknowledge mode", "committed", "synced", "replicated"),
     default: {
       says: "committed with sqlite, synced with postgresql",
-      of: (near) => near("type") === "postgresql" ? "synced" : "committed",
+      of: (near) => defaultAcknowledge(near("type")),
     },
     only: [...SQLITE, ...POSTGRESQL],
     doc: "When a publish is acknowledged: after the commit, after its flush to disk, or once it " +

@@ -6,6 +6,7 @@ import { providersInUse } from "../../broker/broker.ts";
 import { GATEWAY_PAGE_SIZE } from "../../config/defaults/storage.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import type { Block } from "../../config/settings.ts";
+import { defaultAcknowledge } from "../../config/table/storage.ts";
 import { hasStartLink } from "../../operations/start_link.ts";
 import type { LogFields } from "../../platform/log/log.ts";
 import type { Problem } from "../../platform/problem.ts";
@@ -51,7 +52,7 @@ function ofUnusedProviders({ configuration, settings }: ConfigurationPair): Sett
   const used = providersInUse(configuration);
   return settings.block("broker").block("storage").list("providers").flatMap((provider) => {
     const { name } = provider;
-    const keys = writtenKeys(provider).filter((key) => !LOCATION_KEYS.includes(key)).join(", ");
+    const keys = chosenKeys(provider).filter((key) => !LOCATION_KEYS.includes(key)).join(", ");
     if (used.has(name) || keys === "") return [];
     const inUse = configuration.session.storage;
     return {
@@ -64,11 +65,15 @@ function ofUnusedProviders({ configuration, settings }: ConfigurationPair): Sett
   });
 }
 
-/** The defaults write the small page size into a provider without a `file_path`. */
-function writtenKeys({ settings }: Block): string[] {
-  return [...settings].filter(([key, { written, text }]) =>
-    written && !(key === "page_size" && text === GATEWAY_PAGE_SIZE)
-  ).map(([key]) => key);
+/** A key that repeats its default asks for nothing. The small page size is written by the defaults. */
+function chosenKeys(provider: Block): string[] {
+  const defaults: Record<string, string> = {
+    acknowledge: defaultAcknowledge(provider.value("type")),
+    page_size: GATEWAY_PAGE_SIZE,
+  };
+  return [...provider.settings].filter(([name, { key, written, text }]) =>
+    written && text !== (defaults[name] ?? key.default)
+  ).map(([name]) => name);
 }
 
 /** The page does not show this, because its readers need not learn where to find the link. */
