@@ -41,14 +41,14 @@ export function routesOf(schema: number): string {
   return `routes: [{filter: a, table: things, columns: {name: TEXT, v: REAL, ${keys}]}]`;
 }
 
-export function fixture(schema: number, name: string): Uint8Array {
-  const path = `../../fixtures/stored/schema-${schema}/${name}.gz`;
+export function fixture(folder: string, name: string): Uint8Array {
+  const path = `../../fixtures/stored/${folder}/${name}.gz`;
   return gunzipSync(Deno.readFileSync(new URL(path, import.meta.url)));
 }
 
 if (import.meta.main) {
   const [release, folder] = Deno.args;
-  const schema = Number(/(\d+)\/?$/.exec(folder)![1]);
+  const schema = Number(/schema-(\d+)/.exec(folder)![1]);
   const store = async (url?: string) => {
     const config = (place: Place) => configurationText(place, { ingest: routesOf(schema), url });
     const broker = await BrokerProcess.start(config, temporaryPlace(), () => [release]);

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { Plant } from "../ingest/plant.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { fixture, routesOf, UPGRADED, UPGRADED_TIMES } from "./columns.ts";
-import { RELEASED_SCHEMAS } from "./contents.ts";
+import { RELEASES } from "./contents.ts";
 
-for (const schema of RELEASED_SCHEMAS) {
-  Deno.test(`F6 N14 the columns of schema ${schema} get today's values and indexes`, async () => {
+for (const { commit, schema, folder } of RELEASES) {
+  Deno.test(`F6 N14 the columns of release ${commit} get today's values and indexes`, async () => {
     const { directory, database } = temporaryPlace();
-    Deno.writeFileSync(database, fixture(schema, "columns.db"), { mode: 0o600 });
+    Deno.writeFileSync(database, fixture(folder, "columns.db"), { mode: 0o600 });
     {
       await using plant = await Plant.start({ ingest: routesOf(schema) }, database);
       const rows = (sql: string) => plant.sql(sql).map(Object.values);

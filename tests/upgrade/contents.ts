@@ -23,8 +23,13 @@ import { openDatabase } from "../support/database.ts";
 export const KINDS = ["stopped", "killed", "snapshots"] as const;
 export type Kind = typeof KINDS[number];
 
-/** The folders of fixtures/stored, by the SQLite schema of the release that wrote each. */
-export const RELEASED_SCHEMAS = [20, 21, 22] as const;
+/** Each release's SQLite schema, and its folder in fixtures/stored. */
+export const RELEASES = [
+  { commit: "9b16071", schema: 20, folder: "schema-20" },
+  { commit: "6d4f713", schema: 21, folder: "schema-21" },
+  { commit: "f744dc1f", schema: 22, folder: "schema-22" },
+  { commit: "3d60cf96", schema: 22, folder: "schema-22-3d60cf96" },
+] as const;
 
 export interface ContentsOptions {
   /** The SQLite schema of the release. Releases from 21 on also store a consumer group and a rollup. */

@@ -14,12 +14,12 @@ import { processorSeconds } from "../../bench/support/measure.ts";
 import { Server } from "../interop/postgresql/support/server.ts";
 import { dump, storedIn } from "../interop/postgresql/support/stored.ts";
 import { BrokerProcess, temporaryPlace } from "../support/broker_process.ts";
-import { Contents, KINDS, RELEASED_SCHEMAS } from "./contents.ts";
+import { Contents, KINDS, RELEASES } from "./contents.ts";
 
 const [release, target] = Deno.args;
 if (target === undefined) throw new Error("usage: make_fixtures.ts EXECUTABLE FOLDER|RECORDS");
 const records = /^\d+00$/.test(target) ? Number(target) : undefined;
-const schema = Number(/schema-(\d+)\/?$/.exec(target)?.[1] ?? RELEASED_SCHEMAS[0]);
+const schema = Number(/schema-(\d+)/.exec(target)?.[1] ?? RELEASES[0].schema);
 
 async function timedStart(broker: BrokerProcess): Promise<string> {
   const began = performance.now();
@@ -54,7 +54,7 @@ for (const kind of KINDS) {
 }
 
 // The first release had no PostgreSQL provider.
-if (schema > RELEASED_SCHEMAS[0]) {
+if (schema > RELEASES[0].schema) {
   await using server = await Server.start();
   const contents = new Contents("killed", { schema, postgresql: storedIn(server) });
   await using broker = await BrokerProcess.start(

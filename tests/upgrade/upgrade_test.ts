@@ -7,14 +7,14 @@ import { runSteps } from "../../src/storage/sqlite/workers/upgrade.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { rule, to } from "../bridge/sites.ts";
 import { BrokerProcess, type Place, runToEnd, temporaryPlace } from "../support/broker_process.ts";
-import { Contents, type Kind, KINDS, query, RELEASED_SCHEMAS } from "./contents.ts";
+import { Contents, type Kind, KINDS, query, RELEASES } from "./contents.ts";
 
 const FIXTURES = new URL("../../fixtures/stored/", import.meta.url).pathname;
 const KILLED_UPGRADE = new URL("killed_upgrade.ts", import.meta.url).pathname;
 
-function unpacked(kind: Kind, version = OLDEST_SCHEMA): Place {
+function unpacked(kind: Kind, name: string = RELEASES[0].folder): Place {
   const place = temporaryPlace();
-  const folder = `${FIXTURES}schema-${version}/${kind}`;
+  const folder = `${FIXTURES}${name}/${kind}`;
   for (const { name } of Deno.readDirSync(folder)) {
     const bytes = gunzipSync(Deno.readFileSync(`${folder}/${name}`));
     Deno.writeFileSync(`${place.directory}/${name.replace(/\.gz$/, "")}`, bytes, { mode: 0o600 });
@@ -31,14 +31,14 @@ const versionOf = ({ database }: Place) => query(database, "PRAGMA user_version"
 
 Deno.test("F6 every schema before this one has stored files", () => {
   for (let version = OLDEST_SCHEMA; version < SCHEMA_VERSION; version++) {
-    assert.ok(RELEASED_SCHEMAS.some((released) => released === version), `schema ${version}`);
+    assert.ok(RELEASES.some(({ schema }) => schema === version), `schema ${version}`);
   }
 });
 
-for (const version of RELEASED_SCHEMAS) {
+for (const { commit, schema: version, folder } of RELEASES) {
   for (const kind of KINDS) {
-    Deno.test(`F6 F9 what the release of schema ${version} left is checked, opened and complete (${kind})`, async () => {
-      const place = unpacked(kind, version);
+    Deno.test(`F6 F9 what release ${commit} left is checked, opened and complete (${kind})`, async () => {
+      const place = unpacked(kind, folder);
       const path = kind === "snapshots" ? place.directory : place.database;
       await succeeds("--check-storage", path);
       const contents = new Contents(kind, { schema: version });

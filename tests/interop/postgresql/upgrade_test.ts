@@ -3,15 +3,15 @@ import assert from "node:assert/strict";
 import { gunzipSync } from "node:zlib";
 import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema.ts";
 import { BrokerProcess, runToEnd } from "../../support/broker_process.ts";
-import { Contents, RELEASED_SCHEMAS } from "../../upgrade/contents.ts";
+import { Contents, RELEASES } from "../../upgrade/contents.ts";
 import { Server } from "./support/server.ts";
 import { restore, storedIn } from "./support/stored.ts";
 
 // The first release had no PostgreSQL provider.
-for (const schema of RELEASED_SCHEMAS.slice(1)) {
-  Deno.test(`F6 what the release of schema ${schema} left in PostgreSQL opens and is complete`, async () => {
+for (const { commit, schema, folder } of RELEASES.slice(1)) {
+  Deno.test(`F6 what release ${commit} left in PostgreSQL opens and is complete`, async () => {
     await using server = await Server.start();
-    const file = `../../../fixtures/stored/schema-${schema}/postgresql.sql.gz`;
+    const file = `../../../fixtures/stored/${folder}/postgresql.sql.gz`;
     await restore(server, gunzipSync(Deno.readFileSync(new URL(file, import.meta.url))));
     // The migration and the broker both wait for the killed broker's lease, so it is shortened.
     await server.sql("saguin", "UPDATE saguin_lease SET lease_ms = 1000");
@@ -27,7 +27,7 @@ for (const schema of RELEASED_SCHEMAS.slice(1)) {
       assert.equal(code, 0, stdout + stderr);
     }
     const version = async () => (await server.sql("saguin", "SELECT version FROM meta"))[0][0];
-    const released = schema - RELEASED_SCHEMAS[0];
+    const released = schema - RELEASES[0].schema;
     assert.equal(await version(), released);
     const contents = new Contents("killed", { schema, postgresql: storedIn(server) });
     await using broker = await BrokerProcess.start(contents.configuration);

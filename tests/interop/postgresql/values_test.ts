@@ -56,7 +56,7 @@ Deno.test("N27, N28, N29 several readings become rows, and births outlive a kill
 
 Deno.test("F6 N14 the columns and the view of the release get today's values", async () => {
   await dropSchema();
-  await restore(server, fixture(21, "columns.sql"));
+  await restore(server, fixture("schema-21", "columns.sql"));
   await using _plant = await Plant.start({ ingest: routesOf(21), url: server.url });
   assert.deepEqual(
     [...await server.sql("saguin", "SELECT name, v, ts FROM things ORDER BY _id")],
