@@ -57,6 +57,7 @@ async function endOfStretch(
  *   before the broker started.
  * - The next record, which was written after them, has expired.
  * @param moveReaders as for `trimInSteps`
+ * @param kept the offset of the first record that stays in any case
  */
 export async function trimFuture(
   store: AppendStore,
@@ -64,13 +65,16 @@ export async function trimFuture(
   periodMs: number,
   runMs: number,
   moveReaders: (below: Offset) => Promise<boolean>,
+  kept: Offset = Infinity,
 ): Promise<Removed> {
   const total = { removed: 0, freed: 0 };
   const floor = store.floor();
-  const end = await endOfStretch(store, floor, (stamp) => isFromTheFuture(stamp, clock.wall()));
-  if (end === floor) return total;
+  const isFuture = (stamp: Nanoseconds) => isFromTheFuture(stamp, clock.wall());
+  const after = await endOfStretch(store, floor, isFuture);
+  const end = Math.min(after, kept);
+  if (end <= floor) return total;
   if (runMs <= periodMs) {
-    const behind = await stampAt(store, end);
+    const behind = await stampAt(store, after);
     if (behind === 0n || behind >= clock.wall() - fromMilliseconds(periodMs)) return total;
   }
   if (!await moveReaders(end)) return total;

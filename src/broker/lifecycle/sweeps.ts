@@ -9,6 +9,7 @@ import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Context } from "../context.ts";
 import type { Channel } from "../channels/channel.ts";
 import { trimInSteps } from "../channels/append/retention.ts";
+import { firstKeptLetter } from "../channels/queue/dead_letter_age.ts";
 import type { Sessions } from "./sessions.ts";
 
 const SIZE_SWEEP_MS = 1_000;
@@ -27,6 +28,7 @@ interface AppendRetention {
   readonly channel: AppendChannel;
   /** The offset of the first message that was stored after the broker started. */
   readonly firstOfRun: number;
+  readonly hasDeadLetters: boolean;
   readonly periodMs: number | undefined;
   readonly bytes: number | undefined;
 }
@@ -71,10 +73,9 @@ export class Sweeps {
       const channel = byName.get(settings.name);
       if (settings.type === "append" && channel?.kind === "append") {
         const { retentionPeriodMs: periodMs, retentionBytes: bytes } = settings;
-        // A dead letter has the timestamp of its job, which may come from any earlier run.
-        const firstOfRun = firsts.get(channel) ??
-          (settings.deadLetterOf === undefined ? channel.store.next() : Infinity);
-        this.#appends.push({ channel, periodMs, bytes, firstOfRun });
+        const firstOfRun = firsts.get(channel) ?? channel.store.next();
+        const hasDeadLetters = settings.deadLetterOf !== undefined;
+        this.#appends.push({ channel, periodMs, bytes, firstOfRun, hasDeadLetters });
         if (periodMs !== undefined) deadlines.push(periodMs);
       } else if (settings.type === "latest") {
         const { retentionPeriodMs, deletionRetentionPeriodMs } = settings;
@@ -145,29 +146,7 @@ export class Sweeps {
     const { clock } = this.context;
     const now = clock.wall();
     const runMs = clock.monotonic() - this.#startedAt;
-    for (const { channel, periodMs, firstOfRun } of this.#appends) {
-      if (periodMs === undefined || channel.store.floor() === channel.store.next()) continue;
-      if (channel.store.floor() < firstOfRun) {
-        await this.#sweep(
-          channel,
-          "age",
-          () =>
-            trimFuture(
-              channel.store,
-              clock,
-              periodMs,
-              runMs,
-              (below) => this.#moveReaders(channel, below),
-            ),
-        );
-      }
-      await this.#sweep(
-        channel,
-        "age",
-        () => this.#trim(channel, now - fromMilliseconds(periodMs), undefined),
-      );
-      channel.trimmed();
-    }
+    for (const append of this.#appends) await this.#trimByAge(append, now, runMs);
     for (const [store, { periodMs, of }] of this.#inherited) {
       if (runMs <= periodMs) continue;
       await this.#sweep(of, "age", async () => {
@@ -188,9 +167,40 @@ export class Sweeps {
     );
   }
 
-  #trim(channel: AppendChannel, before: Nanoseconds, bytes: number | undefined): Promise<Removed> {
-    if (!channel.hasReaders) return channel.store.trim(before, bytes);
-    return trimInSteps(channel.store, before, bytes, (below) => this.#moveReaders(channel, below));
+  async #trimByAge(append: AppendRetention, now: Nanoseconds, runMs: number): Promise<void> {
+    const { channel, periodMs, firstOfRun, hasDeadLetters } = append;
+    const { store } = channel;
+    if (periodMs === undefined || store.floor() === store.next()) return;
+    let kept: Offset | undefined;
+    if (hasDeadLetters) {
+      // If a letter cannot be read, the timestamps decide, so that it does not stop retention.
+      await this.#guard(channel.name, async () => {
+        kept = await firstKeptLetter(store, { now, periodMs, runMs, firstOfRun });
+      });
+    }
+    // A dead letter has the timestamp of its job, which may come from any earlier run.
+    if (hasDeadLetters || store.floor() < firstOfRun) {
+      const moveReaders = (below: Offset) => this.#moveReaders(channel, below);
+      await this.#sweep(
+        channel,
+        "age",
+        () => trimFuture(store, this.context.clock, periodMs, runMs, moveReaders, kept),
+      );
+    }
+    const before = now - fromMilliseconds(periodMs);
+    await this.#sweep(channel, "age", () => this.#trim(channel, before, undefined, kept));
+    channel.trimmed();
+  }
+
+  #trim(
+    channel: AppendChannel,
+    before: Nanoseconds,
+    bytes: number | undefined,
+    kept?: Offset,
+  ): Promise<Removed> {
+    const { store } = channel;
+    if (!channel.hasReaders) return store.trim(before, bytes, kept);
+    return trimInSteps(store, before, bytes, (below) => this.#moveReaders(channel, below), kept);
   }
 
   /** A failure does not hold retention back, because a damaged record would then fill the disk. */

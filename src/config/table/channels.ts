@@ -146,7 +146,7 @@ export const CHANNEL_KEYS = [
     kind: seconds("1s", undefined, KEEP),
     default: DEFAULT_PERIOD,
     only: QUEUE,
-    doc: "How long dead letters are kept.",
+    doc: "How long dead letters are kept, counted from their death.",
   },
   {
     path: "channels.*.dlq_retention_bytes",

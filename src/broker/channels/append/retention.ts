@@ -41,19 +41,20 @@ export async function inBatches<T>(
  * Deletes what `store.trim` would, in steps.
  * @param moveReaders prepares the readers for the deletion of the records below an offset, and returns
  *   false if the deletion must not go on
+ * @param end the offset of the first record that stays in any case
  */
 export async function trimInSteps(
   store: AppendStore,
   before: Nanoseconds,
   maxBytes: number | undefined,
   moveReaders: (below: Offset) => Promise<boolean>,
+  end: Offset = store.next(),
 ): Promise<Removed> {
   const total = { removed: 0, freed: 0 };
   // A record that cannot be read must not stop retention. `moveReaders` reports such failures.
   const oldest = () => stampAt(store, store.floor()).catch(() => 0n);
   if (maxBytes === undefined && await oldest() >= before) return total;
-  const end = store.next();
-  const step = Math.ceil((end - store.floor()) * PART_A_STEP);
+  const step = Math.ceil((store.next() - store.floor()) * PART_A_STEP);
   for (let below = store.floor(); store.floor() >= below && below < end;) {
     below = Math.min(end, store.floor() + step);
     if (!await moveReaders(below)) break;

@@ -17,6 +17,8 @@ import { retryLater } from "../../../platform/async/retry.ts";
 
 type DeadLetterReason = "attempts_exhausted" | "expired";
 
+export const DIED_AT = "saguin-dlq-at";
+
 /** The payloads of one batch of jobs are all in memory at the same time. */
 const SWEEP_JOBS = 32;
 
@@ -33,7 +35,7 @@ export function deadLetter(job: Job, { queue, filter, reason, at }: JobFailure):
     ["saguin-dlq-offset", String(job.offset)],
     ["saguin-dlq-attempts", String(job.attempts)],
     ["saguin-dlq-reason", reason],
-    ["saguin-dlq-at", rfc3339(at)],
+    [DIED_AT, rfc3339(at)],
   ];
   if (job.firstDelivered !== 0n) {
     headers.push(["saguin-dlq-first", rfc3339(job.firstDelivered)]);
