@@ -7,7 +7,8 @@ import type { Dashboard } from "./dashboard.ts";
 import { FAR_BEHIND, isClogged } from "./v1/clients/lists.ts";
 import { visitAll } from "./v1/listing.ts";
 import { type BrokerStats } from "./stats.ts";
-import { totalsBody } from "./v1/overview.ts";
+import type { LossCount } from "./losses.ts";
+import { LATELY_MS } from "./recent_counts.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 import type { Problem } from "../platform/problem.ts";
 import { visible } from "../platform/text/visible.ts";
@@ -21,8 +22,6 @@ const GROUP_LATE_SECONDS = 300;
 
 /** A disk counts as low on space when its free space is below both of these limits. */
 const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
-
-const LATELY_MS = 3_600_000;
 
 /** Further problems of one kind are summarized in one line. */
 const MOST_OF_A_KIND = 3;
@@ -50,9 +49,9 @@ export async function problems(dashboard: Dashboard, namesClients = false): Prom
     ...ofStats(stats),
     ...amqp ? ofAmqp(amqp) : [],
     ...await ofSlowClients(broker),
+    ...dashboard.recentLosses(stats).map((loss) => ofLoss(loss, amqp)),
     ...ofTheLastHour(broker),
     ...ofControlCharacters(broker, namesClients),
-    ...ofTables(dashboard),
   ].sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
   return [...Map.groupBy(all, ({ kind, severity }) => kind + severity).values()].flatMap((same) => {
     if (same.length <= MOST_OF_A_KIND + 1) return same;
@@ -72,18 +71,11 @@ function* ofStorage(dashboard: Dashboard): Iterable<Problem> {
       provider: name,
       bytes,
       max_bytes: most,
-      errors,
       disk_free: free = 0,
       disk_size: size = 0,
     } = row;
     if (row.flush_failing) {
       yield critical("storage", name, `Storage ${name} cannot be flushed to its disk`);
-    } else if (errors > 0) {
-      yield warning(
-        "storage",
-        name,
-        `Storage ${name} has had ${some(errors, "error")} since the start`,
-      );
     }
     yield* ofSpace(name, bytes, most, free, size);
   }
@@ -117,7 +109,7 @@ export function* ofMemory(): Iterable<Problem> {
 }
 
 function* ofBridges(bridges: readonly BridgeRow[]): Iterable<Problem> {
-  for (const { name, state, connected, reason, unsent, unstored, ...more } of bridges) {
+  for (const { name, state, connected, reason, ...more } of bridges) {
     if (more.advice) yield warning("bridge", name, `Bridge ${name} is slow: ${more.advice}`);
     if (connected && more.parked_topics > 0) {
       const topics = some(more.parked_topics, "topic");
@@ -125,20 +117,10 @@ function* ofBridges(bridges: readonly BridgeRow[]): Iterable<Problem> {
     } else if (reason) {
       yield critical("bridge", name, `Bridge ${name} is ${connected ? "held" : state}: ${reason}`);
     }
-    // A value that was replaced by a newer one does not count as lost.
-    const dropped = [unsent, unstored].flatMap(Object.entries)
-      .reduce((sum, [cause, count]) => cause === "superseded" ? sum : sum + count, 0);
-    if (dropped > 0) {
-      yield warning(
-        "bridge",
-        name,
-        `Bridge ${name} has dropped ${some(dropped, "record")} since the start`,
-      );
-    }
   }
 }
 
-function* ofStats({ channels, groups, counters }: BrokerStats): Iterable<Problem> {
+function* ofStats({ channels, groups }: BrokerStats): Iterable<Problem> {
   for (const channel of channels) {
     const { name } = channel;
     if (isLosing(channel)) {
@@ -173,31 +155,26 @@ function* ofStats({ channels, groups, counters }: BrokerStats): Iterable<Problem
       `Group ${group} is ${some(Math.round(seconds / 60), "minute")} behind${alone}`,
     );
   }
-  const dropped = totalsBody(counters).deliveries_dropped;
-  if (dropped > 0) {
-    yield warning(
-      "dropped",
-      "",
-      `${some(dropped, "delivery was", "deliveries were")} dropped since the start`,
-    );
-  }
 }
 
-function* ofTables({ deps: { broker, ingest } }: Dashboard): Iterable<Problem> {
-  const since = toMilliseconds(broker.context.clock.wall()) - 3_600_000;
-  for (const table of ingest?.()?.tables ?? []) {
-    const misfits = table.report();
-    if (!misfits.some(({ last_at: at }) => Date.parse(at) > since)) continue;
-    const count = misfits.reduce((sum, each) => sum + each.count, 0);
-    yield warning("misfit", table.name, `${some(count, "value")} did not fit table ${table.name}`);
-  }
+function ofLoss({ kind, subject, count }: LossCount, amqp: AmqpView | undefined): Problem {
+  const text = {
+    storage: () => `Storage ${subject} has had ${some(count, "error")}`,
+    bridge: () => `Bridge ${subject} has dropped ${some(count, "record")}`,
+    dropped: () => `${some(count, "delivery was", "deliveries were")} dropped`,
+    missed: () => `AMQP queue ${amqpName(amqp!, subject)} has missed ${some(count, "message")}`,
+    misfit: () => `${some(count, "value")} did not fit table ${subject}`,
+  }[kind]();
+  return warning(kind, subject, `${text} in the last hour`);
+}
+
+function amqpName(amqp: AmqpView, unique: string): string {
+  const [vhost, name] = amqp.splitName(unique);
+  return vhost === "" ? `“${name}”` : `“${name}” of virtual host “${vhost}”`;
 }
 
 function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
-  const named = (unique: string) => {
-    const [vhost, name] = amqp.splitName(unique);
-    return vhost === "" ? `“${name}”` : `“${name}” of virtual host “${vhost}”`;
-  };
+  const named = (unique: string) => amqpName(amqp, unique);
   const alarm = amqp.alarm();
   if (alarm !== undefined) yield critical("storage", "", `AMQP publishers are blocked: ${alarm}`);
   for (const { exchange, destination, destination_type: type } of amqp.suspendedBindings()) {
@@ -208,14 +185,7 @@ function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
         "is suspended: its user lacks the permission",
     );
   }
-  for (const { queue, ready, consumers, missed } of amqp.queues()) {
-    if (missed > 0) {
-      yield warning(
-        "missed",
-        queue,
-        `AMQP queue ${named(queue)} has missed ${some(missed, "message")} since the start`,
-      );
-    }
+  for (const { queue, ready, consumers } of amqp.queues()) {
     if (ready === 0 || consumers > 0 || amqp.delays(queue)) continue;
     yield warning(
       "no_consumer",

@@ -7,6 +7,8 @@ import { Pace } from "../platform/async/pace.ts";
 import type { Provider } from "../storage/contract.ts";
 import { Disks } from "./history/disks.ts";
 import { History, type HistorySample } from "./history/history.ts";
+import { type LossCount, lossCounts } from "./losses.ts";
+import { RecentCounts } from "./recent_counts.ts";
 import { type BrokerStats, StatsCollector } from "./stats.ts";
 import { providerRow } from "./v1/overview.ts";
 import type { Problem } from "../platform/problem.ts";
@@ -55,6 +57,7 @@ export class Dashboard {
    */
   readonly topics: TopicsRoute | undefined;
   readonly #disks: Disks;
+  readonly #losses: RecentCounts;
   #stats: Promise<BrokerStats> | undefined;
   #collectedAt = 0;
   /** Each channel's publish rate is computed from the difference to these statistics. */
@@ -69,6 +72,7 @@ export class Dashboard {
       this.topics = new TopicsRoute(broker, MOST_BYTES_WITHOUT_ACTIONS);
     }
     this.#disks = new Disks(configuration);
+    this.#losses = new RecentCounts(broker.context.clock);
     this.history = new History(broker.context, this.#mostLasting(), () => {
       this.changed();
       return this.reading();
@@ -125,9 +129,17 @@ export class Dashboard {
     });
   }
 
+  /** Returns what was lost or has failed in the last hour. The history's readings keep it dated. */
+  recentLosses(stats: BrokerStats): LossCount[] {
+    const { bridges, amqp, ingest } = this.deps;
+    const sources = { providers: this.providers(), bridges: bridges?.() ?? [], ingest: ingest?.() };
+    return this.#losses.sample(lossCounts({ ...sources, stats, amqp }));
+  }
+
   async reading(): Promise<HistorySample> {
     const { broker, amqp } = this.deps;
     const stats = await this.stats();
+    this.recentLosses(stats);
     const { sessions, channels } = stats;
     const queues = channels.filter((channel) => channel.type === "queue");
     const logs = channels.filter((channel) => channel.type === "append");

@@ -64,6 +64,22 @@ export class ManualTime implements Clock, Timers {
     await this.pass(0);
   }
 
+  /** As `pass`, for code that starts nothing asynchronous. */
+  passAtOnce(ms: number): void {
+    const end = this.#ms + ms;
+    while (this.#fireNext(end));
+    this.#ms = end;
+  }
+
+  #fireNext(end: number): boolean {
+    const next = this.#armed.filter(({ due }) => due <= end).sort((a, b) => a.due - b.due)[0];
+    if (next === undefined) return false;
+    next.cancel();
+    this.#ms = Math.max(this.#ms, next.due);
+    next.fire();
+    return true;
+  }
+
   /** Timers waiting. */
   get armed(): number {
     return this.#armed.length;
@@ -73,14 +89,7 @@ export class ManualTime implements Clock, Timers {
   async pass(ms: number): Promise<void> {
     const end = this.#ms + ms;
     await quiet();
-    for (;;) {
-      const next = this.#armed.filter(({ due }) => due <= end).sort((a, b) => a.due - b.due)[0];
-      if (next === undefined) break;
-      next.cancel();
-      this.#ms = Math.max(this.#ms, next.due);
-      next.fire();
-      await quiet();
-    }
+    while (this.#fireNext(end)) await quiet();
     this.#ms = end;
   }
 }
