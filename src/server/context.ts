@@ -29,7 +29,7 @@ export function makeContext(configuration: Configuration): ProcessContext {
         error: error instanceof Error ? error.stack ?? error.message : String(error),
       }),
   );
-  const log: CoalescingLog = new CoalescingLog(lines, timers);
+  const log: CoalescingLog = new CoalescingLog(lines, timers, clock);
   const always = new LogfmtLog(brokerId, "info", clock, lineWriter(Deno.stdout));
   packetTrace.attach({ log, always, clock, timers });
   const outside = { clock, timers, log, ids: randomIds(), counters: new Counters() };

@@ -45,7 +45,11 @@ export async function startBroker(
     hasAmqpQueue: (name: string) => amqp?.hasQueue(name) === true,
   };
   const parts = services.reloadParts();
-  const stop = new Signals(log, oneAtATime(() => reload(running, room, parts, log), log));
+  const reloadOnce = () => {
+    log.endConditions();
+    return reload(running, room, parts, log);
+  };
+  const stop = new Signals(log, oneAtATime(reloadOnce, log));
   stop.listen();
   if (readyFile !== undefined) writeReadyFile(readyFile, log);
   const folders = new MadeFolders();

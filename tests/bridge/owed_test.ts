@@ -37,6 +37,7 @@ Deno.test("D11.26 retention of other topics is no loss for a bridge or a webhook
   using receiver = new Receiver();
   await using centre = await Site.start();
   await using gateway = await Site.start({
+    logLevel: "debug",
     channels: "log: {type: append, retention_bytes: 4KiB}",
     bridges: { up: to(centre, [rule("out", "log/up")]), hook: receiver.webhook(["log/up"]) },
   });

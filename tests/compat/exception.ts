@@ -6,6 +6,8 @@ type ChangeOfTheBroker =
   | "a reworded error"
   | "the page's wording or layout"
   | "input that is newly accepted"
+  /** Its first line is as released, and `log_level: debug` writes all of them. */
+  | "a lasting condition that is logged less often"
   /** The releases behave differently, and a key or a rule says whose users get which behaviour. */
   | "a settled difference between the releases"
   /** The later release behaves as today's executable does, and the earlier one's test fails on both. */

@@ -9,6 +9,15 @@ export const LATER_NOT_BLACK_BOX = {
 
 export const LATER_EXCEPTIONS: readonly Exception[] = [
   {
+    file: "bridge/owed_test.ts",
+    reason: "a lasting condition that is logged less often",
+    detail: "The test waits for the line of a second sweep, which the level debug still writes.",
+    replace: [[
+      'channels: "log: {type: append, retention_bytes: 4KiB}",',
+      'channels: "log: {type: append, retention_bytes: 4KiB}", logLevel: "debug",',
+    ]],
+  },
+  {
     file: "interop/postgresql/hand_over_test.ts",
     reason: "a step that uses the release's own source",
     detail: "The unpacked release has no history, so today's clone supplies the one before it.",

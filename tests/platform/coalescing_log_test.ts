@@ -5,6 +5,7 @@ import {
   MOST_KINDS,
   WRITTEN_AT_ONCE,
 } from "../../src/platform/log/coalescing.ts";
+import { MOST_SUBJECTS } from "../../src/platform/log/conditions.ts";
 import type { LogFields, LogLevel } from "../../src/platform/log/log.ts";
 import { REPEATING_MESSAGES } from "../../src/platform/log/repeats.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
@@ -21,7 +22,7 @@ class Lines extends RecordingLog {
 
 function rig(level: LogLevel = "info") {
   const [time, lines] = [new ManualTime(), new Lines(level)];
-  const log = new CoalescingLog(lines, time);
+  const log = new CoalescingLog(lines, time, time);
   const refuse = (times: number, fields: LogFields, msg = "refused a publish") => {
     for (let i = 0; i < times; i++) log.warn(msg, fields);
   };
@@ -32,6 +33,8 @@ function rig(level: LogLevel = "info") {
 
 const EVE = { client: "eve", topic: "a", code: 0x87, reason: "no grant" };
 const MANY = 1_000;
+const MINUTE_MS = 60_000;
+const TRIMMED = "retention removed records";
 
 Deno.test("05 12.2 of what one peer is refused over and over a few lines are written, then counts", async () => {
   const { time, refuse, said } = rig();
@@ -111,13 +114,15 @@ Deno.test("what names no peer, and every other level, is written as it comes", (
 });
 
 Deno.test("05 12.2 what can repeat for each message or sweep is written once, and then counted", async () => {
-  for (const level of ["warn", "error"] as const) {
+  for (const level of ["info", "warn", "error"] as const) {
     for (const msg of REPEATING_MESSAGES) {
       const { time, log, said } = rig(level);
       for (let offset = 0; offset < MANY; offset++) log[level](msg, { channel: "a", offset });
       log[level](msg, { channel: "b" });
       assert.deepEqual(said(), [{ channel: "a", offset: 0 }, { channel: "b" }]);
-      await time.pass(COUNTED_FOR_MS);
+      await time.pass(10 * MINUTE_MS - 1);
+      assert.deepEqual(said(), []);
+      await time.pass(1);
       assert.deepEqual(said(), [{ channel: "a", offset: MANY - 1, times: MANY - 1 }]);
     }
   }
@@ -142,4 +147,58 @@ Deno.test("what is held is written at a stop, once", () => {
   assert.deepEqual(said(), [{ ...EVE, times: MANY - WRITTEN_AT_ONCE }]);
   log.flush();
   assert.deepEqual(said(), []);
+});
+
+/** Reports a condition every `gap` minutes, and returns the minutes at which it was logged. */
+function minutesLogged(
+  { time, log, said }: ReturnType<typeof rig>,
+  gap: number,
+  days: number,
+) {
+  const minutes = [];
+  for (let minute = 0; minute < days * 1_440; minute++) {
+    if (minute % gap === 0) log.info(TRIMMED, { channel: "a" });
+    if (said().length > 0) minutes.push(minute);
+    time.passAtOnce(MINUTE_MS);
+  }
+  return minutes;
+}
+
+Deno.test("05 12.2 a condition that lasts is logged when it begins, after ten minutes, and in the end daily", () => {
+  assert.deepEqual(minutesLogged(rig(), 1, 3), [0, 10, 70, 430, 1_870, 3_310]);
+  for (const gap of [15, 144, 1_008]) {
+    const late = (minutesLogged(rig(), gap, 7)).filter((minute) => minute >= 4 * 1_440);
+    assert.equal(late.length, 3, `every ${gap} minutes: ${late}`);
+  }
+});
+
+Deno.test("a condition that comes back after a quiet time, its end or a reload is news again", () => {
+  const site = rig();
+  const { time, log, said } = site;
+  minutesLogged(site, 1, 1);
+  time.passAtOnce(61 * MINUTE_MS);
+  log.info(TRIMMED, { channel: "a", removed: 7 });
+  assert.deepEqual(said().at(-1), { channel: "a", removed: 7 });
+  log.endConditions();
+  log.info(TRIMMED, { channel: "a", removed: 8 });
+  assert.deepEqual(said(), [{ channel: "a", removed: 8 }]);
+  for (let outage = 0; outage < 2; outage++) {
+    log.warn("the login back end gives no answer", { outage });
+    log.info("the login back end answers again", {});
+    assert.deepEqual(said(), [{ outage }, {}]);
+  }
+  time.passAtOnce(2 * 1_440 * MINUTE_MS);
+  assert.equal(time.armed, 0);
+});
+
+Deno.test("a fleet's lasting conditions take no line from refusals or from other conditions", async () => {
+  const { time, log, refuse, said } = rig();
+  const full = "a session holds limits.session_queue_bytes: its oldest deliveries are dropped";
+  for (let i = 0; i < MANY; i++) log.warn(full, { client: `absent-${i}` });
+  assert.equal(said().length, MOST_SUBJECTS + 1);
+  refuse(1, EVE);
+  log.info(TRIMMED, { channel: "a" });
+  assert.deepEqual(said(), [EVE, { channel: "a" }]);
+  await time.pass(10 * MINUTE_MS);
+  assert.deepEqual(said(), [{ peers: "several", times: MANY - MOST_SUBJECTS - 1 }]);
 });

@@ -1,5 +1,7 @@
 import type { Log, LogFields, LogLevel } from "./log.ts";
-import { REPEATING_MESSAGES } from "./repeats.ts";
+import { type ConditionLevel, Conditions } from "./conditions.ts";
+import { ENDS_OF_CONDITIONS, REPEATING_MESSAGES } from "./repeats.ts";
+import type { Clock } from "../time/clock.ts";
 import type { Timers } from "../time/timers.ts";
 import { coalesced } from "../async/coalesced.ts";
 
@@ -18,11 +20,7 @@ export const COUNTED_FOR_MS = 60_000;
  */
 export const MOST_KINDS = 100;
 
-/** The fields that tell two of the `REPEATING_MESSAGES` apart. Topics and offsets do not. */
-const SUBJECTS = "bridge channel client error group provider queue reason table work".split(" ");
-
 interface MessageTally {
-  readonly level: "warn" | "error";
   readonly msg: string;
   written: number;
   /** The number of warnings suppressed since the count was last logged. */
@@ -32,16 +30,19 @@ interface MessageTally {
 
 /**
  * A log wrapper that stops a peer from filling the disk with warnings. A client that is refused ten
- * thousand times a second causes ten lines, and then one line a minute with the count. One of the
- * `REPEATING_MESSAGES` causes one line before its counts. Nothing else is suppressed, and nothing at
- * log level debug. Metrics are not affected.
+ * thousand times a second causes ten lines, and then one line a minute with the count. The
+ * `REPEATING_MESSAGES` are left to `Conditions`. Nothing else is suppressed, and nothing at log level
+ * debug. Metrics are not affected.
  */
 export class CoalescingLog implements Log {
   readonly #kinds = new Map<string, MessageTally>();
   /** The counters that all further peers share once `#kinds` is full, keyed by message. */
   readonly #others = new Map<string, MessageTally>();
+  readonly #conditions: Conditions;
 
-  constructor(private readonly under: Log, private readonly timers: Timers) {}
+  constructor(private readonly under: Log, private readonly timers: Timers, clock: Clock) {
+    this.#conditions = new Conditions(under, timers, clock);
+  }
 
   enabled(level: LogLevel): boolean {
     return this.under.enabled(level);
@@ -51,20 +52,19 @@ export class CoalescingLog implements Log {
     this.under.debug(msg, fields);
   }
   info(msg: string, fields?: LogFields): void {
-    this.under.info(msg, fields);
+    if (!this.#isCondition("info", msg, fields)) this.under.info(msg, fields);
   }
   error(msg: string, fields?: LogFields): void {
-    if (REPEATING_MESSAGES.has(msg)) this.#once("error", msg, fields);
-    else this.under.error(msg, fields);
+    if (!this.#isCondition("error", msg, fields)) this.under.error(msg, fields);
   }
 
   warn(msg: string, fields?: LogFields): void {
-    if (REPEATING_MESSAGES.has(msg)) return this.#once("warn", msg, fields);
+    if (this.#isCondition("warn", msg, fields)) return;
     const peer = fields === undefined ? undefined : peerOf(fields);
     if (peer === undefined || this.enabled("debug")) return this.under.warn(msg, fields);
     if (!this.enabled("warn")) return;
     const { code, limit, reason, why } = fields!;
-    const kind = this.#kind("warn", msg, `${peer}\0${code}\0${limit ?? reason ?? why}`);
+    const kind = this.#kind(msg, `${peer}\0${code}\0${limit ?? reason ?? why}`);
     // A warning that names a limit is logged only once, because repeats add no information.
     const most = limit === undefined ? WRITTEN_AT_ONCE : 1;
     if (kind.written >= most) {
@@ -77,41 +77,48 @@ export class CoalescingLog implements Log {
     this.under.warn(msg, last ? { ...fields, more: "counted" } : fields);
   }
 
-  #once(level: MessageTally["level"], msg: string, fields: LogFields = {}): void {
-    if (this.enabled("debug") || !this.enabled(level)) return this.under[level](msg, fields);
-    const kind = this.#kind(level, msg, SUBJECTS.map((name) => fields[name]).join("\0"));
-    if (kind.written++ === 0) return this.under[level](msg, fields);
-    kind.held++;
-    kind.latest = fields;
+  /** Returns true if the line is about a lasting condition, and has been dealt with. */
+  #isCondition(level: ConditionLevel, msg: string, fields: LogFields = {}): boolean {
+    const ended = ENDS_OF_CONDITIONS.get(msg);
+    if (ended !== undefined) this.#conditions.end(ended);
+    if (!REPEATING_MESSAGES.has(msg) || this.enabled("debug") || !this.enabled(level)) return false;
+    const namesLimit = fields.limit !== undefined && peerOf(fields) !== undefined;
+    this.#conditions.seen(level, msg, namesLimit ? { ...fields, more: "counted" } : fields);
+    return true;
   }
 
-  /** Logs the counts of suppressed warnings. Call it at shutdown, or they are lost. */
+  /** Lets every condition that still holds be logged again, as an operator expects after a reload. */
+  endConditions(): void {
+    this.#conditions.end();
+  }
+
+  /** Logs the counts of suppressed lines. Call it at shutdown, or they are lost. */
   flush(): void {
+    this.#countAll();
+    this.#conditions.end();
+  }
+
+  #countAll(): void {
     for (const kind of this.#kinds.values()) this.#count(kind, kind.latest);
     for (const kind of this.#others.values()) this.#count(kind, { peers: "several" });
   }
 
   #count(kind: MessageTally, fields: LogFields): void {
     if (kind.held === 0) return;
-    this.under[kind.level](kind.msg, { ...fields, times: kind.held });
+    this.under.warn(kind.msg, { ...fields, times: kind.held });
     kind.held = 0;
   }
 
-  #kind(level: MessageTally["level"], msg: string, subject: string): MessageTally {
+  #kind(msg: string, subject: string): MessageTally {
     const name = `${msg}\0${subject}`;
     return this.#kinds.get(name) ??
       (this.#kinds.size < MOST_KINDS
-        ? this.#add(this.#kinds, name, level, msg)
-        : this.#others.get(msg) ?? this.#add(this.#others, msg, level, msg));
+        ? this.#add(this.#kinds, name, msg)
+        : this.#others.get(msg) ?? this.#add(this.#others, msg, msg));
   }
 
-  #add(
-    among: Map<string, MessageTally>,
-    name: string,
-    level: MessageTally["level"],
-    msg: string,
-  ): MessageTally {
-    const kind = { level, msg, written: 0, held: 0, latest: {} };
+  #add(among: Map<string, MessageTally>, name: string, msg: string): MessageTally {
+    const kind = { msg, written: 0, held: 0, latest: {} };
     among.set(name, kind);
     this.#arm();
     return kind;
@@ -121,7 +128,7 @@ export class CoalescingLog implements Log {
     for (const kinds of [this.#kinds, this.#others]) {
       for (const [name, { held }] of kinds) if (held === 0) kinds.delete(name);
     }
-    this.flush();
+    this.#countAll();
     if (this.#kinds.size + this.#others.size > 0) this.#arm();
   });
 }

@@ -1,11 +1,16 @@
 /**
- * The warnings and errors that can come for every message, event, sweep or retry. The log writes the
- * first and counts the rest. A line that reports a change, such as a link that goes down, does not
- * belong here: the newest such line must always tell the present state.
+ * The lines that can come for every message, event, sweep or retry while a condition lasts. The log
+ * writes the first and counts the rest. A refusal does not belong here. Nor does a line that reports a
+ * change, unless its opposite is listed below: the newest such line must tell the present state.
  */
 export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
   "a bridge cannot check for repeated messages",
   "a bridge cannot store what it knows of its peer",
+  "a bridge did not send a record",
+  "a bridge did not store a record",
+  "a bridge has stopped and needs a person",
+  "a bridge parks a topic",
+  "a client is over its rate and is read more slowly",
   "a connection ended on an internal error",
   "a group skipped a dead letter that made its members fail",
   "a group skipped a record that exceeds the Maximum Packet Size of its members",
@@ -16,7 +21,11 @@ export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
   "a release failed on an internal error",
   "a request of the operations listener failed on an internal error",
   "a retention sweep failed; it runs again at its next turn",
+  "a scheduled backup failed",
+  "a session holds limits.session_queue_bytes: its oldest deliveries are dropped",
+  "a shared group holds limits.session_queue_bytes: its oldest messages are dropped",
   "a timer failed on an internal error",
+  "a value is larger than the Maximum Packet Size of its subscriber",
   "an AMQP connection ended on an internal error",
   "an HTTP request failed on an internal error",
   "an answer to a job failed on an internal error",
@@ -47,11 +56,26 @@ export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
   "cannot store what is on a session's wire; it is tried again",
   "cannot take messages from a hung member; they stay in its session",
   "dropped a QoS 2 publish whose PUBREL did not come",
+  "dropped a dead letter of an AMQP queue that no queue takes",
   "freed memory could not be returned to the system",
   "moved a record of a group to the dead-letter channel",
   "presence events were dropped; make room in storage or memory",
   "presence waits for its storage; it is tried again every second",
+  "retention removed records a connected consumer had not been sent",
   "retention removed records a group had not been sent",
+  "retention removed records an HTTP reader had not been sent",
+  "retention removed records",
+  "retention removed rows",
+  "retention removed values of a channel",
+  "the certificate of a listener expires soon",
+  "the certificate of a listener has expired",
+  "the login back end gives no answer",
+  "the session store is full: broadcasts are not kept for sessions and shared groups",
   "too many Sparkplug births; deleted the least recently used birth",
   "work on an ingest table failed and is tried again",
+]);
+
+/** The lines that say that a condition is over, each with the line of that condition. */
+export const ENDS_OF_CONDITIONS: ReadonlyMap<string, string> = new Map([
+  ["the login back end answers again", "the login back end gives no answer"],
 ]);
