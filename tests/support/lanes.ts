@@ -20,6 +20,8 @@ interface FileResult {
   readonly success: boolean;
   readonly passed: number;
   readonly failed: number;
+  /** The processor seconds of the file and of the programs that it started. */
+  readonly busy: number;
 }
 
 /** The last line of `deno test`, such as `ok | 3 passed (8 steps) | 0 failed (1s)`. */
@@ -30,21 +32,28 @@ async function runFile({ name, args, cwd }: TestFile, ports: string): Promise<Fi
   // The output goes to a file: a server that a failed test left behind would keep a pipe open.
   const path = Deno.makeTempFileSync({ prefix: "saguin-test-" });
   const from = performance.now();
-  const { success } = await new Deno.Command("sh", {
-    args: ["-c", 'exec "$@" >"$0" 2>&1', path, Deno.execPath(), ...args],
+  const { success, stdout } = await new Deno.Command("sh", {
+    args: ["-c", '"$@" >"$0" 2>&1; code=$?; times; exit $code', path, Deno.execPath(), ...args],
     cwd,
     env: { SAGUIN_PORTS: ports, NO_COLOR: "1" },
     stdin: "null",
-  }).spawn().status;
+  }).output();
+  const busy = processorSeconds(new TextDecoder().decode(stdout));
   const output = Deno.readTextFileSync(path);
   Deno.removeSync(path);
   const [, passed = "0", failed = "0"] = SUMMARY.exec(output) ?? [];
-  const time = `${secondsSince(from)} s`.padStart(6);
+  const time = `${secondsSince(from).padStart(4)} s, ${busy.toFixed(1).padStart(5)} s busy`;
   console.log(`${success ? "ok    " : "FAILED"} ${passed.padStart(4)} passed ${time}  ${name}`);
   if (!success || VERBOSE) console.log(output.replace(SUMMARY, "").trimEnd() + "\n");
   // A file can fail outside its tests, for example at an import.
   const failures = success ? 0 : Math.max(1, Number(failed));
-  return { name, success, passed: Number(passed), failed: failures };
+  return { name, success, passed: Number(passed), failed: failures, busy };
+}
+
+/** Adds up the output of the shell's `times`, such as `0m1.50s 0m0.25s`. */
+function processorSeconds(times: string): number {
+  return [...times.matchAll(/(\d+)m([\d.]+)s/g)]
+    .reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0);
 }
 
 function secondsSince(from: number): string {
@@ -73,9 +82,11 @@ export async function runSideBySide(files: readonly TestFile[]): Promise<boolean
 
   const failedFiles = results.filter(({ success }) => !success);
   for (const { name } of failedFiles) console.log(`FAILED: ${name}`);
-  const sum = (count: "passed" | "failed") => results.reduce((all, each) => all + each[count], 0);
+  const sum = (count: "passed" | "failed" | "busy") =>
+    results.reduce((all, each) => all + each[count], 0);
   const total = `${sum("passed")} passed | ${sum("failed")} failed`;
   const verdict = failedFiles.length === 0 ? "ok" : "FAILED";
-  console.log(`${verdict} | ${total} (${results.length} files, ${secondsSince(from)} s)`);
+  const time = `${secondsSince(from)} s, ${sum("busy").toFixed(0)} s busy`;
+  console.log(`${verdict} | ${total} (${results.length} files, ${time})`);
   return failedFiles.length === 0;
 }
