@@ -82,7 +82,7 @@ export class ClientTrust {
     if (path[0].version < 3) return "is not of X.509 version 3";
     if (!isProvedByHandshake(path[0])) return "is unusually encoded; issue a new one";
     // A revoked certificate counts if the client sent it, even where a shorter path avoids it.
-    const serials = chain.flatMap((der) => readCertificate(der) ?? [])
+    const serials = this.#withIssuers(chain.flatMap((der) => readCertificate(der) ?? []))
       .map(({ issuer, serial }) => `${issuerId(issuer)}:${serial}`);
     const dated = path.length > 1 ? path.slice(0, -1) : path;
     return {
@@ -91,6 +91,14 @@ export class ClientTrust {
       notAfter: Math.min(...dated.map(({ notAfter }) => notAfter)),
       overrulesRuntime: !runtimeCanJudge(path),
     };
+  }
+
+  /** Adds the configured CAs above the chain, because an intermediate one can be revoked too. */
+  #withIssuers(chain: readonly Certificate[]): readonly Certificate[] {
+    const last = chain.at(-1)!;
+    const issuer = this.authorities.find(({ subject }) => subject.equals(last.issuer));
+    const ends = last.isSelfIssued || issuer === undefined || chain.includes(issuer);
+    return ends ? chain : this.#withIssuers([...chain, issuer]);
   }
 
   /** Enforces `require_crl`. Returns the reason for refusing the certificate, or undefined. */

@@ -6,7 +6,12 @@ import type { ReadFile } from "../../config/named_files.ts";
 import { unreadable } from "../../config/walk.ts";
 import { readNamedFile } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { certificatesIn, readCertificate } from "../../platform/tls/certificate.ts";
+import {
+  type Certificate,
+  certificatesIn,
+  pemOf,
+  readCertificate,
+} from "../../platform/tls/certificate.ts";
 import { TLS_CURVES } from "../../platform/tls/signature.ts";
 import { ClientTrust, NO_REVOCATIONS, type Revocations, revokedBy } from "./client_trust.ts";
 import { authoritiesWarning, revocationWarnings } from "./trust_warnings.ts";
@@ -145,7 +150,7 @@ export class TlsFiles {
     }
     const material: TlsMaterial = {
       context: {
-        cert: cert + intermediates,
+        cert: withIntermediatesAmong(authorities, cert + intermediates),
         key,
         minVersion: tls.minVersion === "1.3" ? "TLSv1.3" : "TLSv1.2",
         ...ca === undefined ? {} : { ca: ca.match(CERTIFICATE)! },
@@ -242,6 +247,26 @@ export class TlsFiles {
       );
     }
   }
+}
+
+/**
+ * Adds those of the clients' authorities that lie between the PEM chain and a root CA. Operators often
+ * keep the listener's own intermediates only in `client_ca_file`.
+ */
+function withIntermediatesAmong(authorities: readonly Certificate[], pem: string): string {
+  const chain = certificatesIn(pem);
+  // The loop also visits what it adds.
+  for (const below of chain) {
+    for (const each of authorities) {
+      if (each.isSelfIssued || !each.subject.equals(below.issuer)) continue;
+      // Of two authorities that certify each other, the second would lead back into the chain.
+      const leadsBack = each.issuer.equals(below.subject);
+      if (leadsBack || chain.some(({ der }) => der.equals(each.der))) continue;
+      chain.push(each);
+      pem += `\n${pemOf(each)}`;
+    }
+  }
+  return pem;
 }
 
 /** Describes the key's type if Deno cannot serve TLS with it, and is otherwise undefined. */

@@ -57,6 +57,7 @@ export class TlsTerminator {
       rejectUnauthorized: tls.requireCertificate,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     });
+    keepAuthoritiesOutOfChain(this.#server);
     // `secure` handles the events of each handshake itself. A connection that reaches this handler
     // has no owner.
     this.#server.on("secureConnection", (socket) => socket.destroy());
@@ -65,6 +66,7 @@ export class TlsTerminator {
   /** Open connections are not affected. */
   renew(material: TlsMaterial): void {
     this.#server.setSecureContext(material.context);
+    keepAuthoritiesOutOfChain(this.#server);
     this.#verified = new Map();
     this.trust = material.trust;
   }
@@ -149,6 +151,29 @@ export class TlsTerminator {
       ? { ...secured(certificateName(der, this.tls.nameFrom), true), proof }
       : refuse(withdrawn);
   }
+}
+
+/** The part of Deno's TLS server that its types leave out. */
+interface ServerWithContext {
+  readonly _sharedCreds: { readonly context: { ca?: readonly object[] } };
+}
+
+/**
+ * For each connection Deno reads `ca` twice: first to append it to the chain that it sends, and then
+ * to verify the client. It is shown the authorities only the second time. If that order changes,
+ * Deno refuses every client.
+ */
+function keepAuthoritiesOutOfChain(server: Server): void {
+  const { context } = (server as unknown as ServerWithContext)._sharedCreds;
+  const authorities = context.ca?.join("\n");
+  if (authorities === undefined) return;
+  // The getter runs once for each connection, when Deno copies the context.
+  Object.defineProperty(context, "ca", {
+    get() {
+      let readings = 0;
+      return [{ toString: () => readings++ === 0 ? "" : authorities }];
+    },
+  });
 }
 
 /** The parts of Deno's TLS socket that its types leave out. */

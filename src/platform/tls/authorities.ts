@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { rootCertificates } from "node:tls";
-import { type Certificate, certificatesIn } from "./certificate.ts";
+import { type Certificate, certificatesIn, pemOf } from "./certificate.ts";
 
 const SYSTEM_AUTHORITIES = [
   "/etc/ssl/certs/ca-certificates.crt",
@@ -41,10 +41,7 @@ export class Authorities {
   /** Returns PEM, or undefined if no authority has verified `server`. */
   usedFor(server: string): string | undefined {
     const used = this.#used.get(server);
-    return used && [...used].map(({ der }) => {
-      const lines = der.toString("base64").match(/.{1,64}/g)!.join("\n");
-      return `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`;
-    }).join("");
+    return used && [...used].map(pemOf).join("");
   }
 
   noteUse(server: string, { der }: Certificate): void {

@@ -206,3 +206,8 @@ export function certificatesIn(pem: string): Certificate[] {
     readCertificate(Buffer.from(text, "base64")) ?? []
   );
 }
+
+export function pemOf({ der }: Certificate): string {
+  const lines = der.toString("base64").match(/.{1,64}/g)!.join("\n");
+  return `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`;
+}

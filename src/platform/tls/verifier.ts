@@ -34,18 +34,18 @@ type Verdict =
   /** An error message puts the words "the certificate" in front of `fault`. */
   | { readonly path?: undefined; readonly fault: string };
 
-/** Returns the peer's certificate, followed by the others that it sent. */
+/** The part of Deno's TLS socket that its types leave out. */
+interface SocketWithHandle {
+  readonly _handle: { getPeerCertificateChain(): { certificates: Uint8Array[] } | null } | null;
+}
+
+/**
+ * Returns the peer's certificate, followed by the others that it sent. `getPeerCertificate(true)`
+ * would follow the issuers through the trusted CAs, for ever if two of them certify each other.
+ */
 export function peerChain(socket: TLSSocket): Uint8Array[] {
-  const links = new Set<object>();
-  const chain: Uint8Array[] = [];
-  let link = socket.getPeerCertificate(true);
-  // A root certificate names itself as its issuer, so stop at a certificate that was already seen.
-  while (link?.raw !== undefined && !links.has(link) && chain.length < MOST_CERTIFICATES) {
-    links.add(link);
-    chain.push(link.raw);
-    link = link.issuerCertificate;
-  }
-  return chain;
+  const sent = (socket as unknown as SocketWithHandle)._handle?.getPeerCertificateChain();
+  return sent?.certificates.slice(0, MOST_CERTIFICATES) ?? [];
 }
 
 /** `chain` is the peer's certificate, then any others in any order, all in DER. */
