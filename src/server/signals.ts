@@ -26,6 +26,7 @@ export class Signals {
       ["SIGINT", () => this.#stop()],
       ["SIGHUP", () => this.#reload()],
       ["SIGUSR1", () => this.#userSignal()],
+      ["SIGUSR2", () => log.warn("SIGUSR2 does nothing; SIGHUP is the reload signal")],
     ];
   }
 
