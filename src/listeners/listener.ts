@@ -1,6 +1,6 @@
-import { lookup } from "node:dns/promises";
 import type { Address, TlsConfiguration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
+import { addressesOf } from "../platform/net/lookup.ts";
 import type { ConnectRate } from "./admission.ts";
 import { ConnLink } from "./conn_link.ts";
 import {
@@ -112,8 +112,7 @@ export class Listener {
     const { host } = this.configuration.address;
     if (/^[\d.]*$|:/.test(host)) return;
     // If the name is unknown, `bind` looks it up again and reports the error.
-    const found = await lookup(host, { all: true, order: "verbatim" }).catch(() => []);
-    this.#unbound = [...new Set(found.map(({ address }) => address))];
+    this.#unbound = [...await addressesOf(host).catch(() => [])];
   }
 
   /** @throws Error that names the listener and its address */

@@ -174,7 +174,7 @@ export class PeerConnection {
   readonly #failed = (error: unknown) => {
     if (!(error instanceof MalformedPacket)) {
       const text = errorText(error);
-      const unknown = this.bridge.proxy === undefined && /failed to lookup|getaddrinfo/.test(text);
+      const unknown = this.bridge.proxy === undefined && text.includes("getaddrinfo");
       this.end({ reason: unknown ? `unknown host ${this.bridge.peer.host}: ${text}` : text });
     } else this.end({ reason: `the peer does not speak MQTT: ${error.reason}` });
   };

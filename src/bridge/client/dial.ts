@@ -7,6 +7,7 @@ import { headEnd } from "../../listeners/request_head.ts";
 import { acceptValue } from "../../mqtt/listeners/upgrade.ts";
 import { WebSocketLink } from "../../mqtt/listeners/web_socket_link.ts";
 import type { Log } from "../../platform/log/log.ts";
+import { connectConn } from "../../platform/net/connect.ts";
 import type { Secrets } from "./secrets.ts";
 
 const LONGEST_HEAD_BYTES = 16 * 1024;
@@ -25,16 +26,10 @@ export async function dial(
   const { peer } = bridge;
   const link = peer.encrypted || bridge.proxy !== undefined
     ? await (await import("./tls.ts")).openSocketLink(bridge, secrets, signal, failed, log)
-    : await connectTcp(peer, signal);
+    : new ConnLink(await connectConn(peer.host, peer.port, signal));
   if (signal.aborted) link.close();
   signal.addEventListener("abort", () => link.close());
   return peer.path === undefined ? link : await upgrade(link, peer);
-}
-
-async function connectTcp({ host, port }: PeerAddress, signal: AbortSignal): Promise<ByteLink> {
-  const conn = await Deno.connect({ hostname: host, port, signal });
-  conn.setNoDelay(true);
-  return new ConnLink(conn);
 }
 
 async function upgrade(link: ByteLink, { text, path }: PeerAddress): Promise<ByteLink> {

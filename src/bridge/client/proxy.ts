@@ -5,7 +5,7 @@ import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import { parseProxy } from "../../config/values/peer.ts";
 import { headEnd } from "../../listeners/request_head.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { connectTcp } from "../../platform/tls/client.ts";
+import { connectTcp } from "../../platform/net/connect.ts";
 import type { Secrets } from "./secrets.ts";
 
 const LONGEST_HEAD_BYTES = 16 * 1024;

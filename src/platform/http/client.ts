@@ -7,7 +7,8 @@
  */
 import type { Socket } from "node:net";
 import type { Log } from "../log/log.ts";
-import { connectTcp, connectTls } from "../tls/client.ts";
+import { connectTcp } from "../net/connect.ts";
+import { connectTls } from "../tls/client.ts";
 import type { ClientTls } from "../tls/client_files.ts";
 import { ConnectionPool } from "./connection_pool.ts";
 import { ClosedBeforeAnswer, exchange, type HttpAnswer } from "./exchange.ts";
@@ -16,6 +17,9 @@ import { headerFault } from "./headers.ts";
 export { ClosedBeforeAnswer, type HttpAnswer };
 
 const DEFAULT_ANSWER_BYTES = 64 * 1024;
+
+/** A new connection needs up to four round trips for an answer: TCP, two for TLS, and the request. */
+const ROUND_TRIPS = 4;
 
 /** Without `Accept-Encoding`, a server may compress as it likes (RFC 9110, section 12.5.3). */
 const DEFAULT_HEADERS = { "user-agent": "saguin", "accept-encoding": "identity" };
@@ -38,7 +42,10 @@ export interface OutgoingRequest {
   readonly path?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | string;
-  /** The deadline for everything: the wait for a connection, connecting, sending and the answer. */
+  /**
+   * The deadline for everything: the wait for a connection, connecting, sending and the answer. A new
+   * connection extends it by the delay that the link has shown.
+   */
   readonly timeoutMs: number;
   /** The default is 64 KiB. */
   readonly maxAnswerBytes?: number;
@@ -58,6 +65,11 @@ export class HttpTimeout extends Error {
   constructor(timeoutMs: number) {
     super(`the server did not answer within ${timeoutMs} ms`);
   }
+}
+
+interface RequestDeadline {
+  readonly signal: AbortSignal;
+  extend(ms: number): void;
 }
 
 export class HttpClient {
@@ -99,17 +111,21 @@ export class HttpClient {
       request.sending?.();
       return exchange(socket, message, end);
     };
-    return await this.#within(timeoutMs, signal, (end) =>
-      this.#pool.use(end, async (kept) => {
-        if (kept !== undefined) {
-          try {
-            return await send(kept, end);
-          } catch (error) {
-            if (!(error instanceof ClosedBeforeAnswer)) throw error;
+    return await this.#within(
+      timeoutMs,
+      signal,
+      (deadline) =>
+        this.#pool.use(deadline.signal, async (kept) => {
+          if (kept !== undefined) {
+            try {
+              return await send(kept, deadline.signal);
+            } catch (error) {
+              if (!(error instanceof ClosedBeforeAnswer)) throw error;
+            }
           }
-        }
-        return await send(await this.#connect(end), end);
-      }));
+          return await send(await this.#connect(deadline), deadline.signal);
+        }),
+    );
   }
 
   /**
@@ -119,23 +135,29 @@ export class HttpClient {
    * @throws the same errors as `request`
    */
   async tryConnection(timeoutMs: number): Promise<void> {
-    (await this.#within(timeoutMs, undefined, (end) => this.#connect(end))).destroy();
+    (await this.#within(timeoutMs, undefined, (deadline) => this.#connect(deadline))).destroy();
   }
 
   async #within<Result>(
     timeoutMs: number,
     signal: AbortSignal | undefined,
-    work: (end: AbortSignal) => Promise<Result>,
+    work: (deadline: RequestDeadline) => Promise<Result>,
   ): Promise<Result> {
     if (this.#isClosed) throw new Error("the HTTP client is closed");
     signal?.throwIfAborted();
     const end = new AbortController();
     const abort = () => end.abort(signal!.reason);
-    const timer = setTimeout(() => end.abort(new HttpTimeout(timeoutMs)), timeoutMs);
+    const expire = () => end.abort(new HttpTimeout(timeoutMs));
+    let timer = setTimeout(expire, timeoutMs);
+    let due = performance.now() + timeoutMs;
+    const extend = (ms: number) => {
+      clearTimeout(timer);
+      timer = setTimeout(expire, (due += ms) - performance.now());
+    };
     signal?.addEventListener("abort", abort);
     this.#running.add(end);
     try {
-      return await work(end.signal);
+      return await work({ signal: end.signal, extend });
     } catch (error) {
       end.signal.throwIfAborted();
       throw error;
@@ -154,12 +176,22 @@ export class HttpClient {
   }
 
   /** The signal belongs to one request, and is never aborted once that request has ended. */
-  #connect(signal: AbortSignal): Promise<Socket> {
+  #connect({ signal, extend }: RequestDeadline): Promise<Socket> {
     const { url, tls, log } = this.options;
     const encrypted = url.protocol === "https:";
     const host = url.hostname.replace(/^\[|\]$/g, "");
     const port = Number(url.port || (encrypted ? 443 : 80));
-    const connect = () => this.options.connect?.(signal) ?? connectTcp(host, port, signal);
+    const connect = async () => {
+      let began = performance.now();
+      const lookedUp = () => {
+        extend(performance.now() - began);
+        began = performance.now();
+      };
+      const socket =
+        await (this.options.connect?.(signal) ?? connectTcp(host, port, signal, lookedUp));
+      extend(ROUND_TRIPS * (performance.now() - began));
+      return socket;
+    };
     if (!encrypted) return connect();
     const { ca, cert, key, allowUnprovedServer } = tls?.() ?? {};
     const trust = { verify: "host", ca, allowUnprovedServer } as const;

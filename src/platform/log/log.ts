@@ -137,5 +137,8 @@ export function errorText(error: unknown): string {
   if (error instanceof Deno.errors.NotCapable) {
     return "files under /proc, /sys and /dev are closed to this program";
   }
-  return error instanceof Error ? error.message : String(error);
+  if (!(error instanceof Error)) return String(error) || "an error without a message";
+  const causes = error instanceof AggregateError ? error.errors : [error.cause ?? []].flat();
+  return error.message || [...new Set(causes.map(errorText))].join("; ") ||
+    String(Reflect.get(error, "code") ?? error.name);
 }

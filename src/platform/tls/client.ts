@@ -4,10 +4,11 @@
  * off.
  */
 import { once } from "node:events";
-import { connect as connectSocket, isIP, type Socket } from "node:net";
+import { isIP, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { errorText, type Log } from "../log/log.ts";
+import { closedBy, connectTcp } from "../net/connect.ts";
 import { type Authorities, authoritiesIn, systemAuthorities } from "./authorities.ts";
 import { type Certificate, readCertificate } from "./certificate.ts";
 import { HandshakeRecorder } from "./key_proof.ts";
@@ -82,14 +83,6 @@ async function connectVerified(options: Attempt): Promise<TLSSocket> {
   if (isProvedByHandshake(await verified(socket, options))) return stillOpen(socket);
   socket.destroy();
   return await connectWithKeyProof(options);
-}
-
-/** Aborting `signal` cancels the attempt, or closes the connection if it is already open. */
-export async function connectTcp(host: string, port: number, signal: AbortSignal): Promise<Socket> {
-  signal.throwIfAborted();
-  const socket = closedBy(signal, connectSocket({ host, port }));
-  await once(socket, "connect", { signal });
-  return socket.setNoDelay(true);
 }
 
 /**
@@ -171,6 +164,8 @@ async function handshake(
     ...unchecked,
     ...more,
   });
+  // Deno asks for the whole chain by itself, which `peerChain` says is not safe.
+  socket.getPeerCertificate = socket.getPeerCertificate.bind(socket, false) as never;
   await once(closedBy(signal, socket), "secureConnect", { signal });
   return socket;
 }
@@ -202,12 +197,4 @@ async function trustedCertificate(socket: TLSSocket, options: Attempt): Promise<
   }
   authorities?.noteUse(serverOf(options), path.at(-1)!);
   return path[0];
-}
-
-function closedBy<S extends Socket>(signal: AbortSignal, socket: S): S {
-  const close = () => socket.destroy();
-  signal.addEventListener("abort", close);
-  socket.once("close", () => signal.removeEventListener("abort", close));
-  // A socket error must not crash the process when no caller is waiting for it any more.
-  return socket.on("error", () => {});
 }

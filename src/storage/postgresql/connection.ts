@@ -298,7 +298,7 @@ export async function findServer(
       faults.push(
         error instanceof ConnectionLost
           ? error.message
-          : `${serverText(server)}: ${errorText(error) || "cannot be reached"}`,
+          : `${serverText(server)}: ${errorText(error)}`,
       );
     }
   }

@@ -3,12 +3,13 @@
  * TLS handshake.
  */
 import { once } from "node:events";
-import type { Socket } from "node:net";
+import { isIP, type Socket } from "node:net";
 import { getCACertificates } from "node:tls";
 import type { PostgresqlUrl, ServerAddress } from "../../config/values/postgresql_url.ts";
 import type { Log } from "../../platform/log/log.ts";
+import { connectTcp } from "../../platform/net/connect.ts";
 import { systemAuthorities } from "../../platform/tls/authorities.ts";
-import { connectTcp, connectTls } from "../../platform/tls/client.ts";
+import { connectTls } from "../../platform/tls/client.ts";
 
 const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
 
@@ -26,8 +27,8 @@ class TlsDeclined extends Error {
 }
 
 /**
- * Returns a function that opens a TLS connection to the server, or undefined if TLS is not used.
- * The URL's `sslmode` works as in libpq: `verify-ca` checks the certificate chain but not the host
+ * Returns a function that opens a connection to the server, or undefined if that needs neither TLS
+ * nor a lookup. The URL's `sslmode` works as in libpq: `verify-ca` checks the certificate chain but not the host
  * name. `prefer` and `require` check the chain only if `sslrootcert` is given.
  */
 export function tlsConnector(
@@ -39,7 +40,8 @@ export function tlsConnector(
   const { host, port } = server;
   const system = parameters.get("sslrootcert") === "system";
   const mode = system ? "verify-full" : parameters.get("sslmode") ?? "prefer";
-  if (mode === "disable" || host.startsWith("/")) return undefined;
+  if (host.startsWith("/")) return undefined;
+  if (mode === "disable") return isIP(host) ? undefined : () => connectTcp(host, port, signal);
   const [roots, cert, key] = ["sslrootcert", "sslcert", "sslkey"].map((name) => {
     const path = parameters.get(name);
     return path?.startsWith("/") ? Deno.readTextFileSync(path) : undefined;
