@@ -7,5 +7,11 @@ export const RELEASE_3D60CF96: Release = {
   notBlackBox: LATER_NOT_BLACK_BOX,
   exceptions: [
     ...LATER_EXCEPTIONS,
+    {
+      file: "interop/tls/key_proof_test.ts",
+      reason: "a test that depends on the machine",
+      detail: "OpenSSL 3.0.19, the peer, cannot read a long length that no content follows.",
+      replace: [["0603551d130403308100", "0603551d130406308103010100"]],
+    },
   ],
 };

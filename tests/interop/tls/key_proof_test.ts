@@ -18,7 +18,7 @@ const ENCODINGS = [
   ["no extensions", (fields) => fields.slice(0, -1), true],
   ["a critical flag that is written as false", withExtension("0603551d1301010004023000"), true],
   ["a critical flag of 1", withExtension("0603551d1301010104023000"), false],
-  ["a length that is too long", withExtension("0603551d130403308100"), false],
+  ["a length that is too long", withExtension("0603551d130406308103010100"), false],
   ["bytes after an extension's value", withExtension("0603551d13040430000500"), false],
 ];
 
