@@ -32,6 +32,12 @@ export function reservedName(kind: ObjectKind, name: string): AmqpRefusal | unde
   return refuse(Reply.AccessRefused, detail);
 }
 
+/** Databases and their tools end a name at a NUL. */
+export function unstorableName(kind: ObjectKind, name: string): AmqpRefusal | undefined {
+  if (!name.includes("\0")) return undefined;
+  return refuse(Reply.PreconditionFailed, `the name of a durable ${kind} cannot contain NUL`);
+}
+
 export function channelQueue(name: string, what: string): AmqpRefusal {
   return refuse(
     Reply.AccessRefused,

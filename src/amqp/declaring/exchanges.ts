@@ -18,6 +18,7 @@ import {
   noRoom,
   reservedName,
   store,
+  unstorableName,
 } from "./common.ts";
 
 const ALTERNATE = "alternate-exchange";
@@ -55,7 +56,8 @@ export function declareExchange(
     }
     const options = { type, autoDelete, internal, declaredBy: user };
     const exchange = { ...options, name, args: encodeTable(args) };
-    const failure = reserved ?? noRoom(host) ??
+    const failure = reserved ?? (durable ? unstorableName("exchange", name) : undefined) ??
+      noRoom(host) ??
       await store(
         durable ? [() => host.save({ change: "declare-exchange", exchange })] : [],
       );

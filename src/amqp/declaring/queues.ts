@@ -28,6 +28,7 @@ import {
   noRoom,
   reservedName,
   store,
+  unstorableName,
 } from "./common.ts";
 
 const GENERATED_NAME_BYTES = 16;
@@ -128,11 +129,14 @@ function keptArguments(request: Declare): FieldTable {
 }
 
 async function create(host: VirtualHost, name: string, request: Declare, asker: Asker) {
-  const refusal = reservedName("queue", request.queue) ?? tooManyQueues(host, name) ?? noRoom(host);
-  if (refusal !== undefined) return refusal;
   const { durable, autoDelete, exclusive } = request;
+  const stored = durable && !exclusive;
+  const refusal = reservedName("queue", request.queue) ??
+    (stored ? unstorableName("queue", name) : undefined) ?? tooManyQueues(host, name) ??
+    noRoom(host);
+  if (refusal !== undefined) return refusal;
   const args = keptArguments(request);
-  const id = durable && !exclusive ? host.nextQueueId() : 0;
+  const id = stored ? host.nextQueueId() : 0;
   const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: asker.user };
   const failure = await store(
     id === 0 ? [] : [() => host.save({ change: "declare-queue", queue })],

@@ -6,6 +6,7 @@ import {
   type AmqpRead,
   packMessages,
 } from "../../../database/amqp_messages.ts";
+import { whole, wholeText } from "../amqp_names.ts";
 import { prepareAll, type Statements } from "../connection.ts";
 import { arraysOf } from "../statements.ts";
 
@@ -15,8 +16,8 @@ const SQL = {
     "priority, coalesce(ttl_ms, -1), " +
     "enqueued_at / 1000000, deliveries FROM amqp_msg WHERE (queue_id, seq) > (?, ?) " +
     "ORDER BY queue_id, seq LIMIT ?",
-  messages: "SELECT seq, exchange, rkey, props, body, body_id FROM amqp_msg WHERE queue_id = ? " +
-    "AND seq IN (SELECT value FROM json_each(?))",
+  messages: `SELECT seq, ${whole("exchange")}, ${whole("rkey")}, props, body, body_id FROM amqp_msg
+    WHERE queue_id = ? AND seq IN (SELECT value FROM json_each(?))`,
   bodies: "SELECT id, '', '', zeroblob(0), body, NULL FROM saguin_amqp_body " +
     "WHERE id IN (SELECT value FROM json_each(?))",
 };
@@ -48,6 +49,10 @@ export class AmqpReads {
       read.queue,
       JSON.stringify(read.seqs),
     ) as unknown as AmqpMessageRow[];
+    for (const row of taken) {
+      row[1] = wholeText(row[1]);
+      row[2] = wholeText(row[2]);
+    }
     return packMessages(taken);
   }
 }

@@ -16,6 +16,7 @@ import type { AmqpWrite } from "../../../database/amqp_messages.ts";
 import { RowKind } from "../../../database/messages.ts";
 import type { Unpacker } from "../../../database/packing.ts";
 import { AmqpInserts } from "./amqp_inserts.ts";
+import { cutStoredNames, whole, wholeText } from "../amqp_names.ts";
 import { prepareAll, type Statements } from "../connection.ts";
 
 const SQL = {
@@ -166,21 +167,37 @@ export class AmqpRows {
     database.prepare(
       "DELETE FROM amqp_bind WHERE queue_id NOT IN (SELECT id FROM amqp_queue)",
     ).run();
+    cutStoredNames(database);
     const exchanges = database.prepare(
-      `SELECT name, type, auto_delete AS autoDelete, internal, args, declared_by AS declaredBy
-       FROM amqp_exchange WHERE name <> '' ORDER BY name`,
+      `SELECT ${whole("name")} AS name, type, auto_delete AS autoDelete, internal, args,
+       declared_by AS declaredBy FROM amqp_exchange WHERE name <> '' ORDER BY amqp_exchange.name`,
     ).all().map((row) =>
-      ({ ...row, autoDelete: row.autoDelete !== 0, internal: row.internal !== 0 }) as StoredExchange
+      ({
+        ...row,
+        name: wholeText(row.name),
+        autoDelete: row.autoDelete !== 0,
+        internal: row.internal !== 0,
+      }) as StoredExchange
     );
     const queues = database.prepare(
-      `SELECT id, name, auto_delete AS autoDelete, args, declared_by AS declaredBy, dropped
-       FROM amqp_queue ORDER BY id`,
-    ).all().map((row) => ({ ...row, autoDelete: row.autoDelete !== 0 }) as StoredAmqpQueue);
+      `SELECT id, ${whole("name")} AS name, auto_delete AS autoDelete, args,
+       declared_by AS declaredBy, dropped FROM amqp_queue ORDER BY id`,
+    ).all().map((row) =>
+      ({ ...row, name: wholeText(row.name), autoDelete: row.autoDelete !== 0 }) as StoredAmqpQueue
+    );
     const bindings = database.prepare(
-      `SELECT exchange, queue_id AS destination, rkey AS routingKey, args, bound_by AS boundBy
-       FROM amqp_bind
-       UNION ALL SELECT exchange, destination, rkey, args, bound_by FROM saguin_amqp_exchange_bind`,
-    ).all().map((row) => ({ ...row }) as unknown as StoredBinding);
+      `SELECT ${whole("exchange")} AS exchange, ${whole("destination")} AS destination,
+       ${whole("rkey")} AS routingKey, args, bound_by AS boundBy
+       FROM (SELECT exchange, queue_id AS destination, rkey, args, bound_by FROM amqp_bind
+       UNION ALL SELECT exchange, destination, rkey, args, bound_by FROM saguin_amqp_exchange_bind)`,
+    ).all().map((row) =>
+      ({
+        ...row,
+        exchange: wholeText(row.exchange),
+        destination: wholeText(row.destination),
+        routingKey: wholeText(row.routingKey),
+      }) as unknown as StoredBinding
+    );
     const { last } = database.prepare("SELECT coalesce(max(seq), 0) AS last FROM amqp_msg").get()!;
     const definitions = database.prepare("SELECT * FROM saguin_amqp_definition").all()
       .map((row) => ({ ...row }) as unknown as StoredDefinition);
