@@ -172,7 +172,9 @@ export class PostgresqlConnection implements Runner {
 
   async set(settings: NonNullable<ConnectionOptions["settings"]>): Promise<void> {
     await this.run([[
-      "SELECT set_config(name, value, false) FROM unnest($1::text[], $2::text[]) AS given (name, value)",
+      // Servers before version 17 have no transaction_timeout.
+      `SELECT set_config(name, value, false) FROM unnest($1::text[], $2::text[]) AS given (name, value)
+        WHERE name <> 'transaction_timeout' OR current_setting(name, true) IS NOT NULL`,
       Object.keys(settings),
       Object.values(settings),
     ]]);
@@ -329,6 +331,8 @@ function sessionSettings({ schema }: Target): Record<string, string> {
     standard_conforming_strings: "on",
     bytea_output: "hex",
     extra_float_digits: "1",
+    // Each connection sets its own statement_timeout, which this limit would overrule.
+    transaction_timeout: "0",
   };
 }
 
