@@ -21,7 +21,7 @@ if (isStorageWorker(role)) {
   const scope = globalThis as unknown as Worker;
   scope.onmessage = async ({ data }) => {
     const { answerBackup } = await import("./src/storage/backup/worker.ts");
-    await answerBackup(data, (news) => scope.postMessage(news));
+    await answerBackup(data, scope);
   };
 } else if (role === TRIM_WORKER) {
   (globalThis as unknown as Worker).postMessage(undefined);

@@ -37,7 +37,7 @@ Deno.test("--backup and --restore", async (t) => {
     let steps = 0;
     await backUp(database, `${directory}/steps.db`, {
       copied() {
-        assert.ok(++steps < 10, "the copy starts again and again");
+        assert.ok(++steps < 40, "the copy starts again and again");
         writer.exec("UPDATE meta SET created_at = created_at + 1");
       },
       checking() {},

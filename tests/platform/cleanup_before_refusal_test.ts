@@ -74,10 +74,13 @@ Deno.test("L1 every thread collects its garbage before large work is refused", a
     Deno.mkdirSync(directory);
     const [cancelled, collect] = [Int32Array.of(0), Int32Array.of(1)];
     const news: string[] = [];
-    await answerBackup(
-      { provider: "store", database, directory, keep: 1, time: 0, cancelled, collect },
-      (each) => news.push(Object.keys(each)[0]),
-    );
-    assert.deepEqual(news, ["collected", "copied", "file"]);
+    const scope = {
+      postMessage(each) {
+        news.push(Object.keys(each)[0]);
+        if ("copy" in each) scope.onmessage({ data: "the broker is stopping" });
+      },
+    };
+    await answerBackup({ database, target: `${directory}/copy.db`, cancelled, collect }, scope);
+    assert.deepEqual(news, ["collected", "copy", "error"]);
   });
 });

@@ -1,7 +1,9 @@
 import { visible } from "../../platform/text/visible.ts";
 import { isPostgresqlUrl } from "../../config/values/postgresql_url.ts";
-import { backUp, type CopyProgress, type CopySummary } from "../../storage/backup/copy.ts";
+import type { CopyProgress, CopySummary } from "../../storage/backup/copy.ts";
+import { BACKUP_WORKER } from "../../storage/backup/names.ts";
 import { restore } from "../../storage/backup/restore.ts";
+import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { CheckStreams } from "./check_storage.ts";
 import { counted } from "../counted.ts";
@@ -20,7 +22,7 @@ const LINE_EVERY_MS = 5_000;
 
 export async function backupCommand(
   { kind, from, to }: BackupCommand,
-  on: CheckStreams,
+  on: CheckStreams & { readonly spawn?: (name: string) => Worker },
   isTerminal = Deno.stderr.isTerminal(),
 ): Promise<number> {
   if (isPostgresqlUrl(from) || isPostgresqlUrl(to)) {
@@ -41,8 +43,9 @@ export async function backupCommand(
     checking: (part) => show(`checking ${part}`),
   };
   try {
-    const summary: CopySummary & { setAside?: string } =
-      await (kind === "backup" ? backUp : restore)(from, to, progress);
+    const summary: CopySummary & { setAside?: string } = kind === "backup"
+      ? await new RunningBackup(on.spawn!(BACKUP_WORKER), from, to, progress).made
+      : await restore(from, to, progress);
     line.clear();
     const says = [
       kind === "backup" ? "backed up and checked" : "restored and checked",
@@ -58,7 +61,7 @@ export async function backupCommand(
     return 0;
   } catch (error) {
     line.clear();
-    // The runtime's copy reports a full disk as a plain Error, without SQLite's error code.
+    // The failure of a thread arrives as a plain Error.
     const expected = isFileError(error) || error instanceof StorageFailure ||
       (error instanceof Error && error.constructor === Error);
     if (!expected) throw error;

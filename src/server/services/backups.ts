@@ -2,14 +2,14 @@
 import { readdir } from "node:fs/promises";
 import type { Context } from "../../broker/context.ts";
 import type { SqliteProviderConfiguration } from "../../config/configuration.ts";
+import { endsWithin } from "../../platform/async/waiting.ts";
 import type { Problem } from "../../platform/problem.ts";
 import type { Family } from "../../platform/exposition.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { threadCollectors } from "../../platform/memory/garbage.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import { BACKUP_WORKER, backupsAmong } from "../../storage/backup/names.ts";
-import type { BackupNews, BackupRequest } from "../../storage/backup/worker.ts";
+import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import type { Scrape } from "../../operations/stats.ts";
 
 /**
@@ -20,6 +20,9 @@ const AFTER_START_MS = 60_000;
 
 /** A failed backup is tried again after this time, or after `backup_interval` if that is shorter. */
 const RETRY_MS = 15 * 60_000;
+
+/** How long a stop waits for a cancelled backup to remove its files, which a hung disk never lets it. */
+const CLEANING_MS = 3_000;
 
 type BackupContext = Pick<Context, "clock" | "timers" | "log">;
 
@@ -38,7 +41,7 @@ export class BackupService {
     for (const schedule of this.#schedules) void schedule.start();
   }
 
-  /** Cancels running backups. Resolves when no backup reads a database any more. */
+  /** Cancels running backups, and waits until they no longer read their databases. */
   async stop(): Promise<void> {
     await Promise.all(this.#schedules.map((schedule) => schedule.stop()));
   }
@@ -85,8 +88,8 @@ class BackupSchedule {
   /** The monotonic time at which the last successful backup began. */
   #goodAt: number;
   #timer: Timer | undefined;
-  #reading: Promise<void> | undefined;
-  readonly #cancelled = new Int32Array(new SharedArrayBuffer(4));
+  #last: RunningBackup | undefined;
+  #stopped = false;
 
   constructor(
     readonly provider: SqliteProviderConfiguration,
@@ -105,7 +108,9 @@ class BackupSchedule {
     const { name, backupDir, backupIntervalMs } = this.provider;
     let dueMs = 0;
     try {
-      const newest = backupsAmong(await readdir(backupDir!), name).at(-1);
+      const names = readdir(backupDir!);
+      if (!await endsWithin(names, AFTER_START_MS)) throw new Error(`${backupDir} does not answer`);
+      const newest = backupsAmong(await names, name).at(-1);
       const ageMs = toMilliseconds(clock.wall()) - (newest?.time ?? Infinity);
       // A backup that is dated in the future has an unknown age, so the next backup is due.
       if (ageMs >= 0) {
@@ -119,77 +124,43 @@ class BackupSchedule {
   }
 
   async stop(): Promise<void> {
-    Atomics.store(this.#cancelled, 0, 1);
+    this.#stopped = true;
     this.#timer?.cancel();
-    await this.#reading;
+    this.#last?.cancel("the broker is stopping");
+    await endsWithin(this.#last?.read, CLEANING_MS);
   }
 
   #plan(delayMs: number): void {
-    if (this.#cancelled[0] !== 0) return;
-    this.#timer = this.context.timers.after(delayMs, () => this.#run());
+    if (this.#stopped) return;
+    this.#timer = this.context.timers.after(delayMs, () => void this.#run());
   }
 
-  #run(): void {
+  async #run(): Promise<void> {
     const { clock, log } = this.context;
-    const { name, filePath, backupDir, backupKeep, backupIntervalMs } = this.provider;
+    const { name, filePath, backupDir, backupKeep: keep, backupIntervalMs } = this.provider;
     const began = clock.monotonic();
-    const reading = Promise.withResolvers<void>();
-    let worker: Worker;
+    const time = toMilliseconds(clock.wall());
     try {
-      worker = this.spawn(BACKUP_WORKER);
-    } catch (error) {
-      return this.#retry(errorText(error));
-    }
-    this.#reading = reading.promise;
-    const collect = new Int32Array(new SharedArrayBuffer(4));
-    let collected = Promise.withResolvers<void>();
-    const collector = () => {
-      collected = Promise.withResolvers();
-      Atomics.store(collect, 0, 1);
-      return collected.promise;
-    };
-    threadCollectors.add(collector);
-    const hear = (news: BackupNews) => {
-      if ("collected" in news) return collected.resolve();
-      reading.resolve();
-      if ("copied" in news) return;
-      worker.terminate();
-      threadCollectors.delete(collector);
-      collected.resolve();
-      if ("error" in news) return this.#retry(news.error);
+      // Each further attempt would leave one more thread waiting for the same disk.
+      if (this.#last?.busy) throw new Error(`the last backup still waits for ${backupDir}`);
+      const target = { provider: name, directory: backupDir!, keep, time };
+      this.#last = new RunningBackup(this.spawn(BACKUP_WORKER), filePath, target);
+      const { file, bytes } = await this.#last.made;
       const ms = Math.round(clock.monotonic() - began);
       this.#goodAt = began;
       this.failing = false;
       this.tried = true;
-      log.info("made a backup", { provider: name, ...news, ms });
+      log.info("made a backup", { provider: name, file, bytes, ms });
       // The pause is never shorter than the backup, so that slow backups leave the disk some rest.
       this.#plan(Math.max(backupIntervalMs - ms, ms));
-    };
-    worker.onmessage = ({ data }) => hear(data);
-    worker.onerror = (event) => {
-      event.preventDefault();
-      hear({ error: event.message });
-    };
-    worker.postMessage(
-      {
-        provider: name,
-        database: filePath,
-        directory: backupDir!,
-        keep: backupKeep,
-        time: toMilliseconds(clock.wall()),
-        cancelled: this.#cancelled,
-        collect,
-      } satisfies BackupRequest,
-    );
-  }
-
-  #retry(error: string): void {
-    this.#failed(error);
-    this.#plan(Math.min(RETRY_MS, this.provider.backupIntervalMs));
+    } catch (error) {
+      this.#failed(errorText(error));
+      this.#plan(Math.min(RETRY_MS, backupIntervalMs));
+    }
   }
 
   #failed(error: string): void {
-    if (this.#cancelled[0] !== 0) return;
+    if (this.#stopped) return;
     this.failures++;
     this.failing = this.tried = true;
     this.context.log.error("a scheduled backup failed", { provider: this.provider.name, error });

@@ -1,25 +1,29 @@
 /** Makes a consistent and checked copy of a SQLite database, also while a broker writes to it. */
 import { statfsSync } from "node:fs";
 import { dirname } from "node:path/posix";
-import { backup, DatabaseSync } from "node:sqlite";
+import { DatabaseSync } from "node:sqlite";
 import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.ts";
 import { checkDatabase } from "../check/check_database.ts";
 import type { CheckedCounts } from "../check/report.ts";
-import { BESIDE_DATABASE, freeForDatabase, refusal, sourceDatabase } from "../migrate/places.ts";
+import {
+  BESIDE_DATABASE,
+  freeForDatabase,
+  lookAt,
+  refusal,
+  sourceDatabase,
+} from "../migrate/places.ts";
 import { freeSpaceOf } from "../sqlite/free_space.ts";
 import { openToInspect, pragma } from "../sqlite/workers/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema.ts";
+import { copyFiles } from "./files_copy.ts";
 
 const MIB = 1024 * 1024;
 
 /** A backup loses this suffix when it is complete, checked and flushed to disk. */
 export const PARTIAL = ".partial";
 
-/**
- * A backup is flushed to disk after each step of this many bytes. One large flush at the end would
- * delay the commits of a broker that uses the same disk.
- */
-const STEP_BYTES = 8 * MIB;
+/** On NFS and SMB, a lock on the copy itself would exclude SQLite's own locks. */
+const LOCK = ".lock";
 
 /** A backup on the database's own disk leaves this much free, so the broker can keep writing. */
 const LEFT_FOR_BROKER_BYTES = 32 * MIB;
@@ -29,6 +33,8 @@ export interface CopyProgress {
   copied(bytes: number, total: number): void;
   /** The source database is already closed when this is called. */
   checking(part: string): void;
+  /** Has another thread copy the files, which a process that uses the database itself must do. */
+  copyFiles?(source: string, partial: string, bytes: number): Promise<void>;
 }
 
 export interface CopySummary extends CheckedCounts {
@@ -37,7 +43,7 @@ export interface CopySummary extends CheckedCounts {
 
 /**
  * Copies the database `source` to the new file `target`, which only its owner can read. The copy
- * holds every transaction that was committed before the call. The function blocks its thread.
+ * holds every transaction that was committed before the call. The check blocks the thread.
  *
  * @throws StorageFailure, or an error of SQLite or the operating system. `target` is then absent.
  */
@@ -77,14 +83,16 @@ export async function copyChecked(
   if (source.endsWith(PARTIAL) || behindLinks(source).endsWith(PARTIAL)) {
     throw refusal(`${source} is left from a copy that did not finish; name another file`);
   }
-  using file = createPartial(partial);
+  using _lock = lockPartial(partial);
   try {
-    await copyPages(source, partial, file, progress);
+    using file = Deno.openSync(partial, { createNew: true, write: true, mode: 0o600 });
+    await copyPages(source, partial, progress);
     progress.checking("the copy");
     leaveWalMode(partial);
     const counts = check(source, partial, progress);
     file.syncSync();
     install(partial);
+    removeIfThere(partial + LOCK);
     syncDirectory(dirname(target));
     return { ...counts, bytes: file.statSync().size };
   } catch (error) {
@@ -94,51 +102,48 @@ export async function copyChecked(
 }
 
 export function removePartial(partial: string): void {
-  for (const suffix of [...BESIDE_DATABASE, ""]) removeIfThere(partial + suffix);
+  for (const suffix of [...BESIDE_DATABASE, "", LOCK]) removeIfThere(partial + suffix);
 }
 
-/**
- * An existing file that is not locked was left by a killed backup, and is replaced. A locked file
- * means that another backup is running, so the call fails.
- */
-function createPartial(partial: string): Deno.FsFile {
+/** Fails if another backup is writing `partial`, and otherwise removes what a killed one has left. */
+function lockPartial(partial: string): Deno.FsFile {
+  const lock = Deno.openSync(partial + LOCK, { create: true, write: true, mode: 0o600 });
   try {
-    using left = Deno.openSync(partial);
-    if (!left.tryLockSync(true)) throw refusal(`another process is writing ${partial}`);
-    removePartial(partial);
+    // Earlier versions lock the copy itself.
+    using left = lookAt(partial) && Deno.openSync(partial);
+    if (!lock.tryLockSync(true) || left?.tryLockSync(false) === false) {
+      throw refusal(`another process is writing ${partial}`);
+    }
+    for (const suffix of [...BESIDE_DATABASE, ""]) removeIfThere(partial + suffix);
+    return lock;
   } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
+    lock.close();
+    throw error;
   }
-  const file = Deno.openSync(partial, { createNew: true, write: true, mode: 0o600 });
-  file.lockSync(true);
-  return file;
 }
 
-async function copyPages(
-  source: string,
-  partial: string,
-  file: Deno.FsFile,
-  progress: CopyProgress,
-): Promise<void> {
+/** This thread must not touch the target's disk while it has the source open, as that may hang. */
+async function copyPages(source: string, partial: string, progress: CopyProgress): Promise<void> {
+  const real = behindLinks(source);
+  requireSpace(real, dirname(partial));
   const database = openToInspect(source);
   try {
-    // SQLite starts a copy again after each write to the source, unless the source is in a read
-    // transaction. The transaction sees one state of the database, and does not block the writer.
     database.prepare("BEGIN").run();
     const fault = schemaFault(database);
     if (fault === "new") throw refusal(`${source} is empty; name a database of saguin`);
     if (fault !== undefined) throw refusal(`${source}: ${fault}`);
     const pageSize = Number(pragma(database, "page_size").page_size);
     const total = Number(pragma(database, "page_count").page_count) * pageSize;
-    requireSpace(source, dirname(partial), total);
     progress.copied(0, total);
-    await backup(database, partial, {
-      rate: STEP_BYTES / pageSize,
-      progress: ({ remainingPages }) => {
-        file.syncDataSync();
-        progress.copied(total - remainingPages * pageSize, total);
-      },
-    });
+    if (progress.copyFiles === undefined) {
+      using file = Deno.openSync(real);
+      await copyFiles(
+        file,
+        real,
+        partial,
+        (bytes) => progress.copied(Math.min(bytes, total), total),
+      );
+    } else await progress.copyFiles(real, partial, total);
     progress.copied(total, total);
   } finally {
     database.close();
@@ -146,10 +151,12 @@ async function copyPages(
 }
 
 /** Keeps a backup from filling the broker's disk. */
-function requireSpace(source: string, folder: string, bytes: number): void {
+function requireSpace(source: string, folder: string): void {
   const { available } = freeSpaceOf(statfsSync(folder));
-  const shared = Deno.statSync(source).dev === Deno.statSync(folder).dev;
-  const needed = bytes + (shared ? Math.min(bytes, LEFT_FOR_BROKER_BYTES) : 0);
+  const { dev, size } = Deno.statSync(source);
+  const withLog = size + (lookAt(`${source}-wal`)?.size ?? 0);
+  const shared = dev === Deno.statSync(folder).dev;
+  const needed = shared ? withLog + Math.min(withLog, LEFT_FOR_BROKER_BYTES) : size;
   if (available >= needed) return;
   throw refusal(
     `the disk of ${folder} is too full: the copy needs ${needed} bytes, and ${available} are free`,
@@ -157,8 +164,8 @@ function requireSpace(source: string, folder: string, bytes: number): void {
 }
 
 /**
- * Without WAL mode, a backup can be read from a read-only disk, and reading it creates no extra
- * files. A broker switches the file back to WAL when it opens it.
+ * Applies the copied write-ahead log. Without WAL mode, a backup can be read from a read-only disk, and
+ * reading it creates no extra files. A broker switches the file back to WAL when it opens it.
  */
 function leaveWalMode(path: string): void {
   const database = new DatabaseSync(path);

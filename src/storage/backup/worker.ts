@@ -1,65 +1,88 @@
-/** Makes one scheduled backup on a worker thread, and removes the oldest backups. */
+/** Makes one backup on a worker thread. The thread that started it copies the files. */
 import { removeIfThere } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
-import { backUp, PARTIAL, removePartial } from "./copy.ts";
+import { backUp, type CopyProgress, type CopySummary, PARTIAL, removePartial } from "./copy.ts";
 import { backupName, backupsAmong } from "./names.ts";
 
-export interface BackupRequest {
+interface ScheduledTarget {
   readonly provider: string;
-  readonly database: string;
   readonly directory: string;
   /** How many backups remain in the directory, the new one included. */
   readonly keep: number;
   /** The start time in Unix milliseconds, for the file name. */
   readonly time: number;
+}
+
+export interface BackupRequest {
+  readonly database: string;
+  readonly target: string | ScheduledTarget;
   /** Shared memory. The broker sets the first element to 1 to cancel the backup. */
   readonly cancelled: Int32Array;
   /** Shared memory, as the busy thread gets no messages. 1 asks for a garbage collection. */
   readonly collect: Int32Array;
 }
 
-/** `copied` means that the thread has finished reading the database. */
+export interface MadeBackup extends CopySummary {
+  readonly file: string;
+}
+
+/** `copy` asks for the files to be copied, and its answer is null or the text of an error. */
 export type BackupNews =
-  | { readonly copied: true }
+  | { readonly copy: readonly [source: string, partial: string, bytes: number] }
+  | { readonly checking: string }
   | { readonly collected: true }
-  | { readonly file: string; readonly bytes: number }
+  | { readonly made: MadeBackup }
   | { readonly error: string };
 
-/** Old backups are removed only if the new one succeeds. */
 export async function answerBackup(
-  { provider, database, directory, keep, time, cancelled, collect }: BackupRequest,
-  tell: (news: BackupNews) => void,
+  { database, target, cancelled, collect }: BackupRequest,
+  scope: Worker,
 ): Promise<void> {
+  const tell = (news: BackupNews) => scope.postMessage(news);
   const heedBroker = () => {
-    if (Atomics.load(cancelled, 0) !== 0) throw new Error("the broker is stopping");
+    if (Atomics.load(cancelled, 0) !== 0) throw new Error("the backup was cancelled");
     if (Atomics.exchange(collect, 0, 0) === 0) return;
     collectGarbage();
     tell({ collected: true });
   };
+  const progress: CopyProgress = {
+    copied: heedBroker,
+    checking(part) {
+      heedBroker();
+      tell({ checking: part });
+    },
+    copyFiles: (...copy) =>
+      new Promise((resolve, reject) => {
+        scope.onmessage = ({ data }) => data === null ? resolve() : reject(new Error(data));
+        tell({ copy });
+      }),
+  };
+  const make = async (file: string) => ({ file, ...await backUp(database, file, progress) });
   try {
-    const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
-    const unfinished = names.filter((name) => name.endsWith(PARTIAL))
-      .map((name) => name.slice(0, -PARTIAL.length));
-    for (const { name } of backupsAmong(unfinished, provider)) {
-      removePartial(`${directory}/${name}${PARTIAL}`);
-    }
-    const older = backupsAmong(names, provider);
-    const file = `${directory}/${backupName(provider, (older.at(-1)?.sequence ?? 0) + 1, time)}`;
-    let checking = false;
-    const { bytes } = await backUp(database, file, {
-      copied: heedBroker,
-      checking() {
-        heedBroker();
-        if (!checking) tell({ copied: true });
-        checking = true;
-      },
-    });
-    for (const { name } of older.slice(0, Math.max(0, older.length + 1 - keep))) {
-      removeIfThere(`${directory}/${name}`);
-    }
-    tell({ file, bytes });
+    tell({ made: await (typeof target === "string" ? make(target) : makeNext(target, make)) });
   } catch (error) {
     tell({ error: errorText(error) });
   }
+}
+
+/** Old backups are removed only if the new one succeeds. */
+async function makeNext(
+  { provider, directory, keep, time }: ScheduledTarget,
+  make: (file: string) => Promise<MadeBackup>,
+): Promise<MadeBackup> {
+  const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
+  const unfinished = names.filter((name) => name.includes(PARTIAL))
+    .map((name) => name.slice(0, name.lastIndexOf(PARTIAL)));
+  for (const { name } of backupsAmong(unfinished, provider)) {
+    removePartial(`${directory}/${name}${PARTIAL}`);
+  }
+  const older = backupsAmong(names, provider);
+  const made = await make(
+    `${directory}/${backupName(provider, (older.at(-1)?.sequence ?? 0) + 1, time)}`,
+  );
+  for (const { name } of older.slice(0, Math.max(0, older.length + 1 - keep))) {
+    removeIfThere(`${directory}/${name}`);
+  }
+  return made;
 }

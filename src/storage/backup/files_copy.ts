@@ -1,0 +1,92 @@
+/**
+ * Copies the files of a database while a connection has a read transaction on it. SQLite's own backup
+ * cannot be interrupted while its target hangs, and would keep that transaction open for ever.
+ *
+ * The transaction keeps checkpoints from writing any page into the database that is not also in the
+ * write-ahead log. A copy of the log therefore repairs whatever changes in the database meanwhile.
+ */
+
+/**
+ * The copy is flushed to disk after each step of this many bytes. One large flush at the end would
+ * delay the commits of a broker that uses the same disk.
+ */
+const STEP_BYTES = 2 * 1024 * 1024;
+
+/** The header of a write-ahead log has the page size, and salts that each of its frames repeats. */
+const LOG = { headerBytes: 32, pageSizeAt: 8, saltsAt: 16 };
+const FRAME = { headerBytes: 24, saltsAt: 8 };
+
+/**
+ * Writes `target` and its `-wal` file, which SQLite applies when it opens `target`.
+ * @param database the open file `source`. Closing it drops this process's locks on the database.
+ * @param copied is called with the bytes of the database so far, and throws to cancel the copy
+ */
+export async function copyFiles(
+  database: Deno.FsFile,
+  source: string,
+  target: string,
+  copied: (bytes: number) => void,
+): Promise<void> {
+  while (!await copyLog(`${source}-wal`, `${target}-wal`, () => copied(0))) copied(0);
+  using copy = await Deno.open(target, { write: true });
+  const buffer = new Uint8Array(STEP_BYTES);
+  for (let at = 0;;) {
+    const step = await readAt(database, at, buffer);
+    if (step.length === 0) return;
+    await append(copy, step);
+    copied(at += step.length);
+  }
+}
+
+/**
+ * Returns false if SQLite has begun the log again meanwhile. It can do that once, if the whole log was
+ * already in the database when the transaction began.
+ */
+async function copyLog(source: string, target: string, stepped: () => void): Promise<boolean> {
+  using log = await Deno.open(source).catch(unlessMissing);
+  if (log === undefined) return true;
+  await Deno.remove(target).catch(unlessMissing);
+  const readHeader = () => readAt(log, 0, new Uint8Array(LOG.headerBytes));
+  // Later frames are not needed, and a busy broker might add them faster than they are copied.
+  const { size } = await log.stat();
+  const header = await readHeader();
+  if (header.length < LOG.headerBytes) return true;
+  using copy = await Deno.open(target, { createNew: true, write: true, mode: 0o600 });
+  await append(copy, header);
+  const frameBytes = FRAME.headerBytes + new DataView(header.buffer).getUint32(LOG.pageSizeAt);
+  const buffer = new Uint8Array(STEP_BYTES - STEP_BYTES % frameBytes);
+  for (let at = LOG.headerBytes; at < size; at += buffer.length) {
+    const step = await readAt(log, at, buffer);
+    // The rest of the file is left from an earlier round of the log.
+    if (step.length < frameBytes || saltsOf(step, FRAME) !== saltsOf(header, LOG)) break;
+    await append(copy, step);
+    stepped();
+  }
+  const now = await readHeader();
+  return now.length === header.length && saltsOf(now, LOG) === saltsOf(header, LOG);
+}
+
+function saltsOf(bytes: Uint8Array, { saltsAt }: { saltsAt: number }): bigint {
+  return new DataView(bytes.buffer).getBigUint64(saltsAt);
+}
+
+/** Returns the part of `buffer` that was filled. */
+async function readAt(file: Deno.FsFile, at: number, buffer: Uint8Array): Promise<Uint8Array> {
+  await file.seek(at, Deno.SeekMode.Start);
+  let length = 0;
+  while (length < buffer.length) {
+    const count = await file.read(buffer.subarray(length));
+    if (count === null) break;
+    length += count;
+  }
+  return buffer.subarray(0, length);
+}
+
+async function append(file: Deno.FsFile, bytes: Uint8Array): Promise<void> {
+  for (let at = 0; at < bytes.length;) at += await file.write(bytes.subarray(at));
+  await file.syncData();
+}
+
+function unlessMissing(error: unknown): undefined {
+  if (!(error instanceof Deno.errors.NotFound)) throw error;
+}
