@@ -385,13 +385,13 @@ export class Broker {
   }
 
   /** Call it after the listeners have stopped accepting connections. */
-  async stopSessions(): Promise<void> {
+  async stopSessions(step = PATIENTLY): Promise<void> {
     this.#sweeps.stop();
-    await this.#stopQueues();
-    await this.sessions.disconnects.stop();
+    await step("jobs", () => this.#stopQueues());
+    await step("sessions", () => this.sessions.disconnects.stop());
     // Store the jobs that the closed connections returned to their queues, before the providers
     // close.
-    await this.#stopQueues();
+    await step("jobs", () => this.#stopQueues());
   }
 
   async #stopQueues(): Promise<void> {
@@ -402,12 +402,12 @@ export class Broker {
    * Call it after every connection has closed.
    * Returns false if a provider could not store everything, which has been logged.
    */
-  async close(): Promise<boolean> {
+  async close(step = PATIENTLY): Promise<boolean> {
     let whole = true;
-    await this.groups.stop();
-    await this.context.drain.flush("departed");
-    await this.#broadcastLog.flush();
-    for (const [name, provider] of this.#providers) {
+    await step("groups", () => this.groups.stop());
+    await step("acknowledgements", () => this.context.drain.flush("departed"));
+    await step("broadcasts", () => this.#broadcastLog.flush());
+    const close = async (name: string, provider: Provider) => {
       try {
         await provider.close();
       } catch (error) {
@@ -418,10 +418,30 @@ export class Broker {
         });
         whole = false;
       }
-    }
+    };
+    // A snapshot that is given up is lost, so it also gets the time that the slowest card would need.
+    const closingMs = (name: string, provider: Provider) =>
+      provider.kind !== "memory" ? CLOSING_MS : CLOSING_MS +
+        provider.statistics().bytes / SNAPSHOT_BYTES_PER_MS +
+        storesOf(this.configuration, name).length * SNAPSHOT_FILE_MS;
+    // They close side by side, so that no snapshot waits for the disk of another provider.
+    await Promise.all(
+      [...this.#providers].map(([name, provider]) =>
+        step(`storage ${name}`, () => close(name, provider), closingMs(name, provider))
+      ),
+    );
     return whole;
   }
 }
+
+/** Runs one step of a stop, and may give up waiting for it, after `ms` if that is given. */
+export type StopStep = (name: string, work: () => unknown, ms?: number) => Promise<void>;
+
+const PATIENTLY: StopStep = async (_name, work) => void await work();
+
+const CLOSING_MS = 50_000;
+const SNAPSHOT_BYTES_PER_MS = 250;
+const SNAPSHOT_FILE_MS = 200;
 
 const HUNG_UP = { code: 0x98 as ReasonCode, reason: "hung up by an administrator" };
 

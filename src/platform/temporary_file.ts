@@ -1,10 +1,15 @@
 import { statfs } from "node:fs/promises";
 import { dirname } from "node:path";
+import { Slots } from "./async/slots.ts";
 import { errorText } from "./log/log.ts";
+import { temporaryFolder } from "./temporary_folder.ts";
 
 export class TemporaryFileFailure extends Error {}
 
 let bytesOfAllFiles = 0;
+
+/** On a hung disk, each operation holds one of the threads that flushes and logins need too. */
+const operations = new Slots(4);
 
 /**
  * A file that is written at its end and read at any position. The file's name is removed at once,
@@ -19,18 +24,19 @@ export class TemporaryFile implements Disposable {
 
   private constructor(private readonly file: Deno.FsFile, private readonly folder: string) {}
 
-  /** Without `folder`, the file is in the system's temporary folder. */
-  static async create(folder: string | undefined): Promise<TemporaryFile> {
-    try {
-      const path = await Deno.makeTempFile({ dir: folder, prefix: ".saguin-" });
+  /** Without `folder`, the file is in the temporary folder. */
+  static create(folder: string | undefined): Promise<TemporaryFile> {
+    return operation(async () => {
+      const path = await Deno.makeTempFile({
+        dir: folder ?? temporaryFolder(),
+        prefix: ".saguin-",
+      });
       try {
         return new TemporaryFile(await Deno.open(path, { read: true, write: true }), dirname(path));
       } finally {
         await Deno.remove(path);
       }
-    } catch (error) {
-      throw failure(error);
-    }
+    });
   }
 
   get size(): number {
@@ -38,8 +44,8 @@ export class TemporaryFile implements Disposable {
   }
 
   /** No other read or write of the file may be pending. */
-  async append(bytes: Uint8Array): Promise<void> {
-    try {
+  append(bytes: Uint8Array): Promise<void> {
+    return operation(async () => {
       const { bavail, bsize } = await statfs(this.folder);
       if (bytesOfAllFiles + 2 * bytes.length > bavail * bsize) {
         throw new Error(`${this.folder} has too little free space`);
@@ -48,14 +54,12 @@ export class TemporaryFile implements Disposable {
       this.#size += bytes.length;
       bytesOfAllFiles += bytes.length;
       for (let at = 0; at < bytes.length;) at += await this.file.write(bytes.subarray(at));
-    } catch (error) {
-      throw failure(error);
-    }
+    });
   }
 
   /** No other read or write of the file may be pending. */
-  async read(position: number, length: number): Promise<Uint8Array> {
-    try {
+  read(position: number, length: number): Promise<Uint8Array> {
+    return operation(async () => {
       const bytes = new Uint8Array(length);
       this.file.seekSync(position, Deno.SeekMode.Start);
       for (let at = 0; at < length;) {
@@ -64,9 +68,7 @@ export class TemporaryFile implements Disposable {
         at += count;
       }
       return bytes;
-    } catch (error) {
-      throw failure(error);
-    }
+    });
   }
 
   [Symbol.dispose](): void {
@@ -77,8 +79,9 @@ export class TemporaryFile implements Disposable {
   }
 }
 
-function failure(cause: unknown): TemporaryFileFailure {
-  return new TemporaryFileFailure(`a temporary file cannot be used: ${errorText(cause)}`, {
-    cause,
+function operation<T>(work: () => Promise<T>): Promise<T> {
+  return operations.run(work).catch((cause) => {
+    const says = `a temporary file cannot be used: ${errorText(cause)}`;
+    throw new TemporaryFileFailure(says, { cause });
   });
 }

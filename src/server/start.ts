@@ -17,6 +17,8 @@ import { logRetention, oneAtATime, reload } from "./reload/reload.ts";
 import { Services } from "./services/services.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
 import { awaitLeases, standBy } from "./standby.ts";
+import { StopSteps } from "./stop_steps.ts";
+import { placeTemporaryFiles } from "./temporary_files.ts";
 import { settingWarnings } from "./warnings/settings.ts";
 
 /**
@@ -57,6 +59,7 @@ export async function startBroker(
   let started = false;
   try {
     folders.make(configuration, log);
+    placeTemporaryFiles(configuration, settings.formerPlaces.folders[0]);
     await Promise.all(sockets.map((socket) => socket.lookUp()));
     // A standby broker does not bind yet, so that a client with two addresses is refused and tries
     // the other at once.
@@ -129,8 +132,9 @@ export async function startBroker(
     // Wait for the descriptor check to release its descriptors, because shutdown needs to open
     // files.
     await tried;
-    await services.stop();
-    const allStored = await broker.close();
+    const steps = new StopSteps(log);
+    await services.stop(steps.run);
+    const allStored = await broker.close(steps.run) && steps.complete;
     if (configuration.pidFile !== undefined) removePidFile(configuration.pidFile);
     log.flush();
     log.info("the broker has stopped");

@@ -16,7 +16,7 @@ export const GATEWAY_PAGE_SIZE = "512";
 
 /** The places in which a broker may have kept its data before its file or its flags changed. */
 export interface FormerPlaces {
-  /** The default data folder, and those that `--data` and `SAGUIN_DATA` name. */
+  /** The data folders that `--data` and `SAGUIN_DATA` name, and the default. The first is in force. */
   readonly folders: readonly string[];
   /** The values of `file_path` and `snapshot_dir` in the file. A flag or a variable may replace them. */
   readonly written: readonly string[];
@@ -27,8 +27,8 @@ export function formerPlaces(root: MapNode, { data, variables }: Overrides): For
   const given = [data, variables.SAGUIN_DATA].filter((folder) => folder !== undefined);
   return {
     folders: [
-      absolutePath(DEFAULT_DATA_FOLDER, root.place),
       ...given.map((folder) => absolutePath(folder, outsideFile("--data"))),
+      absolutePath(DEFAULT_DATA_FOLDER, root.place),
     ],
     written: mappings(lookUp(root, "broker", "storage", "providers"))
       .flatMap(({ entries }) => entries)

@@ -3,7 +3,7 @@
  * knows the order in which they start, reload and stop. It does not open storage or handle signals.
  */
 import type { Credentials } from "../../auth/credentials.ts";
-import { type Broker, providersInUse } from "../../broker/broker.ts";
+import { type Broker, providersInUse, type StopStep } from "../../broker/broker.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Settings } from "../../config/settings.ts";
 import type { Admission } from "../../listeners/admission.ts";
@@ -216,26 +216,32 @@ export class Services {
   }
 
   /** Stops the features, the listeners and the sessions, in that order. Storage stays open. */
-  async stop(): Promise<void> {
+  async stop(step: StopStep): Promise<void> {
     const { features, features: { amqp, http, backups, operations }, context } = this;
-    await http?.drain(context.timers);
-    await backups?.stop();
+    await step("HTTP requests", () => http?.drain(context.timers));
+    await step("backups", () => backups?.stop());
     operations?.stop();
-    await operations?.keepHistory();
+    await step("history", () => operations?.keepHistory());
     // Presence would not report a client that connected from now on.
     if (this.#broker.presence !== undefined) this.#stopAccepting();
-    await this.#presence.stop();
-    await this.#alerts.service?.stop();
+    await step("presence", () => this.#presence.stop());
+    await step("alerts", () => this.#alerts.service?.stop());
     features.ingest?.stop();
-    await features.bridges?.stop();
+    await step("bridges", () => features.bridges?.stop());
     context.log.info("the broker is stopping");
     this.#stopAccepting();
-    await amqp?.stop(context);
-    await Promise.all(this.mqtt.map((listener) => listener.finishAccepted(GOODBYE_MS)));
+    await step("AMQP connections", () => amqp?.stop(context));
+    await step(
+      "new connections",
+      () => Promise.all(this.mqtt.map((listener) => listener.finishAccepted(GOODBYE_MS))),
+    );
     // Clients need the login sources until here. Closing them ends the waits of Wills and CONNECTs.
-    await this.identities.sources.close();
-    await this.#broker.stopSessions();
-    await Promise.all(this.mqtt.map((listener) => listener.drain(GOODBYE_MS)));
+    await step("login sources", () => this.identities.sources.close());
+    await this.#broker.stopSessions(step);
+    await step(
+      "MQTT connections",
+      () => Promise.all(this.mqtt.map((listener) => listener.drain(GOODBYE_MS))),
+    );
   }
 
   /** Releases the ports without waiting for anything. It may be called after a failed start. */

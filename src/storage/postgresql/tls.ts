@@ -28,8 +28,8 @@ class TlsDeclined extends Error {
 
 /**
  * Returns a function that opens a connection to the server, or undefined if that needs neither TLS
- * nor a lookup. The URL's `sslmode` works as in libpq: `verify-ca` checks the certificate chain but not the host
- * name. `prefer` and `require` check the chain only if `sslrootcert` is given.
+ * nor a lookup. The URL's `sslmode` works as in libpq: `verify-ca` checks the certificate chain but
+ * not the host name. `prefer` and `require` check the chain only if `sslrootcert` is given.
  */
 export function tlsConnector(
   server: ServerAddress,

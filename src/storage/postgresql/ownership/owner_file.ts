@@ -8,7 +8,7 @@
  * every other case it waits.
  */
 import { randomUUID } from "node:crypto";
-import { dirname } from "node:path";
+import { temporaryFolder } from "../../../platform/temporary_folder.ts";
 
 const PREFIX = "saguin-owner-";
 const IN_HOLDER = new RegExp(`, file (${PREFIX}[0-9a-f-]{36})$`);
@@ -117,16 +117,8 @@ function thisMachine(): { host: string; boot: number } {
   return { host: Deno.hostname(), boot: Math.round(Date.now() / 1_000 - Deno.osUptime()) };
 }
 
-let temporaryFolder: string | undefined;
-
 function pathOf(name: string): string {
-  if (temporaryFolder === undefined) {
-    // The broker may not read TMPDIR, so a temporary file shows where the folder is.
-    const probe = Deno.makeTempFileSync({ prefix: PREFIX });
-    Deno.removeSync(probe);
-    temporaryFolder = dirname(probe);
-  }
-  return `${temporaryFolder}/${name}`;
+  return `${temporaryFolder()}/${name}`;
 }
 
 function removeIfPossible(path: () => string): void {

@@ -1,6 +1,7 @@
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
+import { temporaryFolder } from "../../../platform/temporary_folder.ts";
 import { isReadOnly, sqliteCode } from "../../lock.ts";
 import type { Failure } from "../../database/messages.ts";
 import { demandSameFiles, type OpenedFile } from "../file_identity.ts";
@@ -127,7 +128,7 @@ export function openCopy(
 ): DatabaseSync {
   let folder: string | undefined;
   try {
-    folder = Deno.makeTempDirSync({ prefix: "saguin-" });
+    folder = Deno.makeTempDirSync({ dir: temporaryFolder(), prefix: "saguin-" });
     const copy = `${folder}/copy.db`;
     Deno.copyFileSync(filePath, copy);
     if (sizeOf(filePath + "-wal") > 0) Deno.copyFileSync(filePath + "-wal", copy + "-wal");
