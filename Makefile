@@ -227,6 +227,7 @@ bin/saguin: Makefile packaging/run_flags | dependencies
 	'# and the exit status are the broker'"'"'s own. rfcs/0015 gives the reasons for the V8 flags.' \
 	'here=$$(dirname -- "$$(readlink -f -- "$$0")")/..' \
 	'export DENO_NO_UPDATE_CHECK=1 DENO_TOKIO_EVENT_INTERVAL=1' \
+	'. "$$here/packaging/cgroup.sh"' \
 	'exec "$$here/$(PINNED)" run --quiet --cached-only --no-lock --node-modules-dir=manual $(FLAGS) \' \
 	'  --config "$$here/deno.json" "$$here/main.ts" "$$@"' \
 	> $@.new

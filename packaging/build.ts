@@ -141,6 +141,7 @@ function layOutImage(architecture: string, executable: string): void {
   Deno.mkdirSync(`${context}/${architecture}`, { recursive: true });
   Deno.linkSync(executable, `${context}/${architecture}/saguin`);
   Deno.copyFileSync(`${ROOT}/packaging/oci/Containerfile`, `${context}/Containerfile`);
+  Deno.copyFileSync(`${ROOT}/packaging/cgroup.sh`, `${context}/cgroup.sh`);
   Deno.copyFileSync(`${ROOT}/packaging/oci/saguin.yaml`, `${context}/saguin.yaml`);
 }
 

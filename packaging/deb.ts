@@ -52,7 +52,7 @@ function isBuilt(target: Target): boolean {
   }
 }
 
-/** Returns the documents that Debian policy requires in a package, keyed by path. */
+/** Returns the texts that a package has beside the built files, keyed by path. */
 function debianDocuments(written: Date): Record<string, string> {
   const read = (path: string) => Deno.readTextFileSync(`${ROOT}/${path}`);
   const [, maintainer] = /^Maintainer: (.*)$/m.exec(read("packaging/debian/control"))!;
@@ -64,6 +64,7 @@ function debianDocuments(written: Date): Record<string, string> {
       read("LICENSE")
     }\nWhat is bundled: THIRD-PARTY-NOTICES.txt beside this file.\n`,
     "usr/share/man/man1/saguin.1.gz": manualPage(written),
+    "usr/share/saguin/cgroup.sh": read("packaging/cgroup.sh"),
     "usr/share/lintian/overrides/saguin": read("packaging/debian/lintian-overrides"),
   };
 }

@@ -27,7 +27,15 @@ const FLAGS = [
   "-Wl,-z,noexecstack",
 ];
 
-const SOURCES = ["cache.c", "inflate.c", "launcher.c", "package.c", "sha256.c", "system.c"];
+const SOURCES = [
+  "cache.c",
+  "cgroup.c",
+  "inflate.c",
+  "launcher.c",
+  "package.c",
+  "sha256.c",
+  "system.c",
+];
 
 /**
  * Compiles the C launcher for a target.

@@ -21,6 +21,7 @@ const copy = (path: string, mode = 0o644) =>
   put(`${TREE}/${path}`, Deno.readFileSync(`${ROOT}/${path}`), mode);
 for (const { path } of documents(ROOT)) copy(path);
 copy("packaging/run_flags");
+copy("packaging/cgroup.sh");
 copy(manifest.bin.saguin, 0o755);
 Deno.writeTextFileSync(`${TREE}/package.json`, JSON.stringify(manifest, null, 2) + "\n");
 

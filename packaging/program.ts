@@ -1,4 +1,5 @@
 /** Bundles the program into a directory of JavaScript that needs no cache, lock file or network. */
+import { WHOLE_WORKER } from "../src/platform/worker_script.ts";
 import type { BuildKind } from "../src/version.ts";
 import { output } from "./command.ts";
 
@@ -13,6 +14,8 @@ export interface Program {
 }
 
 export const ENTRY = "main.js";
+
+const BUNDLE = ["bundle", "--quiet", "--platform=deno", "--minify", "--frozen"];
 
 /** The inputs of a bundle, relative to the repository root. */
 const SOURCES = ["main.ts", "worker.ts", "src", "deno.json", "deno.lock", "package.json"];
@@ -65,16 +68,17 @@ export async function bundle(
   Deno.writeTextFileSync(version, stamped(Deno.readTextFileSync(version), kind, revision));
   Deno.writeTextFileSync(`${stage}/src/notices.ts`, noticesModule(notices));
   await output(Deno.execPath(), [
-    "bundle",
-    "--quiet",
-    "--platform=deno",
+    ...BUNDLE,
     "--code-splitting",
-    "--minify",
-    "--frozen",
     `--outdir=${directory}`,
     "main.ts",
     "worker.ts",
   ], { cwd: stage });
+  if (kind !== "compiled") {
+    // src/platform/worker_script.ts says what this copy is for.
+    const whole = `--output=${directory}/${WHOLE_WORKER}`;
+    await output(Deno.execPath(), [...BUNDLE, whole, "worker.ts"], { cwd: stage });
+  }
   removeTree(stage);
   const files = [...Deno.readDirSync(directory)].map(({ name }) => name).sort();
   if (!files.includes(ENTRY)) throw new Error(`the bundle has no ${ENTRY}: ${files.join(", ")}`);

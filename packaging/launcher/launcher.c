@@ -3,6 +3,7 @@
  * directory, once, and becomes the runtime. rfcs/0008-one-file.md tells why it is done so.
  */
 #include "cache.h"
+#include "cgroup.h"
 #include "package.h"
 #include "system.h"
 
@@ -124,6 +125,7 @@ static _Noreturn void refuse_directories(const struct search *search) {
  */
 static bool kept(const char *entry) {
   if (begins(entry, "DENO_V8_FLAGS=")) return entry[length("DENO_V8_FLAGS=")] != 0; /* empty is refused */
+  if (begins(entry, "SAGUIN_CGROUP_BYTES=")) return false; /* the launcher sets it */
   return !begins(entry, "DENO_") && !begins(entry, "NODE_") && !begins(entry, "OTEL_");
 }
 
@@ -153,7 +155,7 @@ static _Noreturn void execute(const struct package *package, const char *base, c
                               char *const environment[]) {
   const size_t own = package->arguments;
   char **arguments = sys_memory((own + count(given) + 1) * sizeof *arguments);
-  char **variables = sys_memory((count(environment) + 5) * sizeof *variables);
+  char **variables = sys_memory((count(environment) + 6) * sizeof *variables);
   if (arguments == NULL || variables == NULL) sys_exit(REFUSED);
   const char *runtime = NULL;
   size_t at = 0;
@@ -175,6 +177,10 @@ static _Noreturn void execute(const struct package *package, const char *base, c
   variables[kept_count++] = "DENO_NO_UPDATE_CHECK=1";
   variables[kept_count++] = "DENO_NO_PACKAGE_JSON=1";
   variables[kept_count++] = "DENO_TOKIO_EVENT_INTERVAL=1";
+  static struct text limit;
+  add(&limit, "SAGUIN_CGROUP_BYTES=");
+  add_number(&limit, cgroup_memory_limit());
+  variables[kept_count++] = joined(limit.bytes, "");
 
   const long error = sys_execute(runtime, arguments, variables);
   struct text message = {.used = 0};

@@ -26,12 +26,12 @@ const THREAD_END_MS = 40;
 const DEFAULT_MARGIN = 0.15;
 
 /**
- * The limit of a parent cgroup is ignored, because reading it from /proc or /sys would need all
- * Deno permissions.
+ * The runtime misses `memory.high`, the limits of parent cgroups, and that of a container under cgroup
+ * v1. Reading /sys would need all Deno permissions, so the launchers pass those in a variable.
  */
 export function defaultMemoryLimit(): number {
-  const { total } = Deno.systemMemoryInfo();
-  const available = Math.min(total, process.constrainedMemory() || Infinity);
+  const limits = [process.constrainedMemory(), Number(Deno.env.get("SAGUIN_CGROUP_BYTES"))];
+  const available = Math.min(Deno.systemMemoryInfo().total, ...limits.filter((each) => each > 0));
   return Math.floor(available * (1 - DEFAULT_MARGIN));
 }
 

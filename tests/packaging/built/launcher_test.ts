@@ -193,7 +193,7 @@ for (const launcher of LAUNCHERS) {
       },
     });
     const variables = valuesOf({ lines, code: 0, stderr: "" }, "variable")
-      .filter((entry) => !/^(PWD|OLDPWD|SHLVL|_)=/.test(entry)).sort();
+      .filter((entry) => !/^(PWD|OLDPWD|SHLVL|_|SAGUIN_CGROUP_BYTES)=/.test(entry)).sort();
     assert.deepEqual(variables, [
       `DENO_DIR=${cache}/compiled`,
       "DENO_NO_PACKAGE_JSON=1",
