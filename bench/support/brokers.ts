@@ -53,7 +53,9 @@ export function saguin(name: string, config: BrokerOptions, executable?: string)
  */
 export function plainSaguin(
   name: string,
-  { channels, ingest, providerKeys }: Pick<BrokerOptions, "channels" | "ingest" | "providerKeys">,
+  { channels, ingest, providerKeys, alerts }:
+    & Pick<BrokerOptions, "channels" | "ingest" | "providerKeys">
+    & { readonly alerts?: string },
   executable?: string,
 ) {
   const listen = (port: number) => `{listen: {tcp: {address: "127.0.0.1:${port}"}}}`;
@@ -67,6 +69,7 @@ export function plainSaguin(
       ...providerKeys === undefined ? [] : [`  storage: {providers: {disk: {${providerKeys}}}}`],
       ...block("channels", channels),
       ...block("ingest", ingest),
+      ...block("alerts", alerts),
     ].join("\n");
   return configured(name, text, executable);
 }

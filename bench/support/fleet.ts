@@ -24,11 +24,13 @@ export class Fleet implements Disposable {
   #sent = 0;
   #failure: unknown;
 
+  private constructor(private readonly devices: number) {}
+
   /** Connects the subscriber and the devices, which publish below `site/`. */
-  static async connect(port: number): Promise<Fleet> {
-    const fleet = new Fleet();
+  static async connect(port: number, devices = DEVICES): Promise<Fleet> {
+    const fleet = new Fleet(devices);
     const subscriber = await BenchClient.open(port, { level: 4, clientId: "app", expiry: 1 });
-    for (let i = 0; i < DEVICES; i++) {
+    for (let i = 0; i < devices; i++) {
       const device = await BenchClient.open(port, { level: 4, clientId: `device-${i}` });
       fleet.#clients.push(device);
       device.run(() => {}).catch((error) => fleet.#failure = error);
@@ -64,7 +66,7 @@ export class Fleet implements Disposable {
     const began = performance.now();
     for (let i = 1; i <= count; i++) {
       const number = this.#sent++;
-      const device = number % DEVICES;
+      const device = number % this.devices;
       const packet = publishPacket(4, `site/device-${device}`, 1 + number % 65535, reading(number));
       this.#sentAt.set(number, performance.now());
       await this.#clients[device].write(packet);
