@@ -24,7 +24,11 @@ const DAY_MS = 86_400_000;
 
 function linkOf({ table, topic, by, since, value_column, by_column }: Alert): string {
   if (table === undefined) {
-    const views: Record<string, string> = { bridge: "#bridges", certificate: "#refused" };
+    const views: Record<string, string> = {
+      bridge: "#bridges",
+      certificate: "#refused",
+      memory: "#overview",
+    };
     return views[topic.split("/")[0]] ?? "#storage";
   }
   // The plot begins before the alert does, so that it shows even a device that has long been silent.
