@@ -20,11 +20,13 @@ const ROWS_SEARCHED = { ofATopic: 100, inAll: 100_000 };
 
 const LARGEST_PAGE = 500;
 
+const IMPORTED: RowChoice = { ...EVERY_ROW, among: new Map([["_message_id", [IMPORTED_ID]]]) };
+
 /** The newest reading of each device, by `deviceKey`. */
 type LastReadings = Map<string, DeviceReading>;
 
 /**
- * Returns the devices that have rows, each with the time of its last one.
+ * Returns the devices that have rows, each with the time of its last one. Imported rows are left out.
  * @throws StorageFailure
  */
 export async function storedDevices(
@@ -35,7 +37,7 @@ export async function storedDevices(
   const { table, by } = rule;
   const isKey = by !== undefined && by.type === undefined;
   const columns = ["_topic", ...by === undefined ? [] : [isKey ? DOCUMENT : by.name]];
-  const scan = { ...choice, table, time: "_received_at", columns };
+  const scan = { ...choice, table, time: "_received_at", columns, except: IMPORTED };
   const naming = { ...rule, value: undefined };
   const found: LastReadings = new Map();
   for await (const rows of store.scan(isKey ? scan : { ...scan, newestBy: columns })) {
@@ -63,12 +65,12 @@ export async function lastReadings(
   const table = store.tables.findIndex(({ name }) => name === rules[0].table);
   const topics = await storedDevices(store, { ...rules[0], by: undefined }, EVERY_ROW);
   const share = Math.max(ROWS_SEARCHED.ofATopic, ROWS_SEARCHED.inAll / topics.size);
-  for (const topic of topics.keys()) {
+  for (const { topic, time } of topics.values()) {
     let open = [...rules.keys()].filter((i) => matches(rules[i].topic ?? topic, topic));
     let before: IngestPlace | undefined;
     for (let read = 0, limit = 2; open.length > 0 && goesOn(); limit *= 7) {
       limit = Math.min(limit, LARGEST_PAGE);
-      const page = await store.query({ table, topic, conditions: [], before, limit });
+      const page = await store.query({ table, topic, to: time + 1, conditions: [], before, limit });
       for (const { receivedAt, messageId, doc } of page.rows) {
         if (messageId === IMPORTED_ID) continue;
         const row = storedRow(topic, receivedAt, messageId, doc);
@@ -84,6 +86,12 @@ export async function lastReadings(
     }
   }
   return found;
+}
+
+/** @throws StorageFailure */
+export async function hasRows(store: IngestStore, name: string): Promise<boolean> {
+  const table = store.tables.findIndex((each) => each.name === name);
+  return (await store.query({ table, conditions: [], limit: 1 })).rows.length > 0;
 }
 
 /** Of two readings with the same time, the one that was found first is the later row. */

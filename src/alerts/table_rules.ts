@@ -13,7 +13,7 @@ import { isAlert, matches } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
 import { sentenceOf } from "./messages.ts";
 import { type DeviceName, type DeviceReading, meets, WatchedRow } from "./readings.ts";
-import { lastReadings, storedDevices } from "./stored_rows.ts";
+import { hasRows, lastReadings, storedDevices } from "./stored_rows.ts";
 import { deviceKey, RuleWatch, type WatchClock, type WatchedDevice } from "./watch.ts";
 
 /** The most devices that one rule watches. Half of the places are kept for those that are not well. */
@@ -139,7 +139,16 @@ export class TableRules {
       const now = this.#rules.get(rule.name);
       if (readings === undefined || now?.watch !== watch) continue;
       // A reload that has changed the condition in the meantime reads the rows once more.
-      if (conditionOf(now.rule) === conditionOf(rule)) this.#learn(now, readings);
+      if (conditionOf(now.rule) !== conditionOf(rule)) continue;
+      const isNew = now.judging;
+      this.#learn(now, readings);
+      // The check of the configuration cannot know the topics of devices or the keys of payloads.
+      if (isNew && watch.devices.size === 0 && await hasRows(this.store(), table)) {
+        this.context.log.warn("a new alert rule finds no reading; check its topic, value and by", {
+          rule: rule.name,
+          table,
+        });
+      }
     }
   }
 

@@ -5,6 +5,7 @@ import { IMPORTED_ID } from "../../src/storage/ingest.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { Watcher } from "../broker/presence/watcher.ts";
+import { ALERT_CATALOGUE } from "../operations/catalogue.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
@@ -50,7 +51,9 @@ Deno.test("K2 K3 K13 the manual's rules fire, and readings that change nothing w
   const example = JSON.parse(/```json\n([^`]*)```/.exec(MANUAL)![1].replace("10m", "1s"));
   assert.deepEqual([qos, body], [1, { ...example, since: body.since }]);
   assert.ok(MANUAL.replaceAll("\n", " ").includes(told.find(({ rule }) => rule === "leak")!.text));
-  assert.match((await site.request("/metrics")).body, /^saguin_alerts_firing\{rule="leak"\} 1$/m);
+  const metrics = (await site.request("/metrics")).body;
+  assert.match(metrics, /^saguin_alerts_firing\{rule="leak"\} 1$/m);
+  for (const [name, type] of ALERT_CATALOGUE) assert.ok(metrics.includes(`TYPE ${name} ${type}`));
 
   const written = () => sql(site, "SELECT next FROM channels WHERE name = '$saguin/alerts'");
   const before = written();
@@ -73,21 +76,26 @@ Deno.test("K1 K4 K5 K8 devices are told apart, found in old rows, dismissed and 
     ["plant/a/hub", { id: "<!channel>", temp: 9 }],
     ["plant/a/hub", { temp: 9 }],
     ["plant/b/hub", { id: "y", temp: 9 }],
+    ["plant/c/old", {}],
     ["zigbee/hub", { dev: { id: 7 }, pos: { lat: 60 } }],
     ["zigbee/hub", { dev: { id: 8 }, pos: { lat: 50 } }],
   );
   await site.broker.stop();
-  sql(
-    site,
-    "INSERT INTO plant (_topic, _received_at, _message_id, doc) VALUES " +
-      `('plant/c/old', 1600000000000, '${IMPORTED_ID}', '{"id": "z", "temp": 9}')`,
-  );
+  sql(site, "UPDATE plant SET _received_at = 1600000000000 WHERE _topic = 'plant/c/old'");
+  for (const topic of ["plant/c/old", "plant/retired/old"]) {
+    sql(
+      site,
+      "INSERT INTO plant (_topic, _received_at, _message_id, doc) VALUES " +
+        `('${topic}', 1700000000000, '${IMPORTED_ID}', '{"id": "z", "temp": 9}')`,
+    );
+  }
   await site.broker.startAgain();
   const rules = {
     hot: { table: "plant", by: "id", value: "temp", above: 8, below: 2 },
     north: { table: "zigbee", by: "dev.id", value: "pos_lat", above: 55 },
     quiet: { table: "plant", topic: "plant/+/old", silent_for: "1s" },
     mute: { table: "zigbee", by: "dev_id", silent_for: "1s" },
+    typo: { table: "zigbee", value: "pos.lta", above: 55 },
   };
   site.document.alerts = { rules };
   await site.reload();
@@ -102,6 +110,8 @@ Deno.test("K1 K4 K5 K8 devices are told apart, found in old rows, dismissed and 
   );
   assert.match(told.find(({ by }) => by === "<!channel>")!.text, /of ‹!channel› on plant/);
   assert.equal(told.find(({ rule }) => rule === "quiet")!.since, "2020-09-13T12:26:40.000Z");
+  const unfounded = site.broker.lines.filter((line) => line.includes("finds no reading"));
+  assert.deepEqual(unfounded.map((line) => /rule=(\w+)/.exec(line)![1]), ["typo"]);
 
   assert.equal(await dismiss(site, { topic: "zigbee/hub", by: "7" }, "panel"), 403);
   assert.equal(await dismiss(site, { topic: "zigbee/none" }), 404);

@@ -158,6 +158,9 @@ export const PRESENCE_CATALOGUE: readonly Metric[] = [
   ["saguin_presence_states_evicted_total", "counter"],
 ];
 
+/** What follows once alerts have been on. */
+export const ALERT_CATALOGUE: readonly Metric[] = [["saguin_alerts_firing", "gauge", "rule"]];
+
 /** Families that print nothing until their event has happened. */
 export const ON_EVENT: readonly string[] = [
   "saguin_provider_estimated_memory_bytes",
