@@ -13,7 +13,14 @@ const BUNDLE = `${ROOT}src/operations/page/bundle.html`;
 /** The style sheets below page/styles. A later sheet overrides an earlier one. */
 const STYLES = ["style", "lists", "plots", "details", "phone"];
 
-const OTHER_SOURCES = ["packaging/page.ts", "src/operations/topics/measurements.ts"];
+const OTHER_SOURCES = [
+  "packaging/page.ts",
+  "src/ingest/rises.ts",
+  "src/operations/tables/csv.ts",
+  "src/operations/topics/measurements.ts",
+  "src/operations/topics/values.ts",
+  "src/topics/filter.ts",
+];
 
 const read = (path: string) => Deno.readTextFileSync(ROOT + path);
 

@@ -442,7 +442,8 @@ paths:
       tags: [monitoring]
       summary: Get the last message of a topic.
       description: >-
-        payload_cut is true if the broker has kept only the start of the payload.
+        payload_cut is true if the broker has kept only the start of the payload. After a restart, the message may be the
+        newest row of a table, which its field table then names.
       parameters: [{name: topic, in: query, required: true, schema: {type: string}}]
       responses:
         "200":
@@ -472,6 +473,7 @@ paths:
                   messages: {type: number}
                   message: {}
                   numbers: {type: array, items: {}}
+                  states: {type: array, items: {}, description: The fields that are short texts or booleans.}
                   first_to_plot: {type: [string, "null"]}
                   took_ms: {type: number}
         "4XX": {$ref: "#/components/responses/Refused"}
@@ -508,6 +510,7 @@ paths:
         - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
         - {name: field, in: query, schema: {type: string}}
         - {name: points, in: query, schema: {type: integer}}
+        - {name: changes, in: query, description: "With any value, the answer also lists the times at which the field changes.", schema: {type: string}}
       responses:
         "200":
           description: The answer.
@@ -525,6 +528,7 @@ paths:
                   complete: {type: boolean}
                   times: {type: array, items: {}}
                   values: {type: array, items: {}}
+                  changes: {type: array, items: {}}
                   took_ms: {type: number}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
@@ -575,6 +579,8 @@ paths:
         - {name: topic, in: query, required: true, schema: {type: string}}
         - {name: from, in: query, description: The start of the time range., schema: {type: string}}
         - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
+        - {name: format, in: query, schema: {type: string, enum: [csv, spreadsheet, spreadsheet-semicolon]}}
+        - {name: time_zone, in: query, description: The zone of a spreadsheet's times., schema: {type: string}}
       responses:
         "200": {description: The answer., content: {text/csv: {}}}
         "4XX": {$ref: "#/components/responses/Refused"}
@@ -878,6 +884,7 @@ paths:
       summary: Delete rows of an ingest table.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
+        - {name: _id, in: query, description: The id of one row., schema: {type: integer}}
         - {name: topic, in: query, schema: {type: string}}
         - name: columns
           in: query
@@ -908,7 +915,7 @@ paths:
         - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
         - {name: time_zone, in: query, description: "The zone of buckets, dates and answers. The default is UTC.", schema: {type: string}}
         - {name: topic, in: query, description: A topic filter., schema: {type: string}}
-        - {name: format, in: query, schema: {type: string, enum: [json, csv]}}
+        - {name: format, in: query, schema: {type: string, enum: [json, csv, spreadsheet, spreadsheet-semicolon]}}
         - name: columns
           in: query
           description: "Conditions: <column>= or .eq=, .gt=, .gte=, .lt= and .lte=."
@@ -947,13 +954,13 @@ paths:
         - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
         - {name: time_zone, in: query, description: "The zone of buckets, dates and answers. The default is UTC.", schema: {type: string}}
         - {name: topic, in: query, description: A topic filter., schema: {type: string}}
-        - {name: format, in: query, schema: {type: string, enum: [json, csv]}}
+        - {name: format, in: query, schema: {type: string, enum: [json, csv, spreadsheet, spreadsheet-semicolon]}}
         - name: columns
           in: query
           description: "Conditions: <column>= or .eq=, .gt=, .gte=, .lt= and .lte=."
           schema: {type: object, additionalProperties: {type: string}}
         - {name: every, in: query, description: "The length of a bucket, such as 30s, 15m, 1h, 1d, 1w (from Monday), 1mo or 1y.", schema: {type: string}}
-        - {name: figures, in: query, description: "Any of count, avg, min, max, first, last and sum. The default is all but sum.", schema: {type: string}}
+        - {name: figures, in: query, description: "Any of count, avg, min, max, first, last, sum and increase. The last two come only when asked for.", schema: {type: string}}
       responses:
         "200":
           description: The answer.
@@ -969,6 +976,78 @@ paths:
                   returned: {type: number}
                   notes: {type: array, items: {}}
             text/csv: {}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/ingest/{table}/changes":
+    get:
+      tags: [monitoring]
+      summary: Get the rows in which a column changes.
+      description: >-
+        Each series begins with its last row before from. It groups by topic unless by is given.
+      parameters:
+        - {$ref: "#/components/parameters/path_table"}
+        - {name: by, in: query, description: The columns to group by., schema: {type: string}}
+        - {name: values, in: query, required: true, description: One column., schema: {type: string}}
+        - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
+        - {name: from, in: query, description: "The start, as RFC 3339, a date, milliseconds since 1970, or relative as -24h.", schema: {type: string}}
+        - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
+        - {name: time_zone, in: query, description: "The zone of buckets, dates and answers. The default is UTC.", schema: {type: string}}
+        - {name: topic, in: query, description: A topic filter., schema: {type: string}}
+        - {name: format, in: query, schema: {type: string, enum: [json, csv, spreadsheet, spreadsheet-semicolon]}}
+        - name: columns
+          in: query
+          description: "Conditions: <column>= or .eq=, .gt=, .gte=, .lt= and .lte=."
+          schema: {type: object, additionalProperties: {type: string}}
+        - {name: limit, in: query, description: The newest changes of each series., schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [table, source, rows, returned]
+                properties:
+                  table: {type: string}
+                  source: {type: string}
+                  rows: {type: array, items: {}}
+                  returned: {type: number}
+                  notes: {type: array, items: {}}
+            text/csv: {}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/ingest/{table}/devices":
+    get:
+      tags: [monitoring]
+      summary: Get each topic's newest values among its recent rows.
+      description: >-
+        _silent is 1 after five times a device's usual pause, and at least ten minutes. total counts all devices, and booleans
+        names the columns that hold true and false.
+      parameters:
+        - {$ref: "#/components/parameters/path_table"}
+        - {name: topic, in: query, description: A topic filter., schema: {type: string}}
+        - {name: by, in: query, description: "Columns that tell one topic's devices apart. <column>.eq= selects by them.", schema: {type: string}}
+        - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
+        - {name: has, in: query, description: A column in which a device must have a value., schema: {type: string}}
+        - {name: sort, in: query, description: "A column or _time. A leading - reverses the order.", schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 200, default: 50}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [table, source, rows, returned]
+                properties:
+                  table: {type: string}
+                  source: {type: string}
+                  rows: {type: array, items: {}}
+                  returned: {type: number}
+                  total: {type: number}
+                  booleans: {type: array, items: {}}
+                  took_ms: {type: number}
+                  notes: {type: array, items: {}}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   "/v1/operations/ingest/{table}/misfits":

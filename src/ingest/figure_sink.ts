@@ -2,6 +2,7 @@ import { type Buckets, EARLIEST, LATEST } from "../platform/time/buckets.ts";
 import type { Cell, ScannedRow } from "../storage/ingest.ts";
 import { readFigures } from "../storage/tables/figures.ts";
 import type { Aggregates } from "./collectors.ts";
+import type { Increases, SpanReader } from "./increases.ts";
 
 /** Returns the cells of a scanned row's first `length` columns, which are those to group by. */
 export function groupOf(row: ScannedRow, length: number): Cell[] {
@@ -11,11 +12,14 @@ export function groupOf(row: ScannedRow, length: number): Cell[] {
 /** Adds what one table or rollup has of a query's values to the query's aggregates. */
 export class FigureSink {
   readonly #wantsAll: boolean;
+  /** The index of the first value in a scanned row. */
+  readonly #start: number;
 
   /**
    * @param grouped the number of columns to group by
    * @param wanted says for each value of the query whether this sink takes it
    * @param oldest gets the time of each value's oldest figure
+   * @param increases gets the readings too. The rows then begin with its columns.
    */
   constructor(
     private readonly aggregates: Aggregates,
@@ -23,23 +27,27 @@ export class FigureSink {
     private readonly grouped: number,
     readonly wanted: readonly boolean[],
     private readonly oldest?: number[],
+    readonly increases?: Increases,
   ) {
+    this.#start = 2 + (increases?.columns.length ?? grouped);
     this.#wantsAll = !wanted.includes(false);
   }
 
   only(takes: (value: number) => boolean): FigureSink {
     const wanted = this.wanted.map((is, i) => is && takes(i));
-    return new FigureSink(this.aggregates, this.buckets, this.grouped, wanted, this.oldest);
+    const { aggregates, buckets, grouped, oldest, increases } = this;
+    return new FigureSink(aggregates, buckets, grouped, wanted, oldest, increases);
   }
 
   /** Takes a row of the table, which has all values of the query. */
   readonly addRow = (row: ScannedRow): void => {
     const { grouped, oldest, wanted } = this;
-    const [at, start] = [row[1], 2 + grouped];
+    const [at, start] = [row[1], this.#start];
     if (at < EARLIEST || at >= LATEST) return;
     const cells = this.#wantsAll ? row : row.map((cell, i) => wanted[i - start] ? cell : null);
     const { tally } = this.aggregates;
     tally.addRow(groupOf(row, grouped), this.buckets.start(at), row[0], at, cells, start);
+    this.increases?.addRow(row, wanted);
     for (let i = 0; oldest !== undefined && i < oldest.length; i++) {
       if (at < oldest[i] && cells[start + i] !== null) oldest[i] = at;
     }
@@ -53,10 +61,31 @@ export class FigureSink {
     const { buckets, grouped, oldest } = this;
     const bucket = buckets.start(row[1]);
     if (bucket !== buckets.start(end - 1)) return false;
-    const read = readFigures(row.slice(2 + grouped));
-    const figures = this.#wantsAll ? read : this.wanted.map((is) => is ? read.shift() : undefined);
+    const figures = this.#figuresOf(row);
+    this.increases?.addFigures(row, figures);
     oldest?.forEach((at, i) => oldest[i] = Math.min(at, figures[i]?.first_at ?? at));
     this.aggregates.tally.addFigures({ group: groupOf(row, grouped), bucket, figures });
     return true;
+  }
+
+  /** Takes a row of the table from outside the range, which only an increase needs. */
+  readonly addNeighbour = (row: ScannedRow): void => this.increases?.addRow(row, this.wanted);
+
+  /** Does the same for a row of a rollup. */
+  readonly addNeighbourFigures = (row: ScannedRow): void =>
+    this.increases?.addFigures(row, this.#figuresOf(row));
+
+  /** Counts the increases. Call it after all rows of the range. */
+  async finish(read: SpanReader, makeRoom: () => Promise<unknown>): Promise<void> {
+    const { aggregates, buckets, grouped, wanted } = this;
+    await this.increases?.finish(read, (device, value, at, use) => {
+      const group = device.slice(0, grouped);
+      aggregates.tally.addIncrease(group, buckets.start(at), value, wanted.length, use);
+    }, makeRoom);
+  }
+
+  #figuresOf(row: ScannedRow) {
+    const read = readFigures(row.slice(this.#start));
+    return this.#wantsAll ? read : this.wanted.map((is) => is ? read.shift() : undefined);
   }
 }

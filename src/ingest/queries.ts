@@ -12,13 +12,22 @@ import type {
   RollupState,
   ScannedRow,
 } from "../storage/ingest.ts";
-import { BUCKET, figureColumns, type Figures } from "../storage/tables/figures.ts";
+import { BUCKET, figureColumns } from "../storage/tables/figures.ts";
+import { changesIn } from "./changes.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
 import { KeyReader } from "./document_keys.ts";
 import { scanPlaced, withPlace } from "./early_times.ts";
 import { FigureSink, groupOf } from "./figure_sink.ts";
 import { FutureRows } from "./future_rows.ts";
 import { notesOnRetention } from "./gaps.ts";
+import {
+  deviceColumns,
+  Increases,
+  mixesTopics,
+  narrowed,
+  noteOnIncrease,
+  type SpanReader,
+} from "./increases.ts";
 import {
   type AnswerRow,
   type Figure,
@@ -68,15 +77,15 @@ export class TableQueries {
     const now = toMilliseconds(this.clock.wall());
     try {
       if (kind === "last") return await inquiry.last(now + FAR_AHEAD_MS);
-      const result = every === undefined
+      const result = kind === "changes"
+        ? await inquiry.changes()
+        : every === undefined
         ? await inquiry.readings()
         : await inquiry.figures(new Buckets(every, zone), this.rollups[table]);
       const cutoff = Math.max(EARLIEST, now - (this.retentionPeriodsMs[table] ?? Infinity));
       const { name } = this.store.tables[table];
-      return {
-        ...result,
-        notes: await notesOnRetention(this.store, name, inquiry.rowsFrom, cutoff),
-      };
+      const onRetention = await notesOnRetention(this.store, name, inquiry.rowsFrom, cutoff);
+      return { ...result, notes: [...result.notes ?? [], ...onRetention] };
     } catch (error) {
       inquiry.discard();
       throw error;
@@ -91,7 +100,7 @@ class Inquiry {
   readonly #scan: IngestScan;
   readonly #source: Pick<IngestStore, "scan">;
   #deadline: number;
-  #memory: (Disposable & { makeRoom(): Promise<boolean> }) | undefined;
+  readonly #memories: (Disposable & { makeRoom(): Promise<boolean> })[] = [];
 
   constructor(
     private readonly query: TableQuery,
@@ -121,7 +130,7 @@ class Inquiry {
   }
 
   discard(): void {
-    this.#memory?.[Symbol.dispose]();
+    for (const memory of this.#memories.splice(0)) memory[Symbol.dispose]();
   }
 
   /**
@@ -167,10 +176,12 @@ class Inquiry {
     });
   }
 
-  async readings(): Promise<QueryResult> {
+  async readings(scans = [this.#scan]): Promise<QueryResult> {
     const { table, columns } = this.#scan;
     const memory = this.#collect<Cell[], EveryRow>(EveryRow);
-    await this.#read(this.#scan, (row) => memory.collector.add(this.#groupOf(row), row));
+    for (const scan of scans) {
+      await this.#read(scan, (row) => memory.collector.add(this.#groupOf(row), row));
+    }
     return await resultOf(
       table,
       columns,
@@ -179,8 +190,17 @@ class Inquiry {
     );
   }
 
+  /** Returns the rows in which the only value changes, after the state that each series began with. */
+  async changes(): Promise<QueryResult> {
+    const { by, values: [present], from, limit = Infinity } = this.query;
+    const scan = { ...this.#scan, present };
+    const before = { ...scan, from: undefined, to: from, newestBy: by };
+    const result = await this.readings(from === undefined ? [scan] : [scan, before]);
+    return { ...result, batches: changesIn(result.batches, from ?? EARLIEST, limit) };
+  }
+
   /**
-   * The rollup with the longest buckets answers, or else the table. A value is taken from another
+   * The first fitting rollup answers, or else the table. A value is taken from another
    * rollup if that one has older figures of it.
    */
   async figures(buckets: Buckets, rollups: readonly KeptRollup[]): Promise<QueryResult> {
@@ -205,10 +225,19 @@ class Inquiry {
       return await this.figures(buckets, fitting.filter((kept) => kept !== unfit));
     }
     const name = sources.find(Boolean)?.rollup.name ?? this.#scan.table;
-    return await this.#answerOf(name, answer.memory);
+    const used = this.#wantsIncrease ? [...new Set(sources)] : [];
+    const notes = used.flatMap((kept) => kept ? noteOnIncrease(kept.rollup) : []);
+    return { ...await this.#answerOf(name, answer.memory), notes };
   }
 
-  /** Returns the rollups that may have figures for the query, with the longest buckets first. */
+  get #wantsIncrease(): boolean {
+    return this.query.figures.includes("increase");
+  }
+
+  /**
+   * Returns the rollups that may have figures for the query. The longest buckets come first, since
+   * they are the fastest. For an increase the shortest do, since they show the most restarts.
+   */
   async #fitting(buckets: Buckets, rollups: readonly KeptRollup[]): Promise<KeptRollup[]> {
     const { time, by, values, choice } = this.query;
     const fitting = rollups.filter((kept) =>
@@ -217,8 +246,9 @@ class Inquiry {
       values.some((column) => kept.rollup.values.includes(column)) && kept.translate(choice)
     );
     for (const { ready } of fitting) await ready;
+    const way = this.#wantsIncrease ? -1 : 1;
     return fitting.filter(({ filling }) => !filling)
-      .sort((a, b) => b.buckets.widthMs - a.buckets.widthMs);
+      .sort((a, b) => way * (b.buckets.widthMs - a.buckets.widthMs));
   }
 
   /**
@@ -257,17 +287,45 @@ class Inquiry {
     sources: readonly (KeptRollup | undefined)[],
     oldest?: number[],
   ): Promise<{ memory: AggregateMemory } | { unfit: KeptRollup }> {
+    const { by, from = EARLIEST, to = LATEST } = this.query;
+    this.discard();
     const memory: AggregateMemory = this.#collect(Aggregates);
     this.rowsFrom = Infinity;
     for (const kept of new Set(sources)) {
       const wanted = sources.map((source) => source === kept);
-      const sink = new FigureSink(memory.collector, buckets, this.query.by.length, wanted, oldest);
-      if (kept === undefined) await this.#fromRows(this.#scan, sink.addRow);
-      else if (!await kept.reading((state) => this.#fromRollup(sink, kept, state))) {
+      const device = kept
+        ? [...new Set([...by, ...kept.rollup.by])]
+        : deviceColumns(this.#table, this.query);
+      const increases = this.#wantsIncrease
+        ? new Increases(device, from, to, this.#collect<Cell[], EveryRow>(EveryRow))
+        : undefined;
+      const sink = new FigureSink(memory.collector, buckets, by.length, wanted, oldest, increases);
+      if (kept === undefined) {
+        const rows = this.#rowsFor(sink);
+        await this.#fromRows(rows, sink.addRow);
+        await this.#finish(
+          sink,
+          (...span) => this.#read(narrowed(rows, ...span), sink.addNeighbour),
+        );
+      } else if (!await kept.reading((state) => this.#fromRollup(sink, kept, state))) {
         return { unfit: kept };
       }
     }
     return { memory };
+  }
+
+  #rowsFor({ increases }: FigureSink): IngestScan {
+    const { by, values } = this.query;
+    return { ...this.#scan, columns: [...increases?.columns ?? by, ...values] };
+  }
+
+  async #finish(sink: FigureSink, read: SpanReader): Promise<void> {
+    if (sink.increases === undefined) return;
+    await sink.finish(read, () => {
+      this.#prolong();
+      return this.#memories[0].makeRoom();
+    });
+    this.#memories.pop()![Symbol.dispose]();
   }
 
   #fromRows(scan: IngestScan, add: (row: ScannedRow) => void): Promise<void> {
@@ -296,19 +354,41 @@ class Inquiry {
     const isCounted = (value: string) => rollup.values.includes(value) && !unfilled.includes(value);
     const counted = sink.only((i) => isCounted(values[i]));
     const names = figureColumns(values.filter((_, i) => counted.wanted[i])).map(({ name }) => name);
-    const scan = { ...choice, table: rollup.name, time: BUCKET, from, to };
-    for await (const rows of this.#pieces({ ...scan, columns: [...by, ...names] })) {
+    const rest = sink.only((i) => !counted.wanted[i]);
+    const own = this.#rowsFor(sink);
+    if (sink.increases !== undefined) {
+      const read = (scan: IngestScan) => this.#pieces(scan);
+      if (rest.wanted.includes(true) || await mixesTopics(rollup, own, values, read)) return false;
+    }
+    const columns = [...sink.increases?.columns ?? by, ...names];
+    const scan = { ...choice, table: rollup.name, time: BUCKET, from, to, columns };
+    for await (const rows of this.#pieces(scan)) {
       for (const row of rows) if (!counted.addFigures(row, stored.end(row[1]))) return false;
     }
-    const rest = sink.only((i) => !counted.wanted[i]);
     if (rest.wanted.includes(true)) {
-      await this.#fromRows({ ...this.#scan, from, to }, (row) => row[0] > upTo || rest.addRow(row));
+      await this.#fromRows({ ...own, from, to }, (row) => row[0] > upTo || rest.addRow(row));
     }
-    if (first < from) await this.#fromRows({ ...this.#scan, to: from }, sink.addRow);
-    if (to < end) await this.#fromRows({ ...this.#scan, from: to }, sink.addRow);
-    const fresh = { ...this.#scan, time: "_id", from: upTo + 1, to: undefined };
+    if (first < from) await this.#fromRows({ ...own, to: from }, sink.addRow);
+    if (to < end) await this.#fromRows({ ...own, from: to }, sink.addRow);
+    // A counter's neighbouring readings come from the rows as far as the intervals that the range
+    // touches, and from the rollup beyond them.
+    const lowest = first <= since ? EARLIEST : stored.start(first);
+    const highest = end >= LATEST ? LATEST : stored.end(end - 1);
+    const fresh = { ...own, time: "_id", from: upTo + 1, to: undefined };
     await this.#read(withPlace(this.#table, time, fresh), ([id, , at, ...cells]) => {
-      if (typeof at === "number" && at >= from && at < to) sink.addRow([id, at, ...cells]);
+      if (typeof at !== "number") return;
+      if (at >= from && at < to) sink.addRow([id, at, ...cells]);
+      else if (at < lowest || at >= highest) sink.addNeighbour([id, at, ...cells]);
+    });
+    await this.#finish(sink, async (near, far, among) => {
+      const parts = [
+        [own, Math.max(near, lowest), Math.min(far, highest), sink.addNeighbour],
+        [scan, near, Math.min(far, lowest), sink.addNeighbourFigures],
+        [scan, Math.max(near, highest), far, sink.addNeighbourFigures],
+      ] as const;
+      for (const [source, from, to, take] of parts) {
+        if (from < to) await this.#read(narrowed(source, from, to, among), take);
+      }
     });
     return true;
   }
@@ -324,7 +404,6 @@ class Inquiry {
   }
 
   #collect<T, C extends Collector<T>>(kind: new (charge: Charge) => C): ResultMemory<T, C> {
-    this.discard();
     const { query, held, folder } = this;
     const memory = new ResultMemory<T, C>(
       kind,
@@ -333,7 +412,7 @@ class Inquiry {
       held,
       folder,
     );
-    this.#memory = memory;
+    this.#memories.push(memory);
     return memory;
   }
 
@@ -361,10 +440,13 @@ class Inquiry {
         );
       }
       yield rows;
-      if (!await this.#memory!.makeRoom()) continue;
-      this.#deadline = this.clock.monotonic() + LONGEST_MS;
-      this.progress();
+      for (const memory of this.#memories) if (await memory.makeRoom()) this.#prolong();
     }
+  }
+
+  #prolong(): void {
+    this.#deadline = this.clock.monotonic() + LONGEST_MS;
+    this.progress();
   }
 }
 
@@ -387,7 +469,8 @@ async function resultOf<T>(
   };
 }
 
-function figureOf(figures: Figures | undefined, name: Figure): number | null {
+function figureOf(figures: Kept | undefined, name: Figure): number | null {
   if (figures === undefined) return name === "count" ? 0 : null;
+  if (name === "increase") return figures.increase ?? 0;
   return name === "avg" ? figures.sum / figures.count : figures[name];
 }

@@ -2,11 +2,11 @@ import type { Column } from "../config/ingest/table.ts";
 import type { Zone } from "../platform/time/buckets.ts";
 import type { Cell, RowChoice } from "../storage/ingest.ts";
 
-export const FIGURES = ["count", "avg", "min", "max", "first", "last", "sum"] as const;
+export const FIGURES = ["count", "avg", "min", "max", "first", "last", "sum", "increase"] as const;
 export type Figure = typeof FIGURES[number];
 
 export interface TableQuery {
-  readonly kind: "last" | "series";
+  readonly kind: "last" | "series" | "changes";
   readonly table: number;
   readonly choice: RowChoice;
   /** The name of the time column, in Unix milliseconds. Rows match if `from <= time < to`. */
@@ -25,6 +25,8 @@ export interface TableQuery {
   readonly every: string | undefined;
   readonly zone: Zone;
   readonly figures: readonly Figure[];
+  /** The most rows of each series, in a query for changes. */
+  readonly limit?: number;
   /** Extra columns whose values are read from the stored JSON payloads. */
   readonly keys?: readonly Column[];
 }

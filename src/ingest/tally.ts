@@ -41,7 +41,19 @@ function rank(cell: Cell): number {
  * The aggregates of one time interval, with the ids of its first and last rows. The ids break ties
  * between rows that have the same time.
  */
-export type Kept = Figures & { firstId?: number; lastId?: number };
+export type Kept = Figures & { firstId?: number; lastId?: number; increase?: number };
+
+/** Merging these changes nothing. */
+const NO_FIGURES: Kept = {
+  count: 0,
+  sum: 0,
+  min: Infinity,
+  max: -Infinity,
+  first: 0,
+  first_at: Infinity,
+  last: 0,
+  last_at: -Infinity,
+};
 
 export function combineFigures(into: (Kept | undefined)[], later: (Kept | undefined)[]): void {
   later.forEach((other, i) => {
@@ -56,6 +68,7 @@ export function combineFigures(into: (Kept | undefined)[], later: (Kept | undefi
     const { first, firstId } = startsFirst < 0 ? other : kept;
     const { last, lastId } = endsLast >= 0 ? other : kept;
     Object.assign(merged(kept, other)!, { first, firstId, last, lastId });
+    if (other.increase !== undefined) kept.increase = (kept.increase ?? 0) + other.increase;
   });
 }
 
@@ -116,6 +129,13 @@ export class Tally {
     if (!figures.some(Boolean)) return;
     const all = this.#at(group, bucket, figures.length);
     figures.forEach((each, i) => all[i] = merged(all[i], each));
+  }
+
+  /** Adds the use of a counter, which is number `value` of `values`, to a bucket. */
+  addIncrease(group: readonly Cell[], bucket: number, value: number, values: number, use: number) {
+    // The bucket's other figures may have been moved to a temporary file, and are merged in later.
+    const kept = this.#at(group, bucket, values)[value] ??= { ...NO_FIGURES };
+    kept.increase = (kept.increase ?? 0) + use;
   }
 
   /** Yields the aggregates, ordered by group and then by time. */

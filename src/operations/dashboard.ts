@@ -67,9 +67,9 @@ export class Dashboard {
   constructor(readonly deps: DashboardDependencies) {
     const { broker, configuration } = deps;
     this.collector = new StatsCollector(broker, configuration, deps.amqp);
-    if (configuration.operations?.actions) this.topics = new TopicsRoute(broker);
+    if (configuration.operations?.actions) this.topics = new TopicsRoute(broker, deps.ingest);
     else if (deps.token || deps.environmentReads) {
-      this.topics = new TopicsRoute(broker, MOST_BYTES_WITHOUT_ACTIONS);
+      this.topics = new TopicsRoute(broker, deps.ingest, MOST_BYTES_WITHOUT_ACTIONS);
     }
     this.#disks = new Disks(configuration);
     this.#losses = new RecentCounts(broker.context.clock);

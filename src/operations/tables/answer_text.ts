@@ -7,6 +7,7 @@ import { EARLIEST, LATEST, type Zone } from "../../platform/time/buckets.ts";
 import type { Cell } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../../listeners/http/message.ts";
 import type { Spool } from "../../listeners/http/spool.ts";
+import { type CsvFormat, csvHeader, csvLine, csvTime } from "./csv.ts";
 
 /** The number of characters that are formatted before yielding to the event loop. */
 const CHARACTERS_A_TURN = 64 * 1024;
@@ -16,7 +17,10 @@ interface Presentation {
   readonly table: string;
   readonly types: ReadonlyMap<string, ColumnType>;
   readonly zone: Zone;
-  readonly csv: boolean;
+  /** Undefined for JSON. */
+  readonly csv: CsvFormat | undefined;
+  /** More fields for a JSON answer. */
+  readonly more?: object;
   /** Warnings about data that may be missing from the result. */
   readonly notes: readonly string[];
 }
@@ -46,7 +50,7 @@ export async function answerResponse(
 
 async function* textOf(
   answer: QueryResult,
-  { table, types, zone, csv, notes }: Presentation,
+  { table, types, zone, csv, notes, more }: Presentation,
 ): AsyncGenerator<Uint8Array> {
   const columns = [answer.columns.includes("time") ? "_time" : "time", ...answer.columns];
   const isTime = columns.map((column, i) => i === 0 || types.get(column) === "TIMESTAMP");
@@ -55,20 +59,20 @@ async function* textOf(
   const times = new Map<number, string>();
   const timeText = (at: number) => {
     if (times.size === MOST_TIMES) times.clear();
-    if (!times.has(at)) times.set(at, zone.text(at));
+    if (!times.has(at)) times.set(at, csvTime(zone.text(at), csv ?? "csv"));
     return times.get(at)!;
   };
   const shown = (cell: Cell, i: number) =>
     isTime[i] && typeof cell === "number" && cell >= EARLIEST && cell < LATEST
       ? timeText(cell)
       : cell;
-  const head = { table, source: answer.source, ...notes.length > 0 && { notes } };
-  let text = csv ? `${columns.map(csvCell)}\r\n` : `${JSON.stringify(head).slice(0, -1)},"rows":[`;
+  const head = { table, source: answer.source, ...notes.length > 0 && { notes }, ...more };
+  let text = csv ? csvHeader(columns, csv) : `${JSON.stringify(head).slice(0, -1)},"rows":[`;
   let returned = 0;
   for await (const rows of answer.batches) {
     for (const row of rows) {
       const cells = row.map(shown);
-      if (csv) text += `${cells.map(csvCell)}\r\n`;
+      if (csv) text += csvLine(cells, csv);
       else {
         const fields = cells.map((cell, i) => keys[i] + JSON.stringify(cell));
         text += `${returned > 0 ? "," : ""}{${fields}}`;
@@ -81,15 +85,4 @@ async function* textOf(
     }
   }
   yield Buffer.from(csv ? text : `${text}],"returned":${returned}}`);
-}
-
-/**
- * To prevent formula injection in spreadsheets, an apostrophe is put before text that looks like a
- * formula. Some spreadsheets start a new cell at a semicolon, tab or line break, even inside
- * quotes. Text after those characters is therefore protected too.
- */
-export function csvCell(cell: Cell): string {
-  if (typeof cell !== "string") return String(cell ?? "");
-  const text = cell.replace(/(^|[;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, "$1'");
-  return /[",;\t\r\n]|^$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

@@ -17,11 +17,15 @@ import { toMilliseconds } from "../../platform/time/clock.ts";
 import { parseRfc3339 } from "../../platform/time/rfc3339.ts";
 import type { IngestCondition, RowChoice } from "../../storage/ingest.ts";
 import { filterFault } from "../../topics/filter.ts";
+import { CSV_FORMATS, type CsvFormat } from "./csv.ts";
 
 /** The message is sent to the client as the response body. */
 export class BadParameter extends Error {}
 
 export const MOST_CONDITIONS = 32;
+
+/** The most changes of one series that an answer has. */
+const MOST_CHANGES = 10_000;
 
 const COMPARISONS: ReadonlyMap<string, IngestCondition["is"]> = new Map([
   ["eq", "="],
@@ -38,6 +42,7 @@ export const PARAMETERS_OF = {
   rows: ["topic", "from", "to", "before", "limit"],
   last: OF_LAST,
   series: [...OF_LAST, "every", "figures"],
+  changes: [...OF_LAST, "limit"],
 };
 
 export const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
@@ -63,7 +68,7 @@ export function readTableQuery(
   const [time = timeColumnOf(table), more] =
     names(parameters, "time", ofType("TIMESTAMP", "INTEGER")) ?? [];
   if (more !== undefined) throw new BadParameter("time is one column");
-  const by = names(parameters, "by", [...types.keys()]) ?? (kind === "last" ? ["_topic"] : []);
+  const by = names(parameters, "by", [...types.keys()]) ?? (kind === "series" ? [] : ["_topic"]);
   const possible = (every === undefined ? [...types.keys()] : ofType("REAL", "INTEGER")).filter((
     name,
   ) => !by.includes(name));
@@ -77,7 +82,8 @@ export function readTableQuery(
       "there is no column to take values of; figures need one that is REAL or INTEGER",
     );
   }
-  const zone = new Zone(single(parameters, "time_zone", zoneFault) ?? "UTC");
+  if (kind === "changes" && named?.length !== 1) throw new BadParameter("values is one column");
+  const zone = readZone(parameters);
   const [from, to] = ["from", "to"].map((name) => {
     const text = single(parameters, name);
     return text === undefined
@@ -85,7 +91,8 @@ export function readTableQuery(
       : Math.max(EARLIEST, Math.min(LATEST, boundOf(name, text, zone, now)));
   });
   if ((from ?? EARLIEST) > (to ?? LATEST)) throw new BadParameter("from is after to");
-  const figures = names(parameters, "figures", FIGURES) ?? FIGURES.filter((name) => name !== "sum");
+  const figures = names(parameters, "figures", FIGURES) ??
+    FIGURES.filter((name) => name !== "sum" && name !== "increase");
   return {
     kind,
     table: place,
@@ -99,7 +106,26 @@ export function readTableQuery(
     every,
     zone,
     figures,
+    limit: kind === "changes" ? readLimit(parameters, MOST_CHANGES, MOST_CHANGES) : undefined,
   };
+}
+
+export function readZone(parameters: URLSearchParams): Zone {
+  return new Zone(single(parameters, "time_zone", zoneFault) ?? "UTC");
+}
+
+export function readLimit(parameters: URLSearchParams, usual: number, most: number): number {
+  const limit = single(parameters, "limit") ?? String(usual);
+  if (/^[1-9]\d*$/.test(limit) && Number(limit) <= most) return Number(limit);
+  throw new BadParameter(`limit is no whole number from 1 to ${most}`);
+}
+
+/** Returns undefined for JSON. */
+export function readCsvFormat(parameters: URLSearchParams): CsvFormat | undefined {
+  const text = single(parameters, "format") ?? "json";
+  const format = CSV_FORMATS.find((each) => each === text);
+  if (format !== undefined || text === "json") return format;
+  throw new BadParameter(`format is json or ${CSV_FORMATS.join(", or ")}`);
 }
 
 /** @param others the names of the parameters that are not conditions */
@@ -123,6 +149,15 @@ export function readChoice(
     throw new BadParameter(`more than ${MOST_CONDITIONS} conditions on columns`);
   }
   return { filter: readFilter(parameters), among, conditions };
+}
+
+/** Reads which rows to delete. Only a deletion can name a row by its `_id`. */
+export function readDeletion(table: IngestTable, parameters: URLSearchParams): RowChoice {
+  const choice = readChoice(table, parameters, ["_id"]);
+  const id = single(parameters, "_id");
+  if (id === undefined) return choice;
+  const condition = { column: "_id", is: "=", value: numberOf("_id", id) } as const;
+  return { ...choice, conditions: [...choice.conditions, condition] };
 }
 
 export function readFilter(parameters: URLSearchParams): string | undefined {

@@ -23,8 +23,15 @@ import {
 import { Spool } from "../../listeners/http/spool.ts";
 import type { HttpRoute, OperationsCall } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
+import { DeviceList, parametersOfLast } from "./devices.ts";
 import { tableWithKeys, withColumnNames } from "./keys.ts";
-import { BadParameter, readChoice, readFilter, readTableQuery, single } from "./parameters.ts";
+import {
+  BadParameter,
+  readCsvFormat,
+  readDeletion,
+  readFilter,
+  readTableQuery,
+} from "./parameters.ts";
 import { readQuery, rowsResponse } from "./rows.ts";
 import type { TopicsRoute } from "../topics/route.ts";
 import type { OperationsCore } from "../core.ts";
@@ -51,7 +58,7 @@ export class TableRoutes {
     return this.#madeSpool ??= new Spool(this.tablesNow()?.queries.folder);
   }
 
-  /** Serves `ingest/<table>` and the paths `last`, `series` and `misfits` below it. */
+  /** Serves `ingest/<table>` and the paths below it. */
   readonly tables: HttpRoute = {
     methods: ["GET", "DELETE"],
     answer: (call) => answered(() => this.#table(call)),
@@ -87,7 +94,7 @@ export class TableRoutes {
         return this.#deleting(
           request,
           operator,
-          this.#eraseRows(ingest, place, readChoice(table, query, [])),
+          this.#eraseRows(ingest, place, readDeletion(table, query)),
         );
       });
     }
@@ -107,27 +114,29 @@ export class TableRoutes {
         misfits: await counts?.reportBeside(store, place) ?? [],
       });
     }
-    if (kind !== "last" && kind !== "series") {
-      return textResponse(404, "a table is asked for last or series\n");
+    if (kind !== "last" && kind !== "series" && kind !== "changes" && kind !== "devices") {
+      return textResponse(404, "a table is asked for last or series, or for changes or devices\n");
     }
-    const keyed = await tableWithKeys(store, place, kind, query);
+    const [asked, parameters] = kind === "devices"
+      ? ["last", parametersOfLast(query)] as const
+      : [kind, query] as const;
+    const keyed = await tableWithKeys(store, place, asked, parameters);
     const tableQuery = {
-      ...readTableQuery(kind, place, keyed.table, query, now),
+      ...readTableQuery(asked, place, keyed.table, parameters, now),
       keys: keyed.keys,
     };
-    const format = single(
-      query,
-      "format",
-      (text) => /^(json|csv)$/.test(text) ? undefined : "is json or csv",
-    );
+    const csv = readCsvFormat(query);
+    const devices = kind === "devices" ? new DeviceList(store, tableQuery, query, now) : undefined;
     const onTimes = await notesOnTimes(store, ingest.tables[place], tableQuery);
-    const answer = await ingest.queries.ask(tableQuery, () => request.progress());
+    const found = await ingest.queries.ask(tableQuery, () => request.progress());
+    const answer = await devices?.of(found) ?? found;
     const presentation = {
       table: name,
       types: typesOf(table),
       zone: tableQuery.zone,
-      csv: format === "csv",
+      csv,
       notes: [...keyed.notes, ...onTimes, ...answer.notes ?? []],
+      more: devices?.summary(),
     };
     return await answerResponse(answer, presentation, this.#spool);
   }

@@ -19,6 +19,7 @@ import {
   conditionOf,
   MOST_CONDITIONS,
   PARAMETERS_OF,
+  readLimit,
   single,
 } from "./parameters.ts";
 
@@ -35,15 +36,11 @@ export function readQuery(
   now: number,
 ): IngestQuery {
   const types = new Map([...columns].map(([key, type]) => [columnName(key), type]));
-  const [topic, from, to, before, limit = String(ROWS)] = PARAMETERS.map((name) =>
-    single(parameters, name)
-  );
+  const [topic, from, to, before] = PARAMETERS.map((name) => single(parameters, name));
   if (/[+#]/.test(topic ?? "")) {
     throw new BadParameter("topic is one topic; wildcards do not go here");
   }
-  if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > MOST_ROWS) {
-    throw new BadParameter(`limit is no whole number from 1 to ${MOST_ROWS}`);
-  }
+  const limit = readLimit(parameters, ROWS, MOST_ROWS);
   const conditions = [...parameters.keys()].filter((name) => !PARAMETERS.includes(name))
     .map((name) => conditionOf(name, single(parameters, name)!, types, PARAMETERS));
   if (conditions.length > MOST_CONDITIONS) {
@@ -56,7 +53,7 @@ export function readQuery(
     to: to === undefined ? undefined : boundOf("to", to, UTC, now),
     before: before === undefined ? undefined : placeOf(before),
     conditions,
-    limit: Number(limit),
+    limit,
   };
 }
 

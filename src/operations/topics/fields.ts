@@ -2,7 +2,7 @@
 import { TooManyRows } from "../../ingest/payloads/decoded.ts";
 import { decodeInflux } from "../../ingest/payloads/influx.ts";
 import { documentOf } from "../../storage/tables/document.ts";
-import { numberOf, type PayloadValue, visitValues } from "./values.ts";
+import { isStateValue, numberOf, type PayloadValue, visitValues } from "./values.ts";
 
 /** Parsing a larger payload would delay publishes. */
 const LONGEST_PARSED_BYTES = 256 * 1024;
@@ -69,6 +69,19 @@ export function numbersIn(payload: Uint8Array): Map<string, number> {
     if (number !== undefined && numbers.size < MOST_FIELDS) numbers.set(name, number);
   });
   return numbers;
+}
+
+/** The text of a state is cut after this many characters. */
+export const LONGEST_STATE = 64;
+
+/** Returns the fields that are short texts or booleans, which a plot can show as states. */
+export function statesIn(payload: Uint8Array): Map<string, string> {
+  const states = new Map<string, string>();
+  visitFields(payload, (name, value) => {
+    const isState = isStateValue(value) && String(value).length <= LONGEST_STATE;
+    if (isState && states.size < MOST_FIELDS) states.set(name, String(value));
+  });
+  return states;
 }
 
 /** Returns the first field that is no time or id. Programs read `series` by this choice. */

@@ -1,4 +1,4 @@
-/** Tells by a field's name how much a person wants to see its plot. The page uses this file too. */
+/** Tells by a field's name and times how a person wants to see it. The page uses this file too. */
 
 /** Matches a number that dates or identifies a message, so that its mean means nothing. */
 const LABEL =
@@ -31,6 +31,21 @@ export function isFavourite(name: string): boolean {
 /** Returns true for a number that is seldom what a device is for, such as its battery. */
 export function isSideline(name: string): boolean {
   return rankOf(name) > FAVOURITES.length;
+}
+
+/** Returns true for a name that a counter often has. */
+export function soundsLikeCounter(name: string): boolean {
+  return COUNTER.test(name) || /energy|total|counter|consumption|meter$|wh$|m3$|pulses/i.test(name);
+}
+
+/** Returns true for the name of a quantity that may rise for a while, but counts nothing. */
+export function soundsLikeMeasurement(name: string): boolean {
+  return /temp|celsius|humid|pressure|co2|power|kw$|volt|current|batt|level|yesterday/i.test(name);
+}
+
+/** Returns the longest pause between two readings that is no silence, for a device with these. */
+export function longestUsualPause(pauses: readonly number[]): number {
+  return 5 * pauses.toSorted((a, b) => a - b)[Math.floor(0.9 * (pauses.length - 1))];
 }
 
 function rankOf(name: string): number {

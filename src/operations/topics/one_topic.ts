@@ -4,6 +4,7 @@ import type { Settings } from "../../config/settings.ts";
 import { Zone } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import type { IngestStore } from "../../storage/ingest.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import { matches, topicFault } from "../../topics/filter.ts";
 import {
@@ -15,10 +16,17 @@ import {
 import { visitAll, wholeNumber } from "../v1/listing.ts";
 import { ingestRoutesOf } from "../tables/list.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
-import { csvCell } from "../tables/answer_text.ts";
-import { BadParameter, boundOf } from "../tables/parameters.ts";
+import { CSV_FORMATS, type CsvFormat, csvHeader, csvLine, csvTime } from "../tables/csv.ts";
+import { BadParameter, boundOf, readZone } from "../tables/parameters.ts";
 import { currentValue } from "./current_value.ts";
-import { firstToPlot, MOST_FIELDS, numbersIn, visitFields } from "./fields.ts";
+import {
+  firstToPlot,
+  LONGEST_STATE,
+  MOST_FIELDS,
+  numbersIn,
+  statesIn,
+  visitFields,
+} from "./fields.ts";
 import {
   receivedMs,
   type TimeRange,
@@ -28,6 +36,7 @@ import type { SeenTopic, SeenTopics } from "./seen.ts";
 import type { MessageRoute } from "./route.ts";
 import { isNeighbour, siblingsOf } from "./siblings.ts";
 import { suggestRoute, tableProviderOf } from "./suggestion.ts";
+import { newestRow, type TableMessage } from "./table_messages.ts";
 import { Thinning } from "./thinning.ts";
 import { numberOf } from "./values.ts";
 import type { OperationsCore } from "../core.ts";
@@ -62,6 +71,8 @@ interface ShownMessage {
   readonly qos: number;
   readonly retain: boolean;
   readonly publisher: string;
+  /** The table whose newest row stands for the message. A row has no QoS, flag or publisher. */
+  readonly table?: string;
 }
 
 function shown({ message }: StoredRecord): ShownMessage {
@@ -80,6 +91,14 @@ function reserve(bytes: number) {
   return reservation;
 }
 
+function parameter<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw error instanceof BadParameter ? new HttpError(400, error.message) : error;
+  }
+}
+
 export class TopicRequest {
   readonly #topic: string;
   readonly #range: TimeRange;
@@ -88,6 +107,7 @@ export class TopicRequest {
   constructor(
     private readonly broker: OperationsCore,
     private readonly seen: SeenTopics,
+    private readonly store: IngestStore | undefined,
     private readonly request: HttpRequest,
     private readonly settings: Settings,
     private readonly reads: (topic: string) => boolean = () => true,
@@ -101,12 +121,9 @@ export class TopicRequest {
 
   #time(name: string): number | undefined {
     const text = this.request.query.get(name);
-    try {
-      // A channel stores its times as 64-bit nanoseconds, which end in the year 2262.
-      return text === null ? undefined : Math.min(9e12, boundOf(name, text, UTC, this.#now));
-    } catch (error) {
-      throw error instanceof BadParameter ? new HttpError(400, error.message) : error;
-    }
+    if (text === null) return undefined;
+    // A channel stores its times as 64-bit nanoseconds, which end in the year 2262.
+    return Math.min(9e12, parameter(() => boundOf(name, text, UTC, this.#now)));
   }
 
   async answer(route: MessageRoute): Promise<HttpResponse> {
@@ -154,14 +171,29 @@ export class TopicRequest {
     return value && isLast ? shown(value) : remembered;
   }
 
+  /** After a restart, a table may have a newer message than `last`, or the only one. */
+  async #orFromTable(last: ShownMessage | undefined): Promise<ShownMessage | undefined> {
+    if (this.seen.topics.get(this.#topic)?.messages) return last;
+    const isStored = this.#channel?.kind === "append" ||
+      await currentValue(this.broker, this.#topic) !== undefined;
+    let newest: TableMessage | undefined;
+    for (const name of this.#tables()) {
+      const place = this.store?.tables.findIndex((table) => table.name === name) ?? -1;
+      const row = place < 0 ? undefined : await newestRow(this.store!, place, this.#topic);
+      if (row && row.atMs > (newest?.atMs ?? -Infinity)) newest = row;
+    }
+    if (newest === undefined || isStored && last && last.atMs + 1 >= newest.atMs) return last;
+    const { payload, atMs, table } = newest;
+    return { payload, bytes: payload.length, atMs, qos: 0, retain: false, publisher: "", table };
+  }
+
   async #message(): Promise<HttpResponse> {
     const began = this.broker.context.clock.monotonic();
-    const [channel, last] = [this.#channel, await this.#last()];
+    const [channel, last] = [this.#channel, await this.#orFromTable(await this.#last())];
     const { kind } = this.broker.routes.route(this.#topic);
     const hasValue = await currentValue(this.broker, this.#topic) !== undefined;
-    const numbers = numbersIn(
-      last && last.payload.length === last.bytes ? last.payload : new Uint8Array(),
-    );
+    const whole = last && last.payload.length === last.bytes ? last.payload : new Uint8Array();
+    const numbers = numbersIn(whole);
     return this.#withPayload(last, (message) => ({
       topic: this.#topic,
       channel: channel?.name ?? null,
@@ -172,6 +204,7 @@ export class TopicRequest {
       messages: this.seen.topics.get(this.#topic)?.messages ?? 0,
       message,
       numbers: [...numbers],
+      states: [...statesIn(whole)],
       first_to_plot: firstToPlot([...numbers.keys()]) ?? null,
       took_ms: this.#since(began),
     }));
@@ -229,11 +262,17 @@ export class TopicRequest {
     const thinning = new Thinning(most, Math.min(to, this.#now));
     const fields = new Set<string>();
     let field = this.request.query.get("field") ?? undefined;
+    const changes = this.request.query.has("changes") ? [] as [number, string][] : undefined;
     let [records, complete, min, max, sum] = [0, true, Infinity, -Infinity, 0];
     for await (const page of (await this.#stored()).pages()) {
       for (const { message } of page) {
         field ??= firstToPlot([...numbersIn(message.payload).keys()]);
         visitFields(message.payload, (name, value) => {
+          if (changes !== undefined && name === field) {
+            const state = String(value).slice(0, LONGEST_STATE);
+            if (state !== changes.at(-1)?.[1]) changes.push([receivedMs(message), state]);
+            if (changes.length > 2 * most) changes.splice(0, most);
+          }
           const number = numberOf(value);
           if (number === undefined) return;
           if (fields.size < MOST_FIELDS) fields.add(name);
@@ -259,6 +298,7 @@ export class TopicRequest {
       complete,
       times: points.map(([time]) => time),
       values: points.map(([, value]) => value),
+      changes: changes?.slice(-most),
       took_ms: this.#since(began),
     };
   }
@@ -309,6 +349,9 @@ export class TopicRequest {
 
   /** Messages are read from storage only as fast as the client downloads them. */
   async #csv(): Promise<HttpResponse> {
+    const { query } = this.request;
+    const format = CSV_FORMATS.find((each) => each === query.get("format")) ?? "csv";
+    const zone = format === "csv" ? UTC : parameter(() => readZone(query));
     const stored = await this.#stored();
     const names = (await this.#sample()).reverse().flatMap((
       { payload },
@@ -320,36 +363,30 @@ export class TopicRequest {
       contentType: "text/csv; charset=utf-8",
       body: {
         length: undefined,
-        pieces: csvPieces(stored, columns),
+        pieces: csvPieces(stored, columns, format, zone),
         close: () => reservation.release(),
       },
     };
   }
 }
 
-async function* csvPieces(stored: TopicRecords, columns: readonly string[]) {
-  const line = (cells: (string | number | null)[]) => `${cells.map(csvCell)}\r\n`;
-  yield Buffer.from(
-    line([
-      "_time",
-      ...columns,
-      "_offset",
-      "_qos",
-      "_retain",
-      "_publisher",
-      "_encoding",
-      "_payload",
-    ]),
-  );
+async function* csvPieces(
+  stored: TopicRecords,
+  columns: readonly string[],
+  format: CsvFormat,
+  zone: Zone,
+) {
+  const facts = ["_offset", "_qos", "_retain", "_publisher", "_encoding", "_payload"];
+  yield Buffer.from(csvHeader(["_time", ...columns, ...facts], format));
   for await (const page of stored.pages()) {
     const lines = page.map((record) => {
       const numbers = numbersIn(record.message.payload);
       const { at, qos, retain, publisher, ...body } = messageFields(shown(record));
-      return line([
-        at.toISOString(),
-        ...columns.map((name) => numbers.get(name) ?? null),
+      return csvLine([
+        csvTime(zone.text(at.getTime()), format),
+        ...columns.map((name) => numbers.get(name)),
         ...[record.offset, qos, Number(retain), publisher, body.payload_encoding, body.payload],
-      ]);
+      ], format);
     });
     if (lines.length > 0) yield Buffer.from(lines.join(""));
   }

@@ -12,6 +12,7 @@ import { memory } from "../../platform/memory/account.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
+import type { Ingest } from "../../ingest/ingest.ts";
 import type { OperationsCore } from "../core.ts";
 
 export const MESSAGE_ROUTES = ["last", "records", "series", "csv", "suggestion"] as const;
@@ -63,7 +64,11 @@ export class TopicsRoute {
   /**
    * Starts recording every accepted publish for the topic tree, whose memory limit is `mostBytes`.
    */
-  constructor(private readonly broker: OperationsCore, mostBytes?: number) {
+  constructor(
+    private readonly broker: OperationsCore,
+    private readonly ingest?: () => Ingest | undefined,
+    mostBytes?: number,
+  ) {
     this.#seen = new SeenTopics(broker.context, mostBytes);
     broker.publisher.observe(this.#seen);
     memory.add({
@@ -81,7 +86,10 @@ export class TopicsRoute {
   ) {
     const { TopicRequest } = await import("./one_topic.ts");
     if (route === "suggestion") await this.#beginReading();
-    return await new TopicRequest(this.broker, this.#seen, request, settings, reads).answer(route);
+    const tables = this.ingest?.()?.store;
+    return await new TopicRequest(this.broker, this.#seen, tables, request, settings, reads).answer(
+      route,
+    );
   }
 
   /** @param reads tells which topics the caller may see, unless it may see all */
@@ -179,6 +187,15 @@ export class TopicsRoute {
         }
       }
       await pace.yieldIfDue();
+    }
+    const store = this.ingest?.()?.store;
+    if (store === undefined) return;
+    const { newestRows } = await import("./table_messages.ts");
+    for await (const { topic, payload, atMs } of newestRows(store)) {
+      const ageSeconds = Math.max(0, toMilliseconds(clock.wall()) - atMs) / 1_000;
+      const known = this.#seen.topics.get(topic);
+      if (known !== undefined && this.#seen.now - known.at <= ageSeconds + 1) continue;
+      if (!this.#seen.stored(topic, payload, ageSeconds)) return;
     }
   }
 }

@@ -38,6 +38,10 @@ export function visitValues(
   }
 }
 
+export function isStateValue(value: PayloadValue): boolean {
+  return typeof value === "boolean" || typeof value === "string" && !DECIMAL.test(value);
+}
+
 /** Returns the number to plot, if any. `true` and `ON` count as 1, and `false` and `OFF` as 0. */
 export function numberOf(value: PayloadValue): number | undefined {
   if (typeof value === "string" && !DECIMAL.test(value)) {

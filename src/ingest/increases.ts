@@ -1,0 +1,179 @@
+/**
+ * Computes the figure `increase`. A scan yields its rows in any order, so each counter's readings
+ * are collected and sorted first.
+ */
+import { columnsOf, type IngestTable, type Rollup } from "../config/ingest/table.ts";
+import { EARLIEST, LATEST } from "../platform/time/buckets.ts";
+import type { Cell, IngestScan, RowChoice, ScannedRow } from "../storage/ingest.ts";
+import type { Figures } from "../storage/tables/figures.ts";
+import type { EveryRow } from "./collectors.ts";
+import type { TableQuery } from "./query.ts";
+import type { ResultMemory } from "./result_memory.ts";
+import { Rises } from "./rises.ts";
+import { Groups } from "./tally.ts";
+
+/** The search for a reading outside the range reads spans that grow from the first to the last. */
+const FIRST_SPAN_MS = 900_000;
+const GROWTH = 8;
+const LAST_SPAN_MS = 400 * 86_400_000;
+
+/** A search for more devices than this reads the rows of all. */
+const MOST_LISTED = 500;
+
+type Reading = readonly [at: number, id: number, value: number];
+
+/** One column of one device. */
+interface Counter {
+  /** The cells of the device's columns, and then the position of the value in the query. */
+  readonly key: readonly Cell[];
+  isInRange: boolean;
+  /** The two newest readings before the range. The older one shows if the newer was a failed read. */
+  before: Reading[];
+  after?: Reading;
+}
+
+/** Passes the readings of a span of time to `Increases`, at least those of the listed devices. */
+export type SpanReader = (from: number, to: number, among: RowChoice["among"]) => Promise<void>;
+
+export function narrowed(
+  scan: IngestScan,
+  ...[from, to, among]: Parameters<SpanReader>
+): IngestScan {
+  return { ...scan, from, to, among: new Map([...scan.among, ...among]) };
+}
+
+export function noteOnIncrease({ name, every }: Rollup): string {
+  return `The increase comes from the first and last values that the rollup ${name} has for ` +
+    `each ${every}, so a restart between two of them may be missed.`;
+}
+
+/** Returns the columns that tell one device's rows from another's. They begin with the query's `by`. */
+export function deviceColumns(table: IngestTable, { by, choice, values }: TableQuery): string[] {
+  const texts = columnsOf(table).filter(({ type, source }) => type === "TEXT" && "path" in source);
+  const items = texts.map(({ name }) => name)
+    .filter((name) => table.rollups?.some((rollup) => rollup.by.includes(name)));
+  const listed = [...choice.among.keys()].filter((name) => !values.includes(name));
+  return [...new Set([...by, "_topic", ...items, ...listed])];
+}
+
+/** Returns true if two topics that now send the query's values share the rows of a rollup. */
+export async function mixesTopics(
+  { by }: Rollup,
+  scan: IngestScan,
+  values: readonly string[],
+  read: (scan: IngestScan) => AsyncIterable<readonly ScannedRow[]>,
+): Promise<boolean> {
+  if (by.includes("_topic")) return false;
+  const topics = new Groups(() => new Set<Cell>());
+  const columns = ["_topic", ...by, ...values];
+  const newest = { time: "_received_at", from: undefined, to: undefined, newestBy: ["_topic"] };
+  for await (const rows of read({ ...scan, ...newest, columns })) {
+    for (const [, , topic, ...cells] of rows) {
+      const hasValue = cells.splice(by.length).some((value) => value !== null);
+      if (hasValue && topics.of(cells).add(topic).size > 1) return true;
+    }
+  }
+  return false;
+}
+
+export class Increases {
+  readonly #counters = new Groups<Counter>((key) => ({ key, isInRange: false, before: [] }));
+
+  /** @param columns the columns that tell devices apart */
+  constructor(
+    readonly columns: readonly string[],
+    private readonly from: number,
+    private readonly to: number,
+    private readonly memory: ResultMemory<Cell[], EveryRow>,
+  ) {}
+
+  /** Takes a row that has the cells of `columns`, and then the values. */
+  addRow(row: ScannedRow, wanted: readonly boolean[]): void {
+    const valuesAt = 2 + this.columns.length;
+    for (let i = valuesAt; i < row.length; i++) {
+      const value = Number(row[i] ?? NaN);
+      if (!wanted[i - valuesAt] || !Number.isFinite(value)) continue;
+      this.#add([...row.slice(2, valuesAt), i - valuesAt], [row[1], row[0], value]);
+    }
+  }
+
+  /** Takes the first and last values of a rollup's row. Their ids put them before uncounted rows. */
+  addFigures(row: ScannedRow, figures: readonly (Figures | undefined)[]): void {
+    const device = row.slice(2, 2 + this.columns.length);
+    figures.forEach((each, i) => {
+      if (each === undefined) return;
+      this.#add([...device, i], [each.first_at, -2, each.first]);
+      if (each.count > 1) this.#add([...device, i], [each.last_at, -1, each.last]);
+    });
+  }
+
+  #add(key: readonly Cell[], reading: Reading): void {
+    const counter = this.#counters.of(key);
+    const [at, id, value] = reading;
+    if (at < this.from) counter.before = [...counter.before, reading].sort(inOrder).slice(-2);
+    else if (at < this.to) {
+      counter.isInRange = true;
+      this.memory.collector.add(counter.key, [id, at, ...key, value]);
+    } else if (inOrder(reading, counter.after ?? reading) <= 0) counter.after = reading;
+  }
+
+  /**
+   * Call it after all readings of the range have been added.
+   * @param count receives each use within the range, with the position of its value in the query
+   */
+  async finish(
+    read: SpanReader,
+    count: (device: readonly Cell[], value: number, at: number, use: number) => void,
+    makeRoom: () => Promise<unknown>,
+  ): Promise<void> {
+    const counters = this.#counters.sorted().map(([, each]) => each).filter((each) =>
+      each.isInRange
+    );
+    await this.#search(counters, this.from, EARLIEST, read);
+    const all = new Map<Counter, Rises>();
+    for (const counter of counters) {
+      const { key, before } = counter;
+      const rises = new Rises((at, use) => {
+        if (use > 0 && at >= this.from && at < this.to) count(key, Number(key.at(-1)), at, use);
+      });
+      for (const [at, , value] of before) rises.add(at, value);
+      all.set(counter, rises);
+    }
+    for await (const entries of await this.memory.finish()) {
+      for (const [key, at, , [value]] of entries) {
+        all.get(this.#counters.of(key))!.add(at, Number(value));
+      }
+      await makeRoom();
+    }
+    const undecided = counters.filter((each) => all.get(each)!.isUndecided);
+    await this.#search(undecided, this.to, LATEST, read);
+    for (const counter of undecided) {
+      const rises = all.get(counter)!;
+      if (counter.after !== undefined) rises.add(counter.after[0], counter.after[2]);
+      rises.end();
+    }
+  }
+
+  /** Reads from one end of the range towards `bound`, until the counters have their readings there. */
+  async #search(lacking: Counter[], edge: number, bound: number, read: SpanReader): Promise<void> {
+    const way = Math.sign(bound - edge);
+    for (let near = edge, span = FIRST_SPAN_MS; near !== bound && lacking.length > 0;) {
+      const far = span > LAST_SPAN_MS || span > way * (bound - edge) ? bound : edge + way * span;
+      const lists = this.columns.map((column, i) =>
+        [column, [...new Set(lacking.map(({ key }) => key[i]))]] as const
+      );
+      const among = lists.filter(([, cells]) =>
+        cells.length <= MOST_LISTED && !cells.includes(null)
+      );
+      await read(Math.min(near, far), Math.max(near, far), new Map(among));
+      lacking = lacking.filter(({ before, after }) =>
+        way < 0 ? before.length < 2 || before[0][0] < far : !after || after[0] >= far
+      );
+      [near, span] = [far, span * GROWTH];
+    }
+  }
+}
+
+function inOrder(a: Reading, b: Reading): number {
+  return a[0] - b[0] || a[1] - b[1];
+}
