@@ -53,7 +53,7 @@ const loads: Load[] = values.smoke ? [{ consumers: 10, qos: 1 }, { consumers: 10
 const rounds = values.smoke ? 1 : Number(values.rounds);
 const measureMs = values.smoke ? 200 : Number(values.seconds) * 1_000;
 const level = Number(values.level);
-const chosen = contenders(values.contenders.split(",")).filter((c) => level === 4 || c.mqtt5);
+const chosen = contenders(values.contenders.split(","));
 
 function fan(broker: Running, { consumers, qos }: Load): Promise<FanResult> {
   return load(broker, "fan.ts", {

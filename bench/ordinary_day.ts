@@ -46,7 +46,6 @@ const TOGETHER_BELOW = 100;
 
 const floor: Contender = {
   name: "floor",
-  mqtt5: false,
   async start() {
     const { port, database, directory } = temporaryPlace();
     const script = new URL("support/floor.ts", import.meta.url).pathname;

@@ -1,6 +1,6 @@
 /**
- * The brokers that the benches compare: saguin in the shapes the promises of speed are about, Debian's
- * mosquitto, npm's aedes. Each is a process of its own on a port of its own.
+ * The brokers that the benches compare: saguin in the shapes the promises of speed are about, and Debian's
+ * mosquitto. Each is a process of its own on a port of its own.
  */
 import {
   type BrokerOptions,
@@ -31,8 +31,6 @@ export interface Restartable extends Running {
 
 export interface Contender {
   readonly name: string;
-  /** Speaks MQTT 5, not only 3.1.1. */
-  readonly mqtt5: boolean;
   start(): Promise<Running>;
 }
 
@@ -77,7 +75,6 @@ export function plainSaguin(
 function configured(name: string, text: (place: Place) => string, executable?: string) {
   return {
     name,
-    mqtt5: true,
     async start() {
       const command = executable === undefined ? undefined : () => [executable];
       const broker = await BrokerProcess.start(text, undefined, command);
@@ -162,27 +159,15 @@ export async function mosquittoWith(
 
 export const mosquitto: Contender = {
   name: "mosquitto",
-  mqtt5: true,
   start() {
     const port = freePort();
     return mosquittoWith(`listener ${port} 0.0.0.0\nallow_anonymous true\n`, port);
   },
 };
 
-const aedes: Contender = {
-  name: "aedes",
-  mqtt5: false,
-  start() {
-    const port = freePort();
-    const script = ROOT + "bench/support/aedes.mjs";
-    return start("aedes", port, "node", [script, ROOT + ".bench", String(port)]);
-  },
-};
-
 /** Every contender by name, in the order of the table. */
 export const CONTENDERS: readonly Contender[] = [
   mosquitto,
-  aedes,
   saguin("committed", { acknowledge: "committed", channels: APPEND }),
   saguin("synced", { acknowledge: "synced", channels: APPEND }),
   saguin("memory", { provider: "memory", channels: APPEND }),
@@ -237,20 +222,4 @@ export async function load<T>(
   const output = await script(file, args).output();
   if (!output.success) throw new Error(`the load on ${broker.name} failed`);
   return JSON.parse(new TextDecoder().decode(output.stdout));
-}
-
-/** The trivial sink, for the generator's own ceiling. */
-export async function startSink(
-  level: number,
-  topic: string,
-  payloadBytes: number,
-  window: number,
-): Promise<Running> {
-  const port = freePort();
-  const file = ROOT + "bench/support/sink.ts";
-  const args = ["run", "--quiet", "--cached-only", "--allow-all", file];
-  return await start("sink", port, Deno.execPath(), [
-    ...args,
-    ...[port, level, topic, payloadBytes, window].map(String),
-  ]);
 }

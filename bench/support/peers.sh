@@ -1,11 +1,10 @@
 #!/bin/sh
 # Puts the brokers that the benches compare with in place: Debian's mosquitto and NATS, conda-forge's RabbitMQ, and below
-# .bench/ npm's aedes and conda-forge's newer mosquitto.
+# .bench/ conda-forge's newer mosquitto.
 # What is already there is left alone; what cannot be installed is an error.
 set -eu
 cd "$(dirname "$0")/../.."
 
-AEDES=1.2.0
 MOSQUITTO=2.0.20
 
 tests/support/debian_packages.sh mosquitto nats-server
@@ -13,9 +12,3 @@ tests/interop/install/rabbitmq.sh
 
 ls ".bench/mosquitto/conda-meta/mosquitto-$MOSQUITTO-"* >/dev/null 2>&1 ||
   micromamba create -qy -p "$PWD/.bench/mosquitto" -c conda-forge "mosquitto=$MOSQUITTO"
-
-found=$(node -p "require('./.bench/node_modules/aedes/package.json').version" 2>/dev/null || true)
-if [ "$found" != "$AEDES" ]; then
-  mkdir -p .bench
-  npm install --prefix .bench --no-save --no-audit --no-fund --ignore-scripts "aedes@$AEDES"
-fi

@@ -1,4 +1,4 @@
-/** Loads in which many receivers wait for the same data. A test and `bench/copies.ts` use them. */
+/** Loads in which many receivers wait for the same data. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";

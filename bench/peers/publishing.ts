@@ -6,8 +6,8 @@ import { BenchClient } from "../support/client.ts";
 import { alternating, median } from "../support/measure.ts";
 import { PublishRing } from "../support/packets.ts";
 import { JetStream, type Load, loadJetStream } from "./jetstream.ts";
-import type { Peers } from "./peers.ts";
-import { against, type Plan, type Storing, type Target } from "./report.ts";
+import type { Peers } from "./contenders.ts";
+import type { Plan, Storing } from "./report.ts";
 
 const BEFORE_KILL = 500;
 /** After this silence a resumed session has all that it will get. */
@@ -42,7 +42,7 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
     runs.map(({ p50 }) => p50! / 1000)
   );
 
-  const storing = all.map((each, i): Storing => ({
+  return all.map((each, i): Storing => ({
     name: each.name,
     ours: ours.includes(each),
     acknowledged: BEFORE_KILL,
@@ -50,17 +50,6 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
     rate: heavy[i],
     loneMs: median(lone[i]),
   }));
-  const [committed, synced] = heavy;
-  const targets: Target[] = [
-    against("synced against committed, 8 x 64", synced, committed, 0.8),
-    {
-      what: "lone PUBACK, committed",
-      from: `runs of ${Math.min(...lone[0]).toFixed(2)} to ${Math.max(...lone[0]).toFixed(2)} ms`,
-      value: median(lone[0]),
-      wanted: ["at most", 0.15, "ms"],
-    },
-  ];
-  return { storing, targets };
 }
 
 /** @param owing the broker stores only what it owes to a session */

@@ -6,13 +6,12 @@ export interface Plan {
   readonly smoke: boolean;
 }
 
-export interface Target {
+export interface Comparison {
+  /** The load and the unit. */
   readonly what: string;
-  /** The figures that `value` is made of. */
-  readonly from: string;
-  readonly value: number;
-  /** Without a bound, the figure only stands beside those that have one. */
-  readonly wanted: readonly ["at least" | "at most", number | undefined, "x" | "ms" | "B" | "MiB"];
+  readonly ours: number;
+  readonly peer: string;
+  readonly theirs: number;
 }
 
 /** A row of the table of who stores before it answers. */
@@ -26,24 +25,13 @@ export interface Storing {
   readonly loneMs: number;
 }
 
-/** A rate of ours that is to be `times` another. */
-export function against(what: string, ours: number, theirs: number, times?: number): Target {
-  const from = `${whole(ours)} and ${whole(theirs)} a second`;
-  return { what, from, value: ours / theirs, wanted: ["at least", times, "x"] };
-}
-
-export function targetsTable(targets: readonly Target[]): string {
+export function comparisonsTable(rows: readonly Comparison[]): string {
+  const figure = (value: number) => value >= 10 ? whole(value) : value.toPrecision(2);
   return markdown(
-    ["What", "From", "Measured", "Target", "Reached"],
-    targets.map(({ what, from, value, wanted: [side, bound, unit] }) => [
-      what,
-      from,
-      `${value >= 100 ? whole(value) : value.toPrecision(3)} ${unit}`,
-      ...bound === undefined ? ["", ""] : [
-        `${side} ${bound.toLocaleString("en")} ${unit}`,
-        (side === "at least" ? value >= bound : value <= bound) ? "yes" : "**no**",
-      ],
-    ]),
+    ["What", "saguin", "Peer", "Its figure", "Ratio"],
+    rows.map((
+      { what, ours, peer, theirs },
+    ) => [what, figure(ours), peer, figure(theirs), figure(ours / theirs)]),
   );
 }
 

@@ -1,26 +1,26 @@
 /**
- * The targets of speed, each beside its peer, and the table of who stores before it answers. It takes about eight
+ * Speed and memory beside other brokers, and the table of who stores before it answers. It takes about six
  * minutes and wants a quiet machine. `--write` puts the tables into RESULTS.md and draws its graph.
- * `--only` selects parts, and the table of targets is then not written. NEWER_MOSQUITTO names mosquitto 2.1.
+ * `--only` selects parts, and the comparisons are then not written. NEWER_MOSQUITTO names mosquitto 2.1.
  *
- *     make bench BENCHES=bench/targets.ts ARGS=--write
- *     make bench BENCHES=bench/targets.ts ARGS='--only saturation'
+ *     make bench BENCHES=bench/peers.ts ARGS=--write
+ *     make bench BENCHES=bench/peers.ts ARGS='--only saturation'
  */
 import { parseArgs } from "node:util";
-import { diskRows, idleRows } from "./targets/footprint.ts";
-import { graph } from "./targets/graph.ts";
-import { Peers } from "./targets/peers.ts";
-import { publishing } from "./targets/publishing.ts";
+import { idleRows } from "./peers/idle.ts";
+import { graph } from "./peers/graph.ts";
+import { Peers } from "./peers/contenders.ts";
+import { publishing } from "./peers/publishing.ts";
 import {
+  type Comparison,
+  comparisonsTable,
   type Plan,
   replaceBlock,
   type Storing,
   storingTable,
-  type Target,
-  targetsTable,
-} from "./targets/report.ts";
-import { saturationRows } from "./targets/saturation.ts";
-import { amqpRows, jobRows, loginRows } from "./targets/workloads.ts";
+} from "./peers/report.ts";
+import { saturationRows } from "./peers/saturation.ts";
+import { amqpRows, jobRows, loginRows } from "./peers/workloads.ts";
 
 const { values: { only, rounds, smoke, write } } = parseArgs({
   options: {
@@ -38,17 +38,15 @@ await using running = new AsyncDisposableStack();
 let started: Peers | undefined;
 const peers = async () => started ??= running.use(await Peers.start(plan));
 let storing: Storing[] | undefined;
-const PARTS: Record<string, () => Promise<Target[]>> = {
+const PARTS: Record<string, () => Promise<Comparison[]>> = {
   saturation: () => saturationRows(plan),
   async storing() {
-    const measured = await publishing(await peers(), plan);
-    storing = measured.storing;
-    return measured.targets;
+    storing = await publishing(await peers(), plan);
+    return [];
   },
   jobs: async () => jobRows(await peers(), plan),
   amqp: async () => amqpRows(await peers(), plan),
   logins: () => loginRows(plan),
-  disk: () => diskRows(plan),
   idle: () => idleRows(plan),
 };
 const parts = only?.split(",") ?? Object.keys(PARTS);
@@ -56,10 +54,10 @@ const unknown = parts.find((part) => !Object.hasOwn(PARTS, part));
 if (unknown !== undefined) {
   throw new Error(`"${unknown}" is not a part; there are ${Object.keys(PARTS).join(", ")}`);
 }
-const targets: Target[] = [];
+const comparisons: Comparison[] = [];
 for (const part of parts) {
   console.error(`${Math.round(performance.now() / 1000)} s: ${part} ...`);
-  targets.push(...await PARTS[part]());
+  comparisons.push(...await PARTS[part]());
 }
 
 const day = new Date().toISOString().slice(0, 10);
@@ -70,7 +68,7 @@ const conditions =
   } before.`;
 console.log(conditions);
 if (storing !== undefined) console.log(`\n${storingTable(storing)}`);
-console.log(`\n${targetsTable(targets)}`);
+console.log(`\n${comparisonsTable(comparisons)}`);
 
 function writeBlock(name: string, block: string): void {
   const results = new URL("RESULTS.md", import.meta.url);
@@ -78,7 +76,7 @@ function writeBlock(name: string, block: string): void {
   Deno.writeTextFileSync(results, text);
 }
 
-if (write && only === undefined) writeBlock("targets", targetsTable(targets));
+if (write && only === undefined) writeBlock("comparisons", comparisonsTable(comparisons));
 if (write && storing !== undefined) {
   writeBlock("storing", storingTable(storing));
   Deno.writeTextFileSync(new URL("storing.svg", import.meta.url), graph(storing, conditions));

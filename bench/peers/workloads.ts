@@ -11,14 +11,14 @@ import {
 import type { LoadResult } from "../support/load.ts";
 import { alternating, median } from "../support/measure.ts";
 import type { WorkersResult } from "../support/workers.ts";
-import type { Peers } from "./peers.ts";
-import { against, type Plan, type Target } from "./report.ts";
+import type { Peers } from "./contenders.ts";
+import type { Comparison, Plan } from "./report.ts";
 
 export async function jobRows(
   { largePages: committed, mosquittos: [mosquitto] }: Peers,
   { rounds, smoke }: Plan,
 ) {
-  const rows: Target[] = [];
+  const rows: Comparison[] = [];
   const work = (workers: number, measure: number) => async (broker: Running) => {
     const filter = broker === committed ? "$saguin/queue/jobs" : "$share/workers/jobs/#";
     const options = {
@@ -39,32 +39,33 @@ export async function jobRows(
       [committed, mosquitto],
       work(workers, smoke ? 30 : 750),
     );
-    const what = `jobs, ${workers} at a time, against a shared subscription of ${mosquitto.name}`;
-    rows.push(against(what, median(ours), median(theirs), 1));
+    const what = `Jobs a second, ${workers} at a time`;
+    rows.push({ what, ours: median(ours), peer: mosquitto.name, theirs: median(theirs) });
   }
   return rows;
 }
 
 export async function amqpRows(
-  { largePages: committed, amqpPort, rabbit }: Peers,
+  { amqpPort, rabbit }: Peers,
   { rounds }: Plan,
 ) {
-  const rows: Target[] = [];
+  const rows: Comparison[] = [];
   if (rabbit === undefined) return rows;
-  const brokers = [{ ...committed, amqp: amqpPort }, rabbit];
-  for (const { what, run } of SCENARIOS.filter(({ name }) => ["W1", "W3-c", "W5"].includes(name))) {
-    const rateOf = async (broker: typeof rabbit) => {
-      const restart = () => Promise.reject(new Error("these scenarios restart nothing"));
-      return (await run({ ...broker, mqtt: undefined, restart }, (count) => count))!.rate!;
-    };
-    await alternating(3, brokers, rateOf);
-    const [ours, theirs] = await alternating(rounds, brokers, rateOf);
-    rows.push(against(`AMQP against RabbitMQ: ${what}`, median(ours), median(theirs), 8.5));
+  const ports = [amqpPort, rabbit.amqp];
+  for (const [what, rateOf] of Object.entries(SCENARIOS)) {
+    await alternating(3, ports, rateOf);
+    const [ours, theirs] = await alternating(rounds, ports, rateOf);
+    rows.push({
+      what: `AMQP messages a second: ${what}`,
+      ours: median(ours),
+      peer: "RabbitMQ",
+      theirs: median(theirs),
+    });
   }
   return rows;
 }
 
-export async function loginRows({ rounds, smoke }: Plan): Promise<Target[]> {
+export async function loginRows({ rounds, smoke }: Plan): Promise<Comparison[]> {
   const place = temporaryPlace();
   const authority = Certified.authority("bench");
   const issued = authority.issue({ commonName: "b", dns: ["localhost"], algorithm: "ecdsa" });
@@ -106,11 +107,7 @@ export async function loginRows({ rounds, smoke }: Plan): Promise<Target[]> {
   if (!smoke) await alternating(2, [ours, theirs], round);
   const results = await alternating(rounds, [ours, theirs], round);
   const [mine, its] = results.map((runs) => [0, 1].map((i) => median(runs.map((run) => run[i]))));
-  const both = (pair: number[]) => pair.map((ms) => ms.toFixed(2)).join(" and ");
-  return [{
-    what: "p99 of a PUBACK while 1,000 clients log in over TLS, against idle",
-    from: `${both(mine)} ms; mosquitto ${both(its)}`,
-    value: mine[0] / mine[1],
-    wanted: ["at most", 2, "x"],
-  }];
+  return ["while 1,000 clients log in over TLS", "without those logins"].map((when, i) => (
+    { what: `p99 of a PUBACK in ms, ${when}`, ours: mine[i], peer: theirs.name, theirs: its[i] }
+  ));
 }
