@@ -9,7 +9,7 @@
 import { createHash } from "node:crypto";
 import type { StoredBinding } from "../storage/amqp.ts";
 import { type Binding, CROSSING_EXCHANGE, Exchange } from "./exchanges/exchange.ts";
-import type { RouteTrace } from "./exchanges/router.ts";
+import type { RouteTrace } from "./exchanges/walk.ts";
 import { AmqpQueue } from "./queues/queue.ts";
 import { reviewConsumers } from "./revocation.ts";
 import type { StoredPart, VirtualHost } from "./virtual_host.ts";

@@ -11,7 +11,8 @@ import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
 import { type Message, NO_HEADERS, utf8Length } from "../../storage/record.ts";
 import { isSystem } from "../../topics/filter.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
-import { deadLettersNeedTopic, route, RouteTrace } from "../exchanges/router.ts";
+import { deadLettersNeedTopic, route } from "../exchanges/router.ts";
+import { RouteTrace } from "../exchanges/walk.ts";
 import { isServerNamed } from "../permissions.ts";
 import {
   behindSuspendedBindings,

@@ -1,34 +1,14 @@
-import type { FormerBindings } from "../former_bindings.ts";
+/** Routes messages and dead letters, and looks ahead to where a message could go as a dead letter. */
 import type { AmqpMessage } from "../message.ts";
-import type { AmqpPermissions } from "../permissions.ts";
 import { keepsBlindKeys } from "../publishing/death.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
-import { headersOf } from "../wire/headers.ts";
-import { type Binding, CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "./exchange.ts";
-import { comparable, type ComparableHeaders } from "./header_match.ts";
+import { type Binding, CROSSING_EXCHANGE } from "./exchange.ts";
 import type { RouteGuard } from "./route_guard.ts";
-
-export interface Topology {
-  readonly exchanges: ReadonlyMap<string, Exchange>;
-  /** Returns the queue that the default exchange routes this key to. */
-  addressed(key: string): AmqpQueue | undefined;
-  readonly permissions: Pick<AmqpPermissions, "passesOn">;
-  readonly formerBindings?: Pick<FormerBindings, "routed">;
-}
-
-export class RouteTrace {
-  /** A binding or an alternate exchange was skipped, because its creator has lost the right. */
-  skipped = false;
-  /** The queues behind an alternate exchange, and the bindings on `amq.topic` that may lead there. */
-  diverted: { readonly bindings: Binding[]; readonly queues: AmqpQueue[] } | undefined;
-}
-
-const NO_QUEUES: readonly AmqpQueue[] = [];
+import { mayGoOn, NO_QUEUES, type RouteTrace, type Topology, walk } from "./walk.ts";
 
 /**
- * Returns the queues that a message reaches, each once. Each exchange is visited once, so cycles
- * end. `keys` are the routing key and the keys in `CC` and `BCC`. `follows` selects the bindings
- * for a dry run that delivers nothing. By default all active bindings are followed.
+ * Returns the queues that `walk` finds, without those whose dead letters would reach a topic that the
+ * publisher may not write.
  */
 export function route(
   topology: Topology,
@@ -134,97 +114,4 @@ function staysPermitted(
     }
   }
   return true;
-}
-
-/** Only forwarding to `amq.topic` is restricted. `owner` is the user who set it up. */
-function mayGoOn(
-  { exchanges }: Topology,
-  name: string,
-  owner: string | null,
-  keys: readonly string[],
-  guard: RouteGuard | undefined,
-): boolean {
-  if (guard === undefined || name !== CROSSING_EXCHANGE) return true;
-  // Where no binding would take the message, there is no copy to withhold.
-  const topics = exchanges.get(name)!;
-  return keys.every((key) => topics.byKey(key).length === 0) ||
-    guard.entersTopics(owner, keys, name);
-}
-
-function walk(
-  topology: Topology,
-  message: AmqpMessage,
-  keys: readonly string[],
-  guard: RouteGuard | undefined,
-  follows?: (binding: Binding) => boolean,
-  trace?: RouteTrace,
-): readonly AmqpQueue[] {
-  if (keys.length === 1 && message.exchange === DEFAULT_EXCHANGE) {
-    const queue = topology.addressed(keys[0]);
-    if (queue === undefined || guard?.passesByName(keys[0], queue.name) === false) return NO_QUEUES;
-    return [queue];
-  }
-  const queues: AmqpQueue[] = [];
-  const names = [message.exchange];
-  /** The exchanges reached, each with whether the message passed `amq.topic` on its way. */
-  let asked: Map<string, boolean> | undefined;
-  let headers: ComparableHeaders | undefined;
-  let passed: Binding[] | undefined;
-  /** What the message has reached through an alternate exchange behind `amq.topic`. */
-  let diverted: { exchanges: Set<string>; queues: AmqpQueue[] } | undefined;
-  const goOnTo = (name: string, from: string, owner: string | null, isAlternate = false) => {
-    asked ??= new Map([[message.exchange, false]]);
-    if (asked.has(name) || !mayGoOn(topology, name, owner, keys, guard)) return;
-    names.push(name);
-    if (isAlternate && asked.get(from) || diverted?.exchanges.has(from)) {
-      (diverted ??= { exchanges: new Set(), queues: [] }).exchanges.add(name);
-    }
-    asked.set(name, from === CROSSING_EXCHANGE || asked.get(from)!);
-  };
-  for (const name of names) {
-    const reached = diverted?.exchanges.has(name) ? diverted.queues : queues;
-    if (name === DEFAULT_EXCHANGE) {
-      for (const key of keys) {
-        const queue = topology.addressed(key);
-        if (queue !== undefined && guard?.passesByName(key, key) !== false) reached.push(queue);
-      }
-    }
-    const exchange = topology.exchanges.get(name);
-    if (exchange === undefined) continue;
-    let taken = false;
-    for (const key of keys) {
-      const bindings = exchange.type === "headers"
-        ? exchange.byHeaders(headers ??= comparable(headersOf(message)))
-        : exchange.byKey(key);
-      for (const binding of bindings) {
-        if (binding.suspended && trace !== undefined) trace.skipped = true;
-        if (follows === undefined ? binding.suspended : !follows(binding)) continue;
-        // A copy that is withheld does not go to the alternate exchange instead.
-        taken = true;
-        if (guard !== undefined && !binding.suspended) {
-          if (name === CROSSING_EXCHANGE && !guard.reads(binding, key)) continue;
-          if (asked?.get(name) && guard.deniesReading(binding, key)) continue;
-          if (guard.deniesOrigin(binding) || !guard.passesDots(binding, key)) continue;
-          if (name === CROSSING_EXCHANGE) (passed ??= []).push(binding);
-        }
-        const { destination, suspended, boundBy } = binding;
-        if (destination instanceof Exchange) {
-          goOnTo(destination.name, name, suspended ? null : boundBy);
-        } else reached.push(destination);
-      }
-      if (exchange.type === "headers" || exchange.type === "fanout") break;
-    }
-    const { alternate, declaredBy } = exchange;
-    if (taken || alternate === undefined) continue;
-    const permitted = topology.permissions.passesOn(exchange.alternateSetBy, alternate);
-    if (permitted) goOnTo(alternate, name, declaredBy, true);
-    else if (trace !== undefined) trace.skipped = true;
-  }
-  if (diverted !== undefined) {
-    for (const queue of diverted.queues) queues.push(queue);
-    const bindings = passed?.filter(({ destination }) => destination instanceof Exchange) ?? [];
-    if (trace !== undefined) trace.diverted = { bindings, queues: diverted.queues };
-  }
-  if (passed !== undefined) topology.formerBindings?.routed(passed, queues.length);
-  return queues.length > 1 ? [...new Set(queues)] : queues;
 }

@@ -1,7 +1,8 @@
 import { topicOf } from "../crossing/names.ts";
 import { type Binding, CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
 import type { RouteGuard } from "../exchanges/route_guard.ts";
-import { route, type Topology } from "../exchanges/router.ts";
+import { route } from "../exchanges/router.ts";
+import type { Topology } from "../exchanges/walk.ts";
 import type { AmqpMessage } from "../message.ts";
 import type { AmqpPermissions } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";

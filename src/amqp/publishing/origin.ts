@@ -3,7 +3,8 @@
  * for that topic can then be applied when the message is dead-lettered.
  */
 import type { DeadLetterOrigin } from "../exchanges/route_guard.ts";
-import { passesTopics, type Topology } from "../exchanges/router.ts";
+import { passesTopics } from "../exchanges/router.ts";
+import type { Topology } from "../exchanges/walk.ts";
 import type { AmqpMessage } from "../message.ts";
 import { headersOf, withHeader } from "../wire/headers.ts";
 import { textField, textOf } from "../wire/table.ts";
