@@ -75,3 +75,14 @@ Deno.test("a read worker that failed to start is tried again while the write con
   await timers.pass(10_000);
   assert.deepEqual(answers, ["reader"]);
 });
+
+Deno.test("the only read worker is replaced when it has ended, and the waiting reads go on", async () => {
+  const reader = {
+    ask: (_request, _transfer, answered) => queueMicrotask(() => answered({}, new Error("gone"))),
+  };
+  const another = () => Promise.resolve(new Connection("second"));
+  const reads = new ReadPool({ place: "test", most: 1, reader, writer: reader, another });
+  const [first, second] = [reads.read({} as never), reads.read({} as never)];
+  await assert.rejects(first, /a read worker ended: gone/);
+  assert.equal(await second, "second");
+});

@@ -121,8 +121,9 @@ export class ReadPool {
     }
     while (!this.#paused && this.#idle.length > 0 && this.#waiting.length > 0) {
       const reader = this.#idle.pop()!;
-      this.#ask(reader, this.#waiting.shift()!, () => {
-        this.#idle.push(reader);
+      this.#ask(reader, this.#waiting.shift()!, (hasEnded) => {
+        if (hasEnded) this.#started--;
+        else this.#idle.push(reader);
         this.#next();
       });
     }
@@ -147,8 +148,7 @@ export class ReadPool {
     if (this.#starting || this.#started >= this.options.most) return;
     if (this.#started > 0 && this.#waits < (this.options.waitsBeforeAnother ?? 0)) return;
     // A further worker only shortens waits, and its memory never comes back.
-    // A worker that has ended is replaced all the same.
-    if (this.#started > 0 && this.#waits !== Infinity && memory.short) return;
+    if (this.#started > 0 && memory.short) return;
     this.#starting = true;
     this.options.another().then((reader) => {
       this.#starting = false;
@@ -187,14 +187,12 @@ export class ReadPool {
   #ask(
     worker: Link<ReadRequest>,
     { read, resolve, reject }: QueuedRead,
-    freed: () => void,
+    done: (hasEnded: boolean) => void,
   ): void {
     this.#running++;
     worker.ask<WorkerReply>({ ask: "read", read }, [], (answer, death) => {
       this.#running--;
-      if (death === undefined) freed();
-      // A worker that has ended must be replaced at the next read.
-      else this.#waits = Infinity;
+      done(death !== undefined);
       if (death !== undefined || !("value" in answer)) this.failures++;
       if (death !== undefined) {
         const text = `storage ${this.options.place}: a read worker ended: ${death.message}`;
