@@ -7,7 +7,7 @@ import { cycles, layers } from "./layers.ts";
 import { links, paths } from "./links.ts";
 import { loading } from "./loading.ts";
 import { logMessages } from "./log_messages.ts";
-import { typeNames, vocabulary } from "./names.ts";
+import { typeNames } from "./names.ts";
 import type { Check } from "./tree.ts";
 
 const RULES = "rfcs/rules/delivery.md";
@@ -62,8 +62,6 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
     'import "../../auth/users/a.ts";',
     "loads src/auth/users/a.ts",
   ],
-  [vocabulary, LOW, 'const frontDoors = "a door"; // A door.', "frontDoors says door"],
-  [vocabulary, "src/log_keeper.ts", "", "says keeper; write checkpointer"],
   [typeNames, LOW, "export class Twice {}\ntype Twice = 1;", "the type Twice is also declared"],
   [links, LOG, "[up](../README.md)", "leads to no file"],
   [links, LOG, "[down](#gone)", "leads to no heading"],

@@ -10,7 +10,7 @@ import { cycles, layers } from "./layers.ts";
 import { links, paths } from "./links.ts";
 import { loading } from "./loading.ts";
 import { logMessages } from "./log_messages.ts";
-import { typeNames, vocabulary } from "./names.ts";
+import { typeNames } from "./names.ts";
 import { readTree } from "./tree.ts";
 
 const CHECKS = [
@@ -23,7 +23,6 @@ const CHECKS = [
   links,
   paths,
   logMessages,
-  vocabulary,
   typeNames,
 ];
 

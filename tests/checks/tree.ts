@@ -73,15 +73,6 @@ export function* literals(tree: Tree, files: RegExp): Generator<Found> {
   }
 }
 
-const TOKEN_OR_NAME = new RegExp(`${TOKEN.source}|([A-Za-z_]\\w*)`, "g");
-
-/** Every name in the code of the files that `files` matches, outside comments and strings. */
-export function* identifiers(tree: Tree, files: RegExp): Generator<Found> {
-  for (const { place, match: [, , , name] } of search(tree, files, TOKEN_OR_NAME)) {
-    if (name !== undefined) yield { place, text: name };
-  }
-}
-
 /** Where `relative` leads from the file `from`. */
 export function resolve(from: string, relative: string): string {
   return decodeURIComponent(new URL(relative, `file:///${from}`).pathname.slice(1));
