@@ -9,6 +9,7 @@ const SHORTEST_SWEEP_MS = 1_000;
 
 interface SweptTable {
   readonly name: string;
+  /** The index among the store's tables. */
   readonly table: number;
   readonly periodMs: number;
 }

@@ -105,7 +105,7 @@ export function slice(topic: string, count: number): number {
 }
 
 /** Undefined `partitions` select every topic. */
-export function inSlices(partitions: Partitions | undefined, topic: string): boolean {
+export function inPartitions(partitions: Partitions | undefined, topic: string): boolean {
   if (partitions === undefined) return true;
   const wanted = slice(topic, partitions.count);
   const indices = partitions.indices;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { isFault } from "../../src/topics/filter.ts";
 import {
-  inSlices,
+  inPartitions,
   MAX_PARTITIONS,
   parseDeclaration,
   slice,
@@ -52,11 +52,11 @@ Deno.test("D15.1 a topic is delivered when its slice is declared; declaring noth
     const topic = `device/${i}`;
     const own = slice(topic, 7);
     for (let index = 0; index < 7; index++) {
-      assert.equal(inSlices({ count: 7, indices: [index] }, topic), index === own);
+      assert.equal(inPartitions({ count: 7, indices: [index] }, topic), index === own);
     }
-    assert.ok(inSlices({ count: 7, indices: [0, 1, 2, 3, 4, 5, 6] }, topic));
-    assert.equal(inSlices({ count: 7, indices: [1, 3, 4] }, topic), [1, 3, 4].includes(own));
-    assert.ok(inSlices(undefined, topic));
+    assert.ok(inPartitions({ count: 7, indices: [0, 1, 2, 3, 4, 5, 6] }, topic));
+    assert.equal(inPartitions({ count: 7, indices: [1, 3, 4] }, topic), [1, 3, 4].includes(own));
+    assert.ok(inPartitions(undefined, topic));
   }
 });
 

@@ -9,8 +9,8 @@ import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 
 const SCAN_PAGE = 256;
 /**
- * For any further topic, and for a large value, the bridge remembers only that the topic changed.
- * It reads the value from storage just before sending it.
+ * A rule keeps this many unsent values in memory. Of further or large ones it remembers only the topic,
+ * and reads the value from storage just before sending it.
  */
 const VALUES_IN_HAND = 1_024;
 const SMALL_BYTES = 4_096;

@@ -68,30 +68,25 @@ export class Withdrawals {
     for (const session of sessions) yield this.#check(session, ended, endsRemoved);
   }
 
-  #check(session: Session, { counts, writes }: WithdrawalCounts, endsRemoved = false): void {
+  #check(session: Session, ended: WithdrawalCounts, endsRemoved = false): void {
     if (session.ended) return;
-    const { sessions, deps: { access, wills, subscriptions } } = this;
+    const { counts, writes } = ended;
+    const { sessions, deps: { access, subscriptions } } = this;
     const rules = session.access?.rules;
     const inTurn = (work: () => Promise<unknown>) =>
       writes.push(sessions.inTurn(session.clientId, async () => session.ended || await work()));
     const lapse = sessionLapse(session, access);
-    const will = session.will.armed;
     // Discard the Will first, or closing the connection would publish it.
-    const distrusted = lapse !== undefined && !lapse.keepsWill;
-    if (will !== undefined && (distrusted || (rules && wills.isWithdrawn(will, rules)))) {
-      wills.discard(session);
-      counts.wills++;
-      writes.push(sessions.disconnects.willWithdrawn(session));
-    }
-    const unkept = session.durable && rules?.denies("persistent");
-    if (session.link !== undefined && (lapse !== undefined || unkept)) {
+    this.#checkWill(session, lapse?.keepsWill === false, ended);
+    const mayNotBeDurable = session.durable && rules?.denies("persistent");
+    if (session.link !== undefined && (lapse !== undefined || mayNotBeDurable)) {
       const reason = lapse?.why ?? "the roles of this client deny sessions that are kept";
       session.outbox.hangUp({ code: Reason.NotAuthorized, reason });
       counts.connections++;
     }
-    const orphaned = lapse?.userRemains === false && session.durable &&
+    const hasLostUser = lapse?.userRemains === false && session.durable &&
       (holdsUpGroup(session) || endsRemoved && isOfRemovedUser(session, access));
-    if (unkept || orphaned) {
+    if (mayNotBeDurable || hasLostUser) {
       counts.sessions++;
       inTurn(async () => session.link ?? await sessions.teardown.end(session));
     } else if (rules?.denies("share")) {
@@ -99,6 +94,18 @@ export class Withdrawals {
       counts.shared_subscriptions += shared.length;
       if (shared.length > 0) inTurn(() => subscriptions.unsubscribe(session, shared));
     }
+  }
+
+  #checkWill(session: Session, hasLostLogin: boolean, { counts, writes }: WithdrawalCounts): void {
+    const will = session.will.armed;
+    if (will === undefined) return;
+    const { wills } = this.deps;
+    const rules = session.access?.rules;
+    const isForbidden = hasLostLogin || (rules && wills.isWithdrawn(will, rules));
+    if (!isForbidden) return;
+    wills.discard(session);
+    counts.wills++;
+    writes.push(this.sessions.disconnects.willWithdrawn(session));
   }
 
   async #finish({ counts, writes }: WithdrawalCounts): Promise<void> {

@@ -12,6 +12,7 @@ export type ValueWriteResult = "again" | "replaced" | StorageFailure;
 
 interface TopicWrites {
   readonly topic: string;
+  /** The number of writes that storage has not finished. */
   open: number;
   /**
    * The sequence number of the newest successful write for this topic. An older write that failed

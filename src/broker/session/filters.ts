@@ -2,7 +2,7 @@ import { memory } from "../../platform/memory/account.ts";
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { QoS } from "../../storage/record.ts";
 import { matches } from "../../topics/filter.ts";
-import { inSlices } from "../../topics/partition.ts";
+import { inPartitions } from "../../topics/partition.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { SessionAccess } from "./access.ts";
 import { PackedSubscriptions, type SubscriptionList } from "./packed_subscriptions.ts";
@@ -164,7 +164,7 @@ export class SessionFilters {
   matching(topic: string): StoredSubscription[] {
     const matching: StoredSubscription[] = [];
     const take = (subscription: StoredSubscription) => {
-      if (inSlices(subscription.partitions, topic)) matching.push(subscription);
+      if (inPartitions(subscription.partitions, topic)) matching.push(subscription);
     };
     if (this.#tree !== undefined) {
       this.#tree.match(topic, (filter) => take(this.subscriptions.get(filter)!));

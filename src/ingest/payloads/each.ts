@@ -87,7 +87,10 @@ function* itemDocuments(
     const isObject = isContainer(item) && !Array.isArray(item);
     const identified = isArray && isObject &&
       uniqueKeys.some((name) => (item[name] ?? null) !== null);
-    if (identified && seen.size === seen.add(text).size) continue;
+    if (identified) {
+      if (seen.has(text)) continue;
+      seen.add(text);
+    }
     const own = [isObject ? text.slice(1, -1) : `"payload":${text}`].filter(Boolean);
     if (!isArray) own.unshift(`"${KEY}":${JSON.stringify(key)}`);
     const clashes = (name: string) =>

@@ -1,6 +1,6 @@
 import type { DocumentPath } from "../../config/ingest/table.ts";
 
-/** `end` is the position after its last character. */
+/** A value's place in the JSON text. `end` is the position after its last character. */
 interface Span {
   readonly start: number;
   readonly end: number;

@@ -78,7 +78,7 @@ function withoutTexts(conditions: readonly IngestCondition[]): IngestCondition[]
   return [...conditions, ...open.map(({ column }) => ({ column, is: "<", value: "" } as const))];
 }
 
-/** The query's `conditions` are not included. */
+/** Restricts a read to its topic and range, but not to its `conditions`. */
 function within({ topic, from, to, before }: IngestRead): Where {
   const where = new Where();
   if (topic !== undefined) where.add("_topic = ?", topic);
