@@ -41,6 +41,21 @@ export function decodeInflux(payload: Uint8Array, topic: string, receivedMs: num
   return { docs, others: [textDocument(invalid.join("\n"))], faults: [fault] };
 }
 
+export interface InfluxPoint {
+  readonly measurement: string;
+  readonly tags: ReadonlyMap<string, string>;
+  /** The values are JSON texts. */
+  readonly fields: ReadonlyMap<string, string>;
+  readonly timestamp: string | undefined;
+}
+
+/** Returns undefined unless the whole text is one valid line. */
+export function influxPoint(text: string): InfluxPoint | undefined {
+  const reader = new LineReader(text, "");
+  const point = reader.point();
+  return reader.ended ? point : undefined;
+}
+
 class LineReader {
   readonly invalid: string[] = [];
   #at = 0;
@@ -48,12 +63,15 @@ class LineReader {
   /** @param now the timestamp for the lines that have none, in nanoseconds */
   constructor(private readonly text: string, private readonly now: string) {}
 
+  get ended(): boolean {
+    return this.#at >= this.text.length;
+  }
+
   *documents(): Generator<string> {
-    const { text } = this;
-    while (this.#take(GAP) && this.#at < text.length) {
+    while (this.#take(GAP) && !this.ended) {
       const start = this.#at;
-      const doc = this.#line();
-      if (doc !== undefined) yield doc;
+      const point = this.point();
+      if (point !== undefined) yield documentText(point, this.now);
       else {
         this.#at = start;
         this.invalid.push(this.#take(REST_OF_LINE)![0]);
@@ -62,7 +80,7 @@ class LineReader {
   }
 
   /** Returns undefined if the line is not valid. */
-  #line(): string | undefined {
+  point(): InfluxPoint | undefined {
     const measurement = this.#take(MEASUREMENT)?.[0].replace(/\\([\\, ])/g, "$1");
     const tags = new Map<string, string>();
     for (let tag; (tag = this.#take(TAG));) tags.set(nameText(tag[1]), nameText(tag[2]));
@@ -78,9 +96,7 @@ class LineReader {
       fields.set(nameText(key), value);
     } while (this.#take(COMMA));
     const end = this.#take(END);
-    if (end === null) return undefined;
-    return `{"measurement":${JSON.stringify(measurement)},"tags":${objectText(tags)},` +
-      `"fields":${objectText(fields)},"timestamp":${BigInt(end[1] ?? this.now)}}`;
+    return end === null ? undefined : { measurement, tags, fields, timestamp: end[1] };
   }
 
   #take(pattern: RegExp): RegExpExecArray | null {
@@ -92,11 +108,15 @@ class LineReader {
 }
 
 function nameText(escaped: string): string {
-  return JSON.stringify(escaped.replace(/\\([\\,= ])/g, "$1"));
+  return escaped.replace(/\\([\\,= ])/g, "$1");
 }
 
-function objectText(members: ReadonlyMap<string, string>): string {
-  return `{${[...members].map(([key, value]) => `${key}:${value}`)}}`;
+function documentText({ measurement, tags, fields, timestamp }: InfluxPoint, now: string): string {
+  const json = JSON.stringify;
+  const tagTexts = [...tags].map(([key, value]) => `${json(key)}:${json(value)}`);
+  const fieldTexts = [...fields].map(([key, value]) => `${json(key)}:${value}`);
+  return `{"measurement":${json(measurement)},"tags":{${tagTexts}},` +
+    `"fields":{${fieldTexts}},"timestamp":${BigInt(timestamp ?? now)}}`;
 }
 
 /** Converts an unquoted field value to JSON text. Returns undefined if it is not valid. */
@@ -105,7 +125,12 @@ function bareValue(text: string): string | undefined {
   if (/^(f|false)$/i.test(text)) return "false";
   // InfluxDB refuses these values. As text they are misfits, and the line keeps its other fields.
   if (/^[+-]?(nan|inf|infinity)$/i.test(text)) return JSON.stringify(text);
-  const number = NUMBER.exec(/^(-?\d+i|\d+u)$/.test(text) ? text.slice(0, -1) : text);
+  return bareNumber(/^(-?\d+i|\d+u)$/.test(text) ? text.slice(0, -1) : text);
+}
+
+/** Converts a decimal number to JSON text with the same digits. Returns undefined if it is none. */
+export function bareNumber(text: string): string | undefined {
+  const number = NUMBER.exec(text);
   if (number === null) return undefined;
   const [, sign = "", whole, fraction, exponent = ""] = number;
   return `${sign}${whole.replace(/^0+/, "") || "0"}${fraction ? `.${fraction}` : ""}${exponent}`;
