@@ -1,3 +1,4 @@
+import { StorageFailure } from "../storage/contract.ts";
 import type { IngestStore, ScannedRow } from "../storage/ingest.ts";
 import { withPlace } from "./early_times.ts";
 import type { TableQuery } from "./query.ts";
@@ -72,18 +73,22 @@ async function newestWithoutTime(
  * Returns a warning for the client if retention may have deleted rows that its query needs.
  * @param from the earliest time for which the query read raw rows instead of precomputed aggregates
  * @param cutoff the time before which retention deletes rows
+ * @param oldestImported returns the earliest time of the rows that were imported into the table
  */
 export async function notesOnRetention(
   store: IngestStore,
   table: string,
   from: number,
   cutoff: number,
+  oldestImported: (table: string) => Promise<number>,
 ): Promise<string[]> {
   if (from >= cutoff) return [];
-  // Retention deletes the oldest rows first, so nothing is missing while the first row exists.
+  // Retention deletes the oldest rows first, so only imported ones are missing while the first exists.
   const scan = store.scan({ ...EVERY_ROW, table, time: "_id", from: 1, to: 2, columns: [] });
   const first: readonly ScannedRow[] = (await Array.fromAsync(scan)).flat();
-  if (first.length > 0) return [];
+  // Full storage may refuse to open the notes. The query then gets its answer, with the warning.
+  const unknown = (error: unknown) => error instanceof StorageFailure ? 0 : Promise.reject(error);
+  if (first.length > 0 && await oldestImported(table).catch(unknown) >= cutoff) return [];
   return [
     `Retention deletes the rows that were received before ${new Date(cutoff).toISOString()}. ` +
     "No rollup replaces all of these rows for this query, so the answer may lack older data.",

@@ -7,6 +7,7 @@ import type { Message } from "../storage/record.ts";
 import { matches } from "../topics/filter.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { IngestedCopies, type TableRoute } from "./copies.ts";
+import { oldestImported } from "./imported.ts";
 import { Decoders } from "./payloads/decoders.ts";
 import { TableQueries } from "./queries.ts";
 import { IngestRetention } from "./retention.ts";
@@ -60,6 +61,7 @@ export class Ingest implements Copying {
       temporaryFolder,
       this.tables,
     );
+    this.queries.oldestImported = (table) => oldestImported(provider, table);
     this.#retention = this.#retentionOf(tables);
     this.#decoders = new Decoders(provider, context.log);
   }

@@ -52,6 +52,7 @@ type AggregateMemory = ResultMemory<(Kept | undefined)[], Aggregates>;
 export class TableQueries {
   /** The retention period of each table, or undefined for a table that keeps all rows. */
   retentionPeriodsMs: readonly (number | undefined)[] = [];
+  oldestImported = (_table: string) => Promise.resolve(Infinity);
   readonly #held: HeldPoints = { points: 0 };
 
   /** @param folder the folder for temporary files, or undefined for the system's temporary folder */
@@ -84,7 +85,13 @@ export class TableQueries {
         : await inquiry.figures(new Buckets(every, zone), this.rollups[table]);
       const cutoff = Math.max(EARLIEST, now - (this.retentionPeriodsMs[table] ?? Infinity));
       const { name } = this.store.tables[table];
-      const onRetention = await notesOnRetention(this.store, name, inquiry.rowsFrom, cutoff);
+      const onRetention = await notesOnRetention(
+        this.store,
+        name,
+        inquiry.rowsFrom,
+        cutoff,
+        this.oldestImported,
+      );
       return { ...result, notes: [...result.notes ?? [], ...onRetention] };
     } catch (error) {
       inquiry.discard();
