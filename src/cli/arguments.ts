@@ -14,6 +14,7 @@ import {
   schemaNameFault,
 } from "../config/values/postgresql_url.ts";
 import type { Target } from "../storage/postgresql/connection.ts";
+import { type ImportCommand, readImport } from "./import_arguments.ts";
 import type { RouteCommand } from "./route.ts";
 import type { FromMosquittoCommand } from "./from_mosquitto.ts";
 
@@ -34,6 +35,7 @@ export type Command =
   | AclCommand
   | BackupCommand
   | FromMosquittoCommand
+  | ImportCommand
   | MigrateCommand
   | PasswdCommand
   | RouteCommand
@@ -81,9 +83,9 @@ function command(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
 ): Command | { readonly refusal: string } {
-  // After --health, --config only names the file.
+  // After --health or --import, --config only names the file.
   const commands = [...given.values()].filter(({ flag }) =>
-    flag.command && !(flag.name === "config" && given.has("health"))
+    flag.command && !(flag.name === "config" && (given.has("health") || given.has("import")))
   );
   if (commands.length > 1) {
     const [first, second] = commands.map(({ flag }) => flag.name);
@@ -96,6 +98,7 @@ function command(
       return { refusal: `--${flag.name} goes with ${goes} only` };
     }
   }
+  if (chosen === "import") return readImport(given, operands);
   if (commands.length === 0 && operands.length > 0) {
     return {
       refusal: `${visible(operands[0])} is no flag; write --config FILE to start, or --help`,

@@ -23,6 +23,11 @@ Example:
 Examples:
   saguin --check-config saguin.yaml
   saguin --check-config saguin.yaml --output`,
+  "import": `Stop the broker first. Importing a file again adds only what is missing.
+
+Examples:
+  saguin --import history.csv --table climate -c saguin.yaml
+  saguin --import export.gz --table states -c saguin.yaml --topic 'ha/{domain}/{entity_id}'`,
   "route": `Example:
   saguin --route saguin.yaml sensors/hall/temperature`,
   "acl": `Example:

@@ -118,10 +118,13 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
     }
     case "config":
       return await run(fileOf(command, on), command.readyFile, withFlags(command, on));
-    case "health": {
+    case "health":
+    case "import": {
       const loading = loadConfiguration(fileOf(command, on), withFlags(command, on).options);
       if ("configuration" in loading) {
-        return await (await import("./health.ts")).health(loading.configuration, on);
+        return command.kind === "health"
+          ? await (await import("./health.ts")).health(loading.configuration, on)
+          : await (await import("./import.ts")).importCommand(command, loading.configuration, on);
       }
       on.stderr(loading.findings);
       return REFUSED;

@@ -4,6 +4,7 @@
  */
 import type { Nanoseconds } from "../platform/time/clock.ts";
 import type { LatestStore, Provider, RecordRow } from "./contract.ts";
+import type { IngestRow } from "./ingest.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts";
 
 /** The history of the metrics, and which dead letters an operator has already handled. */
@@ -56,7 +57,10 @@ export function noted({ payload }: Pick<Message, "payload">): unknown {
  * Stores messages in one transaction, and resolves after the commit.
  * @throws StorageFailure
  */
-export function storeRows(provider: Provider, rows: readonly MessageRecordRow[]): Promise<void> {
+export function storeRows(
+  provider: Provider,
+  rows: readonly (MessageRecordRow | IngestRow)[],
+): Promise<void> {
   return new Promise((resolve, reject) =>
     provider.submit({
       rows,

@@ -15,6 +15,7 @@ const ENTRIES = [
 const OPTIONAL = [
   "@noble/",
   "jose",
+  "papaparse",
   "src/alerts/",
   "src/auth/http/",
   "src/auth/jwt/",
@@ -22,6 +23,7 @@ const OPTIONAL = [
   "src/bridge/webhook/",
   "src/broker/presence/",
   "src/http/",
+  "src/import/",
   "src/mosquitto/",
   "src/operations/v1/users/run_time_users.ts",
   "src/platform/http/client.ts",

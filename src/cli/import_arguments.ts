@@ -1,0 +1,48 @@
+/** Checks the flags of `--import`. */
+import type { ImportFlags } from "../import/reading.ts";
+import { visible } from "../platform/text/visible.ts";
+import { zoneFault } from "../platform/time/buckets.ts";
+import type { ConfigurationChoice } from "./arguments.ts";
+import type { Flag } from "./flags.ts";
+
+export interface ImportCommand extends ConfigurationChoice {
+  readonly kind: "import";
+  readonly from: string;
+  readonly table: string;
+  readonly flags: ImportFlags;
+}
+
+export function readImport(
+  given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
+  operands: readonly string[],
+): ImportCommand | { readonly refusal: string } {
+  for (const { flag: { name, operands }, value } of given.values()) {
+    const isChoice = !operands.includes("|") || operands.split("|").includes(value!);
+    if (!value || value.startsWith("--") || !isChoice) {
+      return { refusal: `--${name} needs a value; write --${name} ${operands}` };
+    }
+  }
+  if (operands.length > 0) {
+    return { refusal: `--import takes one file at a time; remove ${visible(operands[0])}` };
+  }
+  const of = (name: string) => given.get(name)?.value;
+  const [table, timeZone] = [of("table"), of("time-zone")];
+  if (table === undefined) return { refusal: "--import needs a table; add --table NAME" };
+  const fault = timeZone && zoneFault(timeZone);
+  if (fault) return { refusal: `--time-zone ${visible(timeZone)} ${fault}` };
+  const flags = {
+    topic: of("topic"),
+    timeColumn: of("time-column"),
+    timeZone,
+    dateOrder: of("date-order") as ImportFlags["dateOrder"],
+    decimal: of("decimal") as ImportFlags["decimal"],
+  };
+  return {
+    kind: "import",
+    from: of("import")!,
+    table,
+    flags,
+    file: of("config"),
+    data: of("data"),
+  };
+}

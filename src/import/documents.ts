@@ -1,0 +1,140 @@
+/** Builds the payload that a device would have sent, so that the table's columns find its values. */
+import {
+  type Column,
+  columnsOf,
+  type DocumentPath,
+  type IngestTable,
+  timeColumnOf,
+  type TimeOptions,
+} from "../config/ingest/table.ts";
+import { timeFormatOf } from "../config/values/time_format.ts";
+import { Zone } from "../platform/time/buckets.ts";
+import { numberIn } from "../storage/tables/column_values.ts";
+import { MONTHS, numberRanges, timeOfNumber, timeOfText } from "../storage/tables/times.ts";
+import type { FileReading } from "./reading.ts";
+
+/** A column whose value is in the payload. */
+interface PayloadColumn extends Column {
+  readonly source: Extract<Column["source"], { path: DocumentPath }>;
+}
+
+/** A JSON text, or the members of an object or an array. */
+type JsonTree = string | Map<string | number, JsonTree>;
+
+const MOST_NAMES = 10_000;
+
+export class Documents {
+  /** The columns by which queries and rollups place a row. They get the time of the reading. */
+  readonly timeColumns: readonly PayloadColumn[];
+  readonly valueColumns: readonly string[];
+  readonly #columns: readonly PayloadColumn[];
+  readonly #byName = new Map<string, PayloadColumn | undefined>();
+  readonly #timeWriters = new Map<Column, (at: number) => string>();
+
+  /** @param isInflux true if the table's messages are line protocol, whose values are in `fields` */
+  constructor(table: IngestTable, private readonly isInflux: boolean) {
+    this.#columns = columnsOf(table).filter((each): each is PayloadColumn => "path" in each.source);
+    const times = [timeColumnOf(table), ...(table.rollups ?? []).map(({ time }) => time)];
+    this.timeColumns = this.#columns.filter(({ name }) => times.includes(name));
+    this.valueColumns = this.#columns.map(({ name }) => name).filter((it) => !times.includes(it));
+    for (const column of this.#columns) this.#timeWriters.set(column, timeWriter(column.source));
+  }
+
+  columnOf(field: string): PayloadColumn | undefined {
+    if (!this.#byName.has(field)) {
+      if (this.#byName.size === MOST_NAMES) this.#byName.clear();
+      this.#byName.set(field, this.#find(field));
+    }
+    return this.#byName.get(field);
+  }
+
+  /** Telegraf joins the keys of a path with `_`, and calls a payload that is a bare number `value`. */
+  #find(field: string): PayloadColumn | undefined {
+    const loose = (name: string) => name.toLowerCase().replace(/[. ]/g, "_");
+    const plain = loose(field.replace(/ *[([][^([]*[)\]]$/, ""));
+    const names = [loose(field), plain, `fields_${plain}`, `tags_${plain}`];
+    if (plain === "value") names.push("payload");
+    const columns = this.#columns;
+    return columns.find(({ name }) => name === field) ?? names.flatMap((wanted) => [
+      ...columns.filter(({ name }) => loose(name) === wanted),
+      ...columns.filter(({ source }) => loose(source.path.join("_")) === wanted),
+    ])[0];
+  }
+
+  pathOf(field: string): DocumentPath {
+    return this.columnOf(field)?.source.path ?? (this.isInflux ? ["fields", field] : [field]);
+  }
+
+  /** Returns true if the field's column takes numbers and its value is none. */
+  isMisfit(field: string, json: string): boolean {
+    const column = json.startsWith('"') ? this.columnOf(field) : undefined;
+    return (column?.type === "REAL" || column?.type === "INTEGER") &&
+      numberIn(JSON.parse(json), column.source) === null;
+  }
+
+  /** Every field is stored, and a tag only if a column has its name. */
+  of({ at, tags, fields }: FileReading): string {
+    const tree: JsonTree = new Map();
+    for (const [name, text] of tags) {
+      const column = this.columnOf(name);
+      if (column !== undefined) put(tree, column.source.path, JSON.stringify(text));
+    }
+    for (const column of this.timeColumns) {
+      put(tree, column.source.path, this.#timeWriters.get(column)!(at));
+    }
+    for (const [name, json] of fields) {
+      const column = this.columnOf(name);
+      if (column?.type !== "TIMESTAMP") put(tree, this.pathOf(name), json);
+      else {
+        const own = timeIn(JSON.parse(json), column.source);
+        if (own !== null) put(tree, column.source.path, this.#timeWriters.get(column)!(own));
+        else if (!this.timeColumns.includes(column)) put(tree, column.source.path, json);
+      }
+    }
+    return textOf(tree);
+  }
+}
+
+/** An export writes ISO times, whatever form the column expects of a device. */
+function timeIn(value: unknown, options: TimeOptions): number | null {
+  const text = String(value);
+  return timeOfText(text, options) ?? timeOfText(text, {}) ??
+    (typeof value === "number" ? timeOfNumber(value, options.unit) : null);
+}
+
+/** Returns a function that writes a time as JSON, in the form that a column with `options` reads. */
+function timeWriter({ format, unit, timeZone }: TimeOptions): (at: number) => string {
+  if (format === undefined) {
+    const { times, divisor, origin } = numberRanges(unit ?? "ms")[0].scale;
+    return (at) => `${divisor > 1 ? BigInt(at + origin) * BigInt(divisor) : at / times}`;
+  }
+  const zone = new Zone(timeZone ?? "UTC");
+  const hasSeconds = timeFormatOf(format)!.fields.has("S");
+  const layout = format.replace(/([.,]%f)?( ?%z|Z)?$/, "");
+  return (at) => {
+    const iso = zone.text(at);
+    const [Y, m, d, H, M, S] = iso.split(/\D/);
+    const parts = { Y, m, d, H, M, S, y: Y.slice(2), b: MONTHS.split(" ")[Number(m) - 1] };
+    const text = layout.replace(/%(.)/g, (_, letter: keyof typeof parts) => parts[letter]);
+    return JSON.stringify(text + iso.slice(iso.indexOf(".") + (hasSeconds ? 0 : ".000".length)));
+  };
+}
+
+/** A value does not replace an object, in which columns have their values. */
+function put(tree: Exclude<JsonTree, string>, path: DocumentPath, json: string): void {
+  for (const step of path.slice(0, -1)) {
+    if (!(tree.get(step) instanceof Map)) tree.set(step, new Map());
+    tree = tree.get(step) as typeof tree;
+  }
+  if (!(tree.get(path.at(-1)!) instanceof Map)) tree.set(path.at(-1)!, json);
+}
+
+function textOf(tree: JsonTree): string {
+  if (typeof tree === "string") return tree;
+  const keys = [...tree.keys()];
+  if (keys.length === 0 || keys.some((key) => typeof key === "string")) {
+    return `{${keys.map((key) => `${JSON.stringify(`${key}`)}:${textOf(tree.get(key)!)}`)}}`;
+  }
+  const length = Math.max(...keys as number[]) + 1;
+  return `[${Array.from({ length }, (_, i) => textOf(tree.get(i) ?? "null"))}]`;
+}

@@ -1,0 +1,147 @@
+/** Reads a file of any size as lines, whether it is gzipped or not. */
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { createReadStream } from "node:fs";
+import { pipeline } from "node:stream";
+import { createGunzip } from "node:zlib";
+import { withLatin1 } from "../storage/tables/repair.ts";
+import { type FileReading, ImportStopped, type LineFormat } from "./reading.ts";
+
+/** As large as the largest payload that a table decodes. */
+const LONGEST_LINE = 1024 * 1024;
+
+/** A quoted text may run over this many lines. Beyond them, its quote counts as a mistake. */
+const MOST_JOINED = 100;
+
+/** The lines from which the format, the header and the decimal mark are told. */
+const SAMPLE_LINES = 1_000;
+
+export class ImportFile {
+  /** The uncompressed bytes that the running pass over the file has read. */
+  #read = 0;
+  #size = 0;
+
+  constructor(readonly path: string) {}
+
+  /** The share of the file that has been read. It is known after `hash`. */
+  get done(): number {
+    return this.#read / this.#size;
+  }
+
+  /**
+   * Hashes the uncompressed content, so that unpacking does not make it another file. This also
+   * finds a damaged archive before any of it is stored.
+   */
+  async hash(progress: (bytes: number) => void): Promise<string> {
+    const hash = createHash("sha256");
+    for await (const chunk of this.#chunks()) {
+      hash.update(chunk);
+      progress(this.#size = this.#read);
+    }
+    return hash.digest("hex");
+  }
+
+  async sample(): Promise<string[]> {
+    const sample: string[] = [];
+    for await (const lines of this.#lines()) {
+      sample.push(...lines.slice(0, SAMPLE_LINES - sample.length));
+      if (sample.length === SAMPLE_LINES || this.#read > 4 * LONGEST_LINE) break;
+    }
+    return sample;
+  }
+
+  /** Yields batches of readings and of the reasons why lines are bad, each with its line number. */
+  async *readings(format: LineFormat): AsyncIterable<[line: number, read: FileReading | string][]> {
+    const isOdd = (line: string) => line.includes('"') && countOf(format.quotes, line) % 2 === 1;
+    let [waiting, before] = [[] as string[], 0];
+    const take = (isEnd: boolean) => {
+      const taken: [number, FileReading | string][] = [];
+      let at = 0;
+      for (; at < waiting.length; at++) {
+        const line = before + at + 1;
+        let read = readLine(format, waiting[at], line);
+        if (typeof read === "string" && isOdd(waiting[at])) {
+          const next = waiting.slice(at + 1, at + MOST_JOINED);
+          const more = next.findIndex(isOdd) + 1;
+          const mayClose = next.length < MOST_JOINED - 1 && next.join("").length < LONGEST_LINE;
+          if (more === 0 && mayClose && !isEnd) break;
+          const whole = more && readLine(format, waiting.slice(at, at + more + 1).join("\n"), line);
+          if (typeof whole === "object") [read, at] = [whole, at + more];
+        }
+        if (read !== undefined) taken.push([line, read]);
+      }
+      [waiting, before] = [waiting.slice(at), before + at];
+      return taken;
+    };
+    for await (const lines of this.#lines()) {
+      waiting = waiting.concat(lines);
+      yield take(false);
+    }
+    yield take(true);
+  }
+
+  /** Reads UTF-8, Latin-1, and UTF-16 with a byte order mark. */
+  async *#lines(): AsyncIterable<string[]> {
+    let utf16: TextDecoder | undefined;
+    let rest: string | undefined;
+    const decoded = (line: string) =>
+      utf16 || line.length > LONGEST_LINE || !/[\x80-\xff]/.test(line)
+        ? line
+        : withLatin1(Buffer.from(line, "latin1")).replace(/^\ufeff/, "");
+    for await (const chunk of this.#chunks()) {
+      const mark = rest === undefined && chunk.toString("hex", 0, 2);
+      if (mark === "fffe") utf16 = new TextDecoder("utf-16le");
+      if (mark === "feff") utf16 = new TextDecoder("utf-16be");
+      const text = utf16?.decode(chunk, { stream: true }) ?? chunk.toString("latin1");
+      // A final CR waits for the next chunk, which may begin with its LF.
+      const lines = ((rest ?? "") + text).split(/\r*\n|\r(?!\r*$)/);
+      rest = lines.pop()!;
+      if (rest.length > LONGEST_LINE) rest = rest.slice(0, LONGEST_LINE) + rest.slice(-2);
+      yield lines.map(decoded);
+    }
+    if (rest) yield [decoded(rest.trimEnd())];
+  }
+
+  async *#chunks(): AsyncIterable<Buffer> {
+    if (!Deno.statSync(this.path).isFile) {
+      throw new ImportStopped("it is no regular file; save the data in one, and name that");
+    }
+    const start = Buffer.alloc(2);
+    {
+      using file = Deno.openSync(this.path);
+      file.readSync(start);
+    }
+    const stored = createReadStream(this.path);
+    // An error of either stream ends the loop below, so the callback has nothing to do.
+    const plain = start.toString("hex") === "1f8b"
+      ? pipeline(stored, createGunzip({ chunkSize: 64 * 1024 }), () => {})
+      : stored;
+    this.#read = 0;
+    try {
+      for await (const chunk of plain) {
+        this.#read += chunk.length;
+        yield chunk;
+      }
+    } catch (error) {
+      throw new ImportStopped(`it cannot be read to its end: ${(error as Error).message}`);
+    }
+  }
+}
+
+function countOf(pattern: RegExp, text: string): number {
+  return text.match(pattern)?.length ?? 0;
+}
+
+function readLine(
+  format: LineFormat,
+  text: string,
+  line: number,
+): FileReading | string | undefined {
+  if (text.length > LONGEST_LINE) return "it is longer than 1 MiB";
+  try {
+    return format.read(text);
+  } catch (error) {
+    if (error instanceof ImportStopped) error.message = `line ${line}: ${error.message}`;
+    throw error;
+  }
+}

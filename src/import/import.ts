@@ -1,0 +1,178 @@
+/** Stores the lines of a file as rows of a table, once. */
+import type { IngestRoute, IngestTableConfiguration } from "../config/configuration.ts";
+import { importNotes, oldestImported } from "../ingest/imported.ts";
+import { KeptRollup } from "../ingest/rollups/rollup.ts";
+import { fromMilliseconds } from "../platform/time/clock.ts";
+import type { Provider, PublishRow } from "../storage/contract.ts";
+import { IMPORTED_ID } from "../storage/ingest.ts";
+import { noted, noteRow, retainedText, storeRows } from "../storage/notes.ts";
+import { topicFault } from "../topics/filter.ts";
+import { CsvLines } from "./csv.ts";
+import { Documents } from "./documents.ts";
+import type { ImportFile } from "./file.ts";
+import { isLineProtocol, LINE_PROTOCOL } from "./line_protocol.ts";
+import { cited, type ImportFlags, ImportStopped } from "./reading.ts";
+import type { FileReading, LineFormat } from "./reading.ts";
+import { type ImportedRow, Repeats } from "./repeats.ts";
+import type { ImportReport } from "./report.ts";
+import { reachBack } from "./rollups.ts";
+import { namesIn, templatesOfLevels, type TopicChoice, Topics } from "./topics.ts";
+
+const ROWS_A_COMMIT = 4_000;
+const CHARACTERS_A_COMMIT = 1024 * 1024;
+
+const EARLIEST_MS = Date.UTC(1975, 0);
+/** A row further ahead would be its device's last value until that time has come. */
+const FAR_AHEAD_MS = 24 * 3_600_000;
+
+/**
+ * Says that the lines up to `line` are stored, if the rule gives them a topic of the table. A pass
+ * with another `--topic` or other routes therefore adds just the lines that were left out.
+ */
+interface ImportPass extends TopicChoice {
+  readonly line: number;
+}
+
+export class TableImport {
+  readonly #documents: Documents;
+  readonly #filters: readonly string[];
+  #format: LineFormat = LINE_PROTOCOL;
+  #topics!: Topics;
+  #hash = "";
+
+  constructor(
+    private readonly file: ImportFile,
+    private readonly table: IngestTableConfiguration,
+    routes: readonly IngestRoute[],
+    private readonly report: ImportReport,
+  ) {
+    this.#documents = new Documents(table, routes.every(({ payload }) => payload === "influx"));
+    this.#filters = routes.map(({ filter }) => filter);
+  }
+
+  /** Finds out what the file is, which needs no storage. */
+  async examine(flags: ImportFlags): Promise<void> {
+    const sample = await this.file.sample();
+    if (sample.length === 0) throw new ImportStopped("it is empty");
+    const filters = this.#filters;
+    let templates = [flags.topic ?? "{topic}"];
+    const inCsv = flags.topic
+      ? templates
+      : [...templates, ...templatesOfLevels(this.table, filters)];
+    const csv = new CsvLines(flags, this.#documents, namesIn(inCsv));
+    if (csv.prepare(sample)) [this.#format, templates] = [csv, inCsv];
+    else if (!isLineProtocol(sample)) {
+      throw new ImportStopped(
+        `it is neither line protocol nor CSV with a column ${cited(flags.timeColumn ?? "time")}; ` +
+          "if its header has another name for the time, add --time-column NAME",
+      );
+    }
+    this.#topics = new Topics({ templates, filters });
+  }
+
+  async run(provider: Provider): Promise<void> {
+    const { file, table, report } = this;
+    const store = provider.ingest();
+    this.#hash = await file.hash((bytes) => report.progress(`${bytes >>> 20} MiB checked`));
+    // Rollups need the values of new columns, and `unique` needs its index.
+    for (let step; (step = await store.buildIndexes());) report.progress(`building ${step.index}`);
+    await this.#storeLines(provider);
+    for (const rollup of table.rollups ?? []) {
+      await new KeptRollup(rollup, table, this.#filters, store)
+        .catchUp((rows) => report.progress(`${rows} rows counted in ${rollup.name}`));
+    }
+  }
+
+  /** The next rows are read while one commit runs. A second commit could outlive a failed first. */
+  async #storeLines(provider: Provider): Promise<void> {
+    const { file, report } = this;
+    const { earlier, commit } = await this.#resume(provider);
+    let [rows, characters, reached] = [[] as ImportedRow[], 0, 0];
+    let committing = Promise.resolve();
+    const flush = async () => {
+      await committing;
+      if (rows.length > 0) committing = commit(rows, reached);
+      // A failure is thrown where the commit is awaited.
+      committing.catch(() => {});
+      [rows, characters] = [[], 0];
+    };
+    try {
+      for await (const batch of file.readings(this.#format)) {
+        for (const [line, read] of batch) {
+          if (typeof read === "string") report.bad(line, read);
+          else if (earlier(line, read)) report.earlier++;
+          else {
+            const row = this.#rowOf(line, read);
+            if (row === undefined) continue;
+            characters += row.doc.length + row.topic.length;
+            reached = line;
+            if (rows.push(row) >= ROWS_A_COMMIT || characters >= CHARACTERS_A_COMMIT) await flush();
+          }
+        }
+        report.progress(`${Math.floor(file.done * 100)}% read, ${report.stored} rows stored`);
+      }
+      await flush();
+    } finally {
+      await committing;
+    }
+  }
+
+  async #resume(provider: Provider) {
+    const { table, report } = this;
+    const store = provider.ingest();
+    const notes = await importNotes(provider);
+    let oldest = await oldestImported(provider, table.name);
+    const tableKey = table.name.toLowerCase();
+    const key = `${tableKey}/${this.#hash}`;
+    const note = await notes.get(key);
+    const passes = note === undefined ? [] : noted(note.message) as ImportPass[];
+    const rules = passes.map((pass) => ({ last: pass.line, topics: new Topics(pass) }));
+    const repeats = new Repeats(store, table, this.#documents);
+    const index = store.tables.findIndex(({ name }) => name === table.name);
+    let isFirst = true;
+    return {
+      earlier: (line: number, { tags }: FileReading) =>
+        rules.some(({ last, topics }) => line <= last && topics.takes(topics.of(tags))),
+      commit: async (read: readonly ImportedRow[], line: number) => {
+        if (isFirst) {
+          for (const rollup of table.rollups ?? []) await reachBack(store, table, rollup);
+        }
+        isFirst = false;
+        const fresh = await repeats.without(read);
+        const rows = fresh.map(({ topic, doc, at }) => {
+          const message = {
+            ...retainedText(topic, doc, fromMilliseconds(at)),
+            messageId: IMPORTED_ID,
+          };
+          return { kind: "ingest", store, table: index, message, offset: 0 } satisfies PublishRow;
+        });
+        const pass: ImportPass = { ...this.#topics.rule, line };
+        oldest = Math.min(oldest, ...read.map(({ at }) => at));
+        const progress = [noteRow(notes, key, [...passes, pass]), noteRow(notes, tableKey, oldest)];
+        await storeRows(provider, [...progress, ...rows]);
+        report.committed(fresh, read.length - fresh.length);
+      },
+    };
+  }
+
+  /** Returns undefined if the line is left out, and reports why. */
+  #rowOf(line: number, reading: FileReading): ImportedRow | undefined {
+    const { report } = this;
+    const { at, tags, fields } = reading;
+    const topic = this.#topics.of(tags);
+    const fault = topic && topicFault(topic);
+    if (topic === undefined) report.withoutTopic(line, reading);
+    else if (fault) report.bad(line, `${cited(topic)} is no topic: ${fault}`);
+    else if (!this.#topics.takes(topic)) report.otherTopic(line, topic);
+    else if (fields.size === 0) report.bad(line, "it has no value");
+    else if (at < EARLIEST_MS) report.bad(line, "its time lies before 1975");
+    else if (at > report.now + FAR_AHEAD_MS) report.bad(line, "its time lies in the future");
+    else {
+      for (const [name, json] of fields) {
+        if (this.#documents.columnOf(name) === undefined) report.withoutColumn(name);
+        else if (this.#documents.isMisfit(name, json)) report.misfit(line, name, json);
+      }
+      return { topic, at, doc: this.#documents.of(reading), fields };
+    }
+  }
+}

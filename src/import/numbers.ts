@@ -1,0 +1,55 @@
+/** Reads the numbers of a CSV file, with a decimal point or a decimal comma. */
+import { bareNumber } from "../ingest/payloads/influx.ts";
+import { cited, type ImportFlags, ImportStopped } from "./reading.ts";
+
+type DecimalMark = NonNullable<ImportFlags["decimal"]>;
+
+const FORMS: Readonly<Record<DecimalMark, RegExp>> = {
+  point: /^[+-]?(\d*|[1-9]\d{0,2}([,\s'’]\d{3})+)(\.\d*)?(e[+-]?\d+)?$/i,
+  comma: /^[+-]?(\d*|[1-9]\d{0,2}([.\s'’]\d{3})+)(,\d*)?(e[+-]?\d+)?$/i,
+};
+
+/** A thousand times larger with one decimal mark than with the other. */
+const AMBIGUOUS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
+
+export class NumberReader {
+  /** The marks of the file's numbers that can be read in one way only. */
+  readonly #seen = new Set<DecimalMark>();
+
+  /** @param usual the mark that goes with the file's delimiter */
+  constructor(
+    private readonly flag: DecimalMark | undefined,
+    private readonly usual: DecimalMark,
+  ) {}
+
+  learn(text: string): void {
+    const [point, comma] = [FORMS.point.test(text), FORMS.comma.test(text)];
+    if (point !== comma && /\d/.test(text)) this.#seen.add(point ? "point" : "comma");
+  }
+
+  /**
+   * Returns the number as JSON, or undefined if `written` is no number.
+   * @param needed false if an ambiguous number may stay a text
+   * @throws ImportStopped if a needed number is ambiguous
+   */
+  read(written: string, needed: boolean): string | undefined {
+    const text = written.replace("−", "-");
+    let mark = this.flag;
+    if (!AMBIGUOUS.test(text)) mark = FORMS.point.test(text) ? "point" : "comma";
+    else if (mark === undefined) {
+      mark = text.includes(",") ? "comma" : "point";
+      const isDecimal = this.#seen.size === 0
+        ? mark === this.usual
+        : this.#seen.size === 1 && this.#seen.has(mark);
+      if (!isDecimal && !needed) return undefined;
+      if (!isDecimal) {
+        throw new ImportStopped(
+          `${cited(text)} may have decimals or thousands; add --decimal comma or --decimal point`,
+        );
+      }
+    }
+    if (!FORMS[mark].test(text)) return undefined;
+    const grouping = mark === "point" ? /[,\s'’]/g : /[.\s'’]/g;
+    return bareNumber(text.replace(grouping, "").replace(",", "."));
+  }
+}

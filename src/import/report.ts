@@ -1,0 +1,143 @@
+/** Counts what becomes of a file's lines, and tells the user. */
+import type { IngestTableConfiguration } from "../config/configuration.ts";
+import { writeDuration } from "../config/values/units.ts";
+import { cited, type FileReading } from "./reading.ts";
+import type { ImportedRow } from "./repeats.ts";
+
+const MOST_BAD_LINES = 100;
+const MOST_NAMES = 20;
+
+/** The lines of one kind: how many there are, and what the first one is. */
+interface LineCount {
+  count: number;
+  first?: string;
+}
+
+export class ImportReport {
+  stored = 0;
+  /** The lines that an earlier import of the file has stored. */
+  earlier = 0;
+  #repeats = 0;
+  #bad = 0;
+  #expired = 0;
+  #oldest = Infinity;
+  #newest = -Infinity;
+  readonly #withoutTopic: LineCount = { count: 0 };
+  readonly #otherTopic: LineCount = { count: 0 };
+  readonly #misfits: LineCount = { count: 0 };
+  readonly #withoutColumn = new Set<string>();
+
+  constructor(
+    private readonly table: IngestTableConfiguration,
+    private readonly filters: readonly string[],
+    readonly now: number,
+    private readonly tell: (text: string) => void,
+    readonly progress: (text: string) => void,
+  ) {}
+
+  /** True if the table has some of the file's readings, whichever run has stored them. */
+  get succeeded(): boolean {
+    return this.stored + this.earlier + this.#repeats > 0;
+  }
+
+  bad(line: number, why: string): void {
+    if (++this.#bad <= MOST_BAD_LINES) this.tell(`line ${line} is left out: ${why}`);
+  }
+
+  withoutTopic(line: number, { tags, fields }: FileReading): void {
+    this.#withoutTopic.count++;
+    this.#withoutTopic.first ??= `line ${line}, which has ${
+      [...tags.keys(), ...fields.keys()].slice(0, MOST_NAMES).join(", ")
+    }`;
+  }
+
+  otherTopic(line: number, topic: string): void {
+    this.#otherTopic.count++;
+    this.#otherTopic.first ??= `${cited(topic)} in line ${line}`;
+  }
+
+  misfit(line: number, field: string, json: string): void {
+    this.#misfits.count++;
+    this.#misfits.first ??= `${field} ${cited(JSON.parse(json))} in line ${line}`;
+  }
+
+  withoutColumn(field: string): void {
+    if (this.#withoutColumn.size < MOST_NAMES) this.#withoutColumn.add(field);
+  }
+
+  committed(rows: readonly ImportedRow[], repeats: number): void {
+    const cutoff = this.now - (this.table.retentionPeriodMs ?? Infinity);
+    this.stored += rows.length;
+    this.#repeats += repeats;
+    for (const { at } of rows) {
+      this.#oldest = Math.min(this.#oldest, at);
+      this.#newest = Math.max(this.#newest, at);
+      if (at < cutoff) this.#expired++;
+    }
+  }
+
+  summary(seconds: number): string[] {
+    const { stored, table: { name } } = this;
+    const span = stored === 0 ? "" : `, from ${minute(this.#oldest)} to ${minute(this.#newest)}, ` +
+      `in ${seconds.toFixed(1)} s (${Math.round(stored / seconds)} rows a second)`;
+    const named = this.#bad > MOST_BAD_LINES ? `; the first ${MOST_BAD_LINES} are named above` : "";
+    const counts: [count: number, what: string, more?: string][] = [
+      [this.earlier, "Lines that an earlier import of this file has stored"],
+      [this.#repeats, "Lines that repeat a stored reading, by the table's unique columns"],
+      [this.#bad, "Bad lines, left out", named],
+      [
+        this.#withoutTopic.count,
+        "Lines without a topic, left out",
+        `, such as ${this.#withoutTopic.first}. Build one with --topic, as in --topic 'home/{NAME}'`,
+      ],
+      [
+        this.#otherTopic.count,
+        `Lines whose topic does not match ${this.filters.join(" or ")}, left out`,
+        `, such as ${this.#otherTopic.first}. To take them, add a route or --topic`,
+      ],
+      [
+        this.#misfits.count,
+        "Values that are no number, kept only in doc",
+        `, such as ${this.#misfits.first}`,
+      ],
+    ];
+    const others = [...this.#withoutColumn].join(", ");
+    return [
+      `Imported ${stored} ${stored === 1 ? "row" : "rows"} into ${name}${span}.`,
+      ...counts.flatMap(([count, what, more = ""]) => count ? `${what}: ${count}${more}.` : []),
+      ...others ? [`Fields without a column, kept in doc: ${others}.`] : [],
+      ...this.succeeded ? this.#kept() : [],
+    ];
+  }
+
+  #kept(): string[] {
+    const { table, now } = this;
+    const rollups = table.rollups ?? [];
+    const keeps = (ms: number | undefined, what: string) =>
+      ms === undefined
+        ? `all ${what}`
+        : `${what} for ${writeDuration(ms)}, back to ${minute(now - ms)}`;
+    const expires = [table, ...rollups].some(({ retentionPeriodMs = Infinity }) =>
+      this.#oldest < now - retentionPeriodMs
+    );
+    const lost = this.#expired === 0 ? "" : `: ${this.#expired} of the imported rows are older` +
+      (rollups.length === 0 ? ", and no rollup keeps their figures" : "");
+    return [
+      `Table ${table.name} keeps ${keeps(table.retentionPeriodMs, "rows")}${lost}.`,
+      ...rollups.map(({ name, every, values, retentionPeriodMs }) =>
+        `Rollup ${name} keeps ${
+          keeps(retentionPeriodMs, `${every} figures of ${values.join(", ")}`)
+        }.`
+      ),
+      ...expires
+        ? [
+          "The broker deletes what is older when it starts. To keep it, raise retention_period first.",
+        ]
+        : [],
+    ];
+  }
+}
+
+function minute(at: number): string {
+  return `${new Date(at).toISOString().slice(0, 16)}Z`;
+}

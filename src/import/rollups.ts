@@ -1,0 +1,40 @@
+/** Prepares a rollup for rows that are older than its retention has allowed so far. */
+import type { IngestTable, Rollup } from "../config/ingest/table.ts";
+import { scanPlaced } from "../ingest/early_times.ts";
+import { EVERY_ROW, removeChosen, ROWS_A_WRITE } from "../ingest/removal.ts";
+import { wholeBuckets } from "../ingest/rollups/refill.ts";
+import { RollupSource } from "../ingest/rollups/source.ts";
+import { Buckets, Zone } from "../platform/time/buckets.ts";
+import type { IngestStore, RollupRow } from "../storage/ingest.ts";
+import { BUCKET } from "../storage/tables/figures.ts";
+
+/**
+ * Takes a rollup's cutoff away. It ignores rows from before the cutoff, even if its retention has
+ * been lengthened since. Queries will then trust it for all times, so the older rows that the table
+ * still has are counted first. The broker's next start sets the cutoff anew.
+ */
+export async function reachBack(
+  store: IngestStore,
+  table: IngestTable,
+  rollup: Rollup,
+): Promise<void> {
+  const { upTo, since } = await store.rollupState(rollup.name);
+  if (since === undefined) return;
+  const buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));
+  const source = new RollupSource(rollup, buckets, table, store);
+  const write = (rows: RollupRow[], since: number | undefined) =>
+    store.changeRollup({ rollup: rollup.name, rows, replace: true, state: { upTo, since } });
+  // The broker may have stopped before it had deleted all expired buckets.
+  await removeChosen(store, { ...EVERY_ROW, table: rollup.name, time: BUCKET, to: since });
+  let hasOlder = false;
+  for await (const rows of scanPlaced(store, table, source.scanOf(undefined, since))) {
+    if ((hasOlder = rows.length > 0)) break;
+  }
+  const parts = hasOlder ? wholeBuckets(source, { upTo, since: undefined }, () => {}) : [];
+  for await (const part of parts) {
+    const older = part.filter(({ bucket }) => bucket < since);
+    if (older.length === 0 && part.length > 0) break;
+    while (older.length > 0) await write(older.splice(0, ROWS_A_WRITE), since);
+  }
+  await write([], undefined);
+}

@@ -1,0 +1,8 @@
+import { openDatabase } from "../support/database.ts";
+import { importScenario } from "./scenario.ts";
+
+Deno.test("N40 an import into SQLite stores each line once, at its own time", (t) =>
+  importScenario(t, {}, (broker, table) => {
+    using database = openDatabase(broker.database, { readOnly: true });
+    return Number(database.prepare(`SELECT count(*) AS n FROM ${table}`).get()!.n);
+  }));

@@ -1,0 +1,11 @@
+import { importScenario } from "../../import/scenario.ts";
+import { serverOfFile } from "./support/server.ts";
+
+const server = await serverOfFile();
+
+Deno.test("N40 an import into PostgreSQL stores each line once, at its own time", (t) =>
+  importScenario(
+    t,
+    { url: server.url },
+    async (_, table) => (await server.sql("saguin", `SELECT count(*)::int FROM ${table}`))[0][0],
+  ));
