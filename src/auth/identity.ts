@@ -76,15 +76,20 @@ export async function identify(
   }
   if (proved !== undefined) return { user: proved };
   const { passwords, allowAnonymous } = listener;
+  // A device whose login fields are left blank sends them empty.
+  const isBlank = allowAnonymous && user === "" && !password?.length;
   if (ask !== undefined && (user === undefined || !passwords?.credentials.has(user))) {
     // The read buffer is reused while the sources work.
     password = password && new Uint8Array(password);
     const answer = await ask(user ?? "", password ?? new Uint8Array());
+    const isDenied = answer === undefined ||
+      "refused" in answer && answer.refused === "bad credentials";
+    if (isBlank && isDenied) return ANONYMOUS;
     if (answer !== undefined) return answer;
     // With a password file, the check below makes an unknown name take as long as a known one.
     if (user !== undefined && passwords === undefined) return badCredentials("no such user");
   }
-  if (user === undefined) {
+  if (user === undefined || isBlank) {
     return allowAnonymous ? ANONYMOUS : badCredentials("no user name was offered");
   }
   if (passwords === undefined) {

@@ -96,6 +96,14 @@ const CASES: readonly Case[] = [
   ["02b 4.4 and one with NUL", { proved: "\0" }, {
     open: bad("the name holds a control character"),
   }],
+  ["an empty name without a password is anonymous", { user: "" }, {
+    closed: bad("no password was offered"),
+    mixed: { user: "" },
+  }],
+  ["so is one with an empty password", { user: "", password: "" }, {
+    closed: bad("no such user"),
+    mixed: { user: "" },
+  }],
   ["an empty offered name is checked like any other", { user: "", password: "pw" }, {
     closed: bad("no such user"),
     mixed: bad("no such user"),
