@@ -30,6 +30,7 @@ interface AdmittedConnect {
 export function admitConnect(
   packet: ConnectPacket,
   rules: ConnectRules,
+  maxInflightMessages?: number,
 ): AdmittedConnect | Refusal {
   if (packet.level < rules.minProtocolVersion) {
     return {
@@ -76,7 +77,8 @@ export function admitConnect(
       bridge: packet.bridge === true || greets(packet.userProperties),
       saguin: greets(packet.userProperties),
       expiry: level === 5 ? packet.sessionExpiry ?? 0 : packet.cleanStart ? 0 : NEVER_SECONDS,
-      receiveMaximum: packet.receiveMaximum ?? LARGEST_RECEIVE_MAXIMUM,
+      receiveMaximum: (level === 5 ? packet.receiveMaximum : maxInflightMessages) ??
+        LARGEST_RECEIVE_MAXIMUM,
       will: will === undefined || isSystem(will.topic) ? undefined : storedWill(will),
     },
     assignedClientId,

@@ -200,8 +200,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       case PacketType.Pubrel:
         return this.#requests!.release(packet);
       case PacketType.Pingreq:
-        this.output.packets.pingresp();
-        this.output.schedule();
+        this.#requests!.ping();
         return true;
       case PacketType.Subscribe:
         this.pacing.busy = this.#requests!.subscribe(packet);

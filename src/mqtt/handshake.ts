@@ -66,7 +66,7 @@ export async function decideConnect(
 ): Promise<Welcome | Rejection | undefined> {
   const { clientId, userName } = packet;
   const { rules } = context;
-  const sent = admitConnect(packet, rules);
+  const sent = admitConnect(packet, rules, context.broker.context.limits.maxInflightMessages);
   if ("code" in sent) return { clientId, user: userName, refusal: sent };
   const login = await logIn(packet, context, arrival, gone);
   if (gone()) return undefined;

@@ -1,4 +1,5 @@
 import { LONGEST_DEBT_MS, type OverRate, type PublishRates } from "../auth/publish_rates.ts";
+import { retainedAhead } from "../broker/broadcast/retained.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import type { ClientLink } from "../broker/session/link.ts";
@@ -48,8 +49,8 @@ export interface Requester extends ClientLink {
 }
 
 /**
- * Handles the PUBLISH, PUBREL, SUBSCRIBE and UNSUBSCRIBE packets of a connected client and sends
- * the replies.
+ * Handles the PUBLISH, PUBREL, SUBSCRIBE, UNSUBSCRIBE and PINGREQ packets of a connected client and
+ * sends the replies.
  */
 export class Requests {
   readonly #aliases = new TopicAliases();
@@ -67,6 +68,8 @@ export class Requests {
    * The packet identifiers of this connection's QoS 2 publishes whose PUBREL has not arrived yet.
    */
   #unreleased: Set<number> | undefined;
+  /** Set while answers wait for the retained messages of a SUBSCRIBE. */
+  #behindRetained: { readonly sent: Promise<void>; pings: number } | undefined;
 
   constructor(
     private readonly broker: MqttCore,
@@ -325,7 +328,9 @@ export class Requests {
   async #release(packetId: number): Promise<void> {
     const { session, link } = this;
     try {
+      const retained = this.#behindRetained?.sent;
       const outcome = await this.broker.exactlyOnce.release(session, packetId);
+      if (retained !== undefined) await retained;
       // Send no PUBCOMP if another connection has taken over the session.
       if (!link.open || session.link !== link) return;
       if ("refusal" in outcome) return link.end(outcome.refusal);
@@ -376,12 +381,35 @@ export class Requests {
         );
         this.link.output.schedule();
       });
+      this.#holdAnswers();
     } catch (error) {
       if (!(error instanceof SubscribeProtocolError)) throw error;
       this.link.end(error.refusal);
     } finally {
       release?.();
     }
+  }
+
+  /**
+   * Lets a subscription's retained messages go ahead of later answers, while reading goes on. They
+   * take a place among the publishes, behind which everything but PINGRESP and PUBCOMP waits anyway.
+   */
+  #holdAnswers(): void {
+    const sent = retainedAhead(this.session);
+    if (sent === undefined) return;
+    const held = this.#behindRetained = { sent, pings: 0 };
+    const token = this.answers.push(0, 0, 0);
+    void sent.then(() => {
+      this.#behindRetained = undefined;
+      while (held.pings-- > 0 && this.link.open) this.ping();
+      this.answers.answered(token, undefined);
+    });
+  }
+
+  ping(): void {
+    if (this.#behindRetained !== undefined) return void this.#behindRetained.pings++;
+    this.link.output.packets.pingresp();
+    this.link.output.schedule();
   }
 
   async unsubscribe(packet: UnsubscribePacket): Promise<void> {

@@ -8,6 +8,7 @@ import {
 } from "../../storage/contract.ts";
 import { type Message, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { referenceOf } from "../../storage/shared_payload.ts";
+import { HeadStart } from "./head_start.ts";
 import { LatestScan } from "./latest_scan.ts";
 import type { Context } from "../context.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
@@ -67,6 +68,14 @@ export function serveRetained(
 }
 
 /**
+ * Resolves when the retained messages of the last SUBSCRIBE have gone out, as far as the client takes
+ * them at once. Returns undefined if there is nothing to wait for.
+ */
+export function retainedAhead(session: Session): Promise<void> | undefined {
+  return serving.of(session)?.headStart?.over;
+}
+
+/**
  * Sends retained messages to one session after a SUBSCRIBE. It reads them from storage only as fast
  * as the client receives them.
  *
@@ -89,6 +98,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   #withoutLog = false;
   /** These are sent from memory, before any other retained message. */
   readonly #unlogged = new Fifo<StoredRecord>();
+  headStart: HeadStart | undefined;
 
   constructor(
     private readonly session: Session,
@@ -109,6 +119,12 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
       mark: openLiveQueue(session, this.context).mark,
       wasRetained: undefined,
     };
+    // If an earlier request is still here, it is stuck, and this one cannot pass it.
+    if (this.#requests.length === 0) {
+      const isBlocked = () => request.wasRetained === undefined || !session.outbox.canSend();
+      this.headStart?.end();
+      this.headStart = new HeadStart(this.context.timers, isBlocked);
+    }
     this.#requests.push(request);
     order.subscribe(session, store.next(), (wasRetained) => {
       request.wasRetained = wasRetained;
@@ -117,10 +133,12 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   }
 
   detached(): void {
+    this.headStart?.end();
     this.#wake();
   }
 
   #wake(): void {
+    this.headStart?.stepped();
     if (this.session.link !== undefined) return this.session.outbox.wake(this);
     if (this.#awaitsSearch || this.session.ended) return;
     this.#awaitsSearch = true;
@@ -162,6 +180,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   }
 
   #end(): void {
+    this.headStart?.end();
     serving.set(this.session, undefined);
     this.session.outbox.removeSource(this);
   }
@@ -169,7 +188,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   pump(): void {
     const { session } = this;
     if (this.#writing) return;
-    if (logReaders.of(session)?.hasSentCopies === false) return session.outbox.park(this);
+    if (logReaders.of(session)?.hasSentCopies === false) return this.#park();
     if (this.#unlogged.length > 0) return this.#sendUnlogged();
     const live = openLiveQueue(session, this.context);
     const request = this.#requests.peek();
@@ -177,8 +196,19 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     if (request?.wasRetained !== undefined && live.hasSent(request.mark)) {
       this.#walk(request.scan, request.wasRetained);
     } else if (this.#copies.length > 0) this.#write();
-    else if (request !== undefined) session.outbox.park(this);
+    else if (request !== undefined) this.#park();
     else this.#end();
+  }
+
+  /** Waits for the session's other sources. No answer waits with it once they fill the window. */
+  #park(): void {
+    const { session, headStart } = this;
+    session.outbox.park(this);
+    if (headStart?.over === undefined) return;
+    // The other sources may have their turn after this one.
+    queueMicrotask(() => {
+      if (session.outbox.isFull && !session.openRows?.storing) headStart.end();
+    });
   }
 
   #sendUnlogged(): void {
@@ -229,6 +259,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     }
     if (verdict === "send") send(this, session, outgoing, grant);
     else session.outbox.park(this);
+    if (verdict === "full") this.headStart?.end();
     return verdict === "send";
   }
 

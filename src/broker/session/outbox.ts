@@ -54,6 +54,7 @@ export class Outbox implements BurstReader {
   #pumping: DeliverySource | undefined;
   /** True if the source that is being pumped has parked itself. */
   #parked = false;
+  #hasFitted = true;
 
   constructor(readonly queueBytes: number) {
     this.window = new Window(queueBytes / 2);
@@ -208,7 +209,12 @@ export class Outbox implements BurstReader {
 
   /** `bytes` is the size of the message plus the caller's own memory overhead for it. */
   fits(bytes: number): boolean {
-    return this.window.fits(bytes + ENTRY_BYTES);
+    return this.#hasFitted = this.window.fits(bytes + ENTRY_BYTES);
+  }
+
+  /** True if the window had no room for the message that was last offered, or has none at all. */
+  get isFull(): boolean {
+    return !this.#hasFitted || !this.window.open;
   }
 
   /**

@@ -86,6 +86,12 @@ export const LIMIT_KEYS = [
     doc: "The most subscriptions of one client.",
   },
   {
+    path: "broker.limits.max_inflight_messages",
+    kind: count(1, 65_535, "no limit"),
+    default: "none",
+    doc: "The most unacknowledged messages to an MQTT 3.1.1 client, which has no Receive Maximum.",
+  },
+  {
     path: "broker.limits.max_session_expiry",
     kind: seconds("1s", "4294967294s"),
     default: "30d",
