@@ -1,6 +1,6 @@
 # The configuration of an installed broker: /etc/saguin/saguin.yaml. It answers on this machine only and
-# keeps everything in one database. `saguin --check-config /etc/saguin/saguin.yaml` checks a change,
-# a restart applies it.
+# keeps everything in one database. `saguin --check-config /etc/saguin/saguin.yaml --strict`
+# checks a change, a restart applies it.
 
 broker:
   id: saguin # what log lines and metrics call this broker

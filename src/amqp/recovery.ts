@@ -1,7 +1,7 @@
 import { toMilliseconds } from "../platform/time/clock.ts";
 import { INDEX_NUMBERS, type StoredDefinition } from "../storage/amqp.ts";
 import type { DefinitionTable } from "./definitions/table.ts";
-import { isExchangeType } from "./exchanges/exchange.ts";
+import { demandExchangeType, demandOtherHost } from "./stored_names.ts";
 import { FORMER_EXCHANGE } from "./former_bindings.ts";
 import type { VirtualHosts } from "./hosts/hosts.ts";
 import { splitName } from "./hosts/names.ts";
@@ -31,9 +31,7 @@ export async function recover(hosts: VirtualHosts): Promise<Recovered> {
   };
   for (const { name: uniqueName, type, args, ...rest } of stored.exchanges) {
     const { host, name } = place(uniqueName);
-    if (!isExchangeType(type)) {
-      throw new Error(`exchange '${name}' is stored with the type '${type}', which this is not`);
-    }
+    demandExchangeType(name, type);
     host.addExchange(name, { ...rest, type, durable: true, args: readTable(readerOf(args)) });
   }
   const byId = new Map<number, AmqpQueue>();
@@ -82,12 +80,7 @@ export async function recover(hosts: VirtualHosts): Promise<Recovered> {
 /** A host that this creates is closed to all users until its stored settings are restored. */
 function hostOf(hosts: VirtualHosts, storedName: string): VirtualHost {
   if (storedName === "") return hosts.default;
-  if (storedName === hosts.default.name) {
-    throw new Error(
-      `broker.amqp.vhost is '${storedName}', but another virtual host is stored under that name; ` +
-        "write the earlier value of broker.amqp.vhost again, or choose a name that is not in use",
-    );
-  }
+  demandOtherHost(storedName, hosts.default.name);
   const found = hosts.get(storedName);
   if (found !== undefined) return found;
   const host = hosts.restore(storedName);

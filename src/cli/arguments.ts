@@ -27,7 +27,8 @@ export interface ConfigurationChoice {
 
 export type Command =
   | { readonly kind: "config"; readonly readyFile?: string } & ConfigurationChoice
-  | { readonly kind: "check-config"; readonly output: boolean } & ConfigurationChoice
+  | { readonly kind: "check-config"; readonly output: boolean; readonly strict?: true }
+    & ConfigurationChoice
   | { readonly kind: "health" } & ConfigurationChoice
   | { readonly kind: "init"; readonly directory: string }
   | { readonly kind: "check-storage"; readonly path: string | Target }
@@ -153,7 +154,12 @@ function command(
       return { refusal: "--ready-file names no file; write --ready-file FILE" };
     }
     case "check-config":
-      return { kind: "check-config", ...choice, output: given.has("output") };
+      return {
+        kind: "check-config",
+        ...choice,
+        output: given.has("output"),
+        ...given.has("strict") && { strict: true },
+      };
     case "init":
       return { kind: chosen, directory: file };
     case "from-mosquitto":

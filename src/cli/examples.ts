@@ -21,7 +21,7 @@ Example:
     `The exit code is 0 if the configuration is valid. The SAGUIN_ variables apply as at a start.
 
 Examples:
-  saguin --check-config saguin.yaml
+  saguin --check-config saguin.yaml --strict
   saguin --check-config saguin.yaml --output`,
   "import": `Stop the broker first. Importing a file again adds only what is missing.
 

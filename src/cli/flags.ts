@@ -66,6 +66,13 @@ export const FLAGS: readonly Flag[] = [
     doc: "print the checked configuration, complete and in one document",
   },
   {
+    name: "strict",
+    operands: "",
+    command: false,
+    with: ["check-config"],
+    doc: "exit with 1 if the start would fail, and list the ports and unread data",
+  },
+  {
     name: "route",
     operands: "FILE [TOPIC|FILTER]",
     command: true,

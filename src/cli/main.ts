@@ -1,14 +1,7 @@
 /** Parses the command line and runs the command that it names. */
-import {
-  type Credentials,
-  listenersWithoutIdentity,
-  loadCredentials,
-} from "../auth/credentials.ts";
-import { readClientTls } from "../config/resolve/client_tls.ts";
-import { readSecrets } from "../bridge/client/secrets.ts";
+import { type Credentials, listenersWithoutIdentity } from "../auth/credentials.ts";
 import { BridgeRoutes } from "../bridge/describe.ts";
 import type { Configuration } from "../config/configuration.ts";
-import { Findings } from "../config/yaml/finding.ts";
 import { visible } from "../platform/text/visible.ts";
 import { ignoredVariableWarnings } from "../config/defaults/ignored_variables.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
@@ -21,7 +14,7 @@ import { writeOut } from "../config/output.ts";
 import { retentionsOf } from "../config/retention.ts";
 import type { Settings } from "../config/settings.ts";
 import { DEFAULT_LOAD_OPTIONS, type LoadOptions } from "../config/walk.ts";
-import { certificateWarnings, checkTlsFiles } from "../listeners/tls/files.ts";
+import { certificateWarnings } from "../listeners/tls/files.ts";
 import { systemClock } from "../platform/time/clock.ts";
 import { readNamedFile } from "../platform/files.ts";
 import { LogfmtLog } from "../platform/log/log.ts";
@@ -32,9 +25,10 @@ import { type ConfigurationChoice, readArguments } from "./arguments.ts";
 import { helpText } from "./flags.ts";
 import { CONFIGURATION_FILE } from "./init_template.ts";
 import { missingFolders } from "../server/folders.ts";
+import { readReferencedFiles, type ReferencedFiles } from "../server/referenced_files.ts";
+import type { StartVerdict } from "./start_verdict.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
-import { parseDefinitions } from "../amqp/definitions/document.ts";
 import { bindingWarnings } from "../auth/acl/file/binding_warnings.ts";
 import { takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce } from "../platform/async/steps.ts";
@@ -60,6 +54,7 @@ export interface Dependencies {
   /** Optional, like the two above, so that tests can run without real files. */
   readonly retainedWarnings?: (configuration: Configuration) => Promise<RetainedWarnings>;
   readonly settingWarnings?: (loaded: ConfigurationPair) => Promise<readonly string[]>;
+  readonly judgeStart?: (configuration: Configuration, strict: boolean) => Promise<StartVerdict>;
   readonly options: LoadOptions;
 }
 
@@ -80,6 +75,8 @@ export function realDependencies(
       (await import("./retained_warnings.ts")).retainedWarnings(configuration),
     settingWarnings: async (loaded) =>
       (await import("../server/warnings/for_check.ts")).warningsForCheck(loaded),
+    judgeStart: async (configuration, strict) =>
+      (await import("./start_verdict.ts")).judgeStart(configuration, strict),
     options: {
       ...DEFAULT_LOAD_OPTIONS,
       readFile: (path) => readNamedFile(path, true),
@@ -111,7 +108,7 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
       const file = fileOf(command, on);
       const variables = on.options.overrides?.variables ?? {};
       if (file !== NO_FILE || command.port || command.data || configures(variables)) {
-        return await checkConfig(file, command.output, withFlags(command, on));
+        return await checkConfig(file, command, withFlags(command, on));
       }
       on.stderr("saguin: --check-config names no file; write --check-config FILE\n");
       return REFUSED;
@@ -172,15 +169,8 @@ function withFlags({ port, data }: ConfigurationChoice, on: Dependencies): Depen
   return { ...on, options: { ...on.options, overrides } };
 }
 
-interface Loaded {
-  readonly configuration: Configuration;
-  readonly settings: Settings;
-  readonly credentials: Credentials;
+interface Loaded extends ConfigurationPair, ReferencedFiles {
   readonly harmless?: string;
-  /** One sentence for each key for tokens that cannot be used. */
-  readonly skippedKeys: readonly string[];
-  /** The errors in the files that the configuration refers to. Empty if they have none. */
-  readonly findings: string;
 }
 
 /** If the configuration itself is invalid, returns only the error report. */
@@ -199,51 +189,15 @@ async function load(file: string, on: Dependencies): Promise<Loaded | Pick<Loade
   if (loading.settings.emptyFile) {
     on.stderr(`warning: ${visible(file)} is empty, so every key has its default\n`);
   }
-  const findings = new Findings();
-  const { readFile } = on.options;
-  const credentials = loadCredentials(loading.configuration, readFile, findings);
-  const { bridges, files } = loading.configuration;
-  const backEnd = loading.configuration.auth?.http;
-  if (backEnd) readClientTls(backEnd, readFile, (file, says) => files.refuse(file, says, findings));
-  const jwt = loading.configuration.auth?.jwt;
-  const skippedKeys: string[] = [];
-  if (jwt !== undefined) {
-    const { readJwtFiles } = await import("../auth/jwt/keys.ts");
-    const { skipped } = readJwtFiles(jwt, readFile, (file, says) => {
-      if (file !== undefined) return files.refuse(file, says, findings);
-      const { place, path } = loading.settings.at("broker.auth.jwt.secret")!;
-      findings.add(place, path, says);
-    });
-    const from = jwt.jwksFile ?? jwt.publicKeyFile;
-    for (const { key, why } of skipped) {
-      skippedKeys.push(`key ${key} of ${from} is skipped: it ${why}`);
-    }
-  }
-  for (const bridge of bridges) {
-    readSecrets(bridge, readFile, (file, says) => files.refuse(file, says, findings));
-  }
-  for (const provider of loading.configuration.storage.providers.values()) {
-    if (provider.type === "postgresql" && provider.passwordFile) {
-      files.read(provider.passwordFile, readFile, findings);
-    }
-  }
-  const definitionsFile = loading.configuration.amqp?.definitionsFile;
-  if (definitionsFile !== undefined) {
-    const bytes = files.read(definitionsFile, readFile, findings);
-    const definitions = bytes && parseDefinitions(bytes);
-    if (typeof definitions === "string") files.refuse(definitionsFile, definitions, findings);
-  }
-  checkTlsFiles(loading.configuration, readFile, findings);
-  return {
-    ...loading,
-    credentials,
-    skippedKeys,
-    findings: findings.empty ? "" : findings.report(file),
-  };
+  return { ...loading, ...await readReferencedFiles(loading, on.options.readFile) };
 }
 
 /** With `output`, the configuration goes to standard output and the summary to standard error. */
-async function checkConfig(file: string, output: boolean, on: Dependencies): Promise<number> {
+async function checkConfig(
+  file: string,
+  { output, strict }: { readonly output: boolean; readonly strict?: boolean },
+  on: Dependencies,
+): Promise<number> {
   const loaded = await load(file, on);
   if (!("configuration" in loaded)) {
     on.stderr(loaded.findings);
@@ -253,6 +207,7 @@ async function checkConfig(file: string, output: boolean, on: Dependencies): Pro
   const findings = harmless + loaded.findings;
   const good = findings === "";
   let summary = "";
+  let fails = false;
   if (good) {
     const retained = await on.retainedWarnings?.(loaded.configuration);
     warn(loaded, on);
@@ -261,17 +216,26 @@ async function checkConfig(file: string, output: boolean, on: Dependencies): Pro
     }
     for (const sentence of loaded.skippedKeys) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const sentence of retained?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
-    summary = summaryOf(file, loaded) + (retained?.note ? `note: ${visible(retained.note)}\n` : "");
+    const start = await on.judgeStart?.(loaded.configuration, strict === true);
+    for (const sentence of start?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
+    for (const error of start?.refusals ?? []) {
+      on.stderr(`warning: the broker will not start: ${failure(error)}\n`);
+    }
+    fails = Boolean(strict && start?.refusals.length);
+    summary = `${visible(file)}: ${fails ? "the broker will not start" : "ok"}\n` +
+      summaryOf(loaded);
+    const notes = retained?.note ? [`note: ${retained.note}`] : [];
+    for (const line of [...start?.lines ?? [], ...notes]) summary += `${visible(line)}\n`;
   } else on.stderr(findings);
   if (output) {
     on.stderr(summary);
     on.stdout(writeOut(settings));
   } else on.stdout(summary);
-  return good ? DONE : REFUSED;
+  return good && !fails ? DONE : REFUSED;
 }
 
-function summaryOf(file: string, { configuration, settings }: Loaded): string {
-  let summary = `${visible(file)}: ok\n`;
+function summaryOf({ configuration, settings }: Loaded): string {
+  let summary = "";
   for (const channel of configuration.channels) {
     const derived = channel.type === "append" && channel.deadLetterOf !== undefined;
     if (!derived) summary += `channel "${channel.name}" (${channel.type})\n`;

@@ -5,14 +5,13 @@ import type {
   ProviderConfiguration,
 } from "../config/configuration.ts";
 import { ageOf, fromMilliseconds, type Nanoseconds, systemClock } from "../platform/time/clock.ts";
-import { behindLinks } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
 import { RETAINED } from "../storage/contract.ts";
 import { decodeChannels } from "../storage/snapshot/decode.ts";
 import { openFile } from "../storage/snapshot/file_header.ts";
 import { channelFile } from "../storage/snapshot/file_names.ts";
 import { FileKind } from "../storage/snapshot/format.ts";
-import { openInPlace, sizeOf } from "../storage/sqlite/workers/connection.ts";
+import { openLeavingNoFile, sizeOf } from "../storage/sqlite/workers/connection.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { counted } from "./counted.ts";
 import { iterate } from "../storage/sqlite/workers/statements.ts";
@@ -28,8 +27,8 @@ interface RetainedTopic {
 }
 
 /**
- * Files are read without a lock. A check connects to no server, and cannot see the memory of a
- * running broker, so a `note` says what was not counted.
+ * Files are read without a lock. This count covers neither PostgreSQL nor the memory of a running
+ * broker, so a `note` says what was not counted.
  */
 export function retainedWarnings(
   { channels, retained, storage }: Configuration,
@@ -88,7 +87,7 @@ function retainedTopics(provider: ProviderConfiguration): Iterable<RetainedTopic
 
 function* inDatabase(filePath: string): Iterable<RetainedTopic> {
   if (sizeOf(filePath) === 0) return;
-  const database = openInPlace(behindLinks(filePath));
+  const database = openLeavingNoFile(filePath);
   try {
     yield* iterate<RetainedTopic>(
       database,

@@ -19,7 +19,7 @@ export interface ReloadRoom {
   isOpen(provider: string): boolean;
   /** A new queue channel would hide the messages of an AMQP queue with the same name. */
   hasAmqpQueue(name: string): boolean;
-  /** The tables whose change must wait, because it would fail or hide rows from queries. */
+  /** The tables whose change must wait, because it would hide rows from queries. */
   readonly heldTables?: ReadonlySet<string>;
 }
 

@@ -36,11 +36,14 @@ channels:
 \`\`\`
 
 \`\`\`sh
-saguin --check-config saguin.yaml
+saguin --check-config saguin.yaml --strict
 saguin --config saguin.yaml
 \`\`\`
 
-The check lists every error with its line. With \`--output\` it prints the configuration with its defaults.
+The check lists every error with its line. It also reads the stored data, even beside the running broker, and warns if the broker
+will not start. With \`--strict\` it then exits with 1, and it lists the ports and any data that it could not read, so run it as the
+broker's user or root. A port in use counts as an error only if all providers are SQLite files that no broker has open.
+\`--output\` prints the configuration with its defaults.
 [Operations](operations.md) says which changes a reload applies, and [annotated.yaml](../../fixtures/annotated.yaml) uses every key.
 
 A file is *complete* if it writes \`broker.id\`, each listener's address, each provider's type and location, and all four keys of

@@ -130,6 +130,7 @@ export class Listener {
         : "";
       throw new Error(
         `${configuration.path}: cannot listen on ${where}: ${errorText(error)}${help}`,
+        { cause: error },
       );
     }
   }

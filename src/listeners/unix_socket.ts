@@ -71,17 +71,22 @@ function listen(path: string): Deno.UnixListener {
 
 /** The caller must have locked `<path>.lock`, which proves that no broker uses the socket. */
 function removeStale(path: string): void {
+  if (hasSocket(path)) Deno.removeSync(path);
+}
+
+/** @throws Error if something else is at the path */
+export function hasSocket(path: string): boolean {
   let found: Deno.FileInfo;
   try {
     found = Deno.lstatSync(path);
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return;
+    if (error instanceof Deno.errors.NotFound) return false;
     throw error;
   }
   if (!found.isSocket) {
     throw new Error("there is something that is not a socket; it was left alone");
   }
-  Deno.removeSync(path);
+  return true;
 }
 
 /**

@@ -96,6 +96,17 @@ export function missingFolders(configuration: Configuration): string[] {
   });
 }
 
+/** @throws the start's error if something is in the way of a folder */
+export function demandFolders(configuration: Configuration): void {
+  for (const needed of neededBy(configuration)) {
+    try {
+      missingUpTo(needed.folder);
+    } catch (error) {
+      throw new Error(cannotMake(needed, error), { cause: error });
+    }
+  }
+}
+
 /** Creates missing folders at start, and remembers them so that a failed start can remove them. */
 export class MadeFolders {
   readonly #made: string[] = [];

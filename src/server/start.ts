@@ -88,6 +88,10 @@ export async function startBroker(
       for (const socket of sockets) socket.bindFurther(log);
     } else if (!await awaitLeases(providers, stop.requested, log)) return STOPPED;
     services.warnOf(await settingWarnings({ configuration, settings }));
+    // A takeover has no time for this.
+    if (configuration.ingest !== undefined && !configuration.standby) {
+      await (await import("./forecast/stored.ts")).warnOfLosses(configuration, log);
+    }
     broker = await Broker.open(
       context,
       configuration,

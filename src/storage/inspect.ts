@@ -2,7 +2,7 @@
 import type { ProviderConfiguration } from "../config/configuration.ts";
 import { RETAINED } from "./contract.ts";
 import { USER_NOTES } from "./notes.ts";
-import { openToInspect, sizeOf } from "./sqlite/workers/connection.ts";
+import { openLeavingNoFile, sizeOf } from "./sqlite/workers/connection.ts";
 
 type DatabaseConfiguration = Exclude<ProviderConfiguration, { type: "memory" }>;
 
@@ -18,7 +18,7 @@ export async function inspect<T>(
 ): Promise<T | undefined> {
   if (provider.type === "sqlite") {
     if (sizeOf(provider.filePath) === 0) return undefined;
-    const database = openToInspect(provider.filePath);
+    const database = openLeavingNoFile(provider.filePath);
     try {
       return await read((sql) => Promise.resolve(database.prepare(sql).all().map(Object.values)));
     } finally {

@@ -5,6 +5,8 @@ import { StorageFailure } from "./contract.ts";
 
 const TRY_EVERY_MS = 100;
 
+const NO_LOCK_FILE = "is not a lock file; if nothing uses it, remove it";
+
 const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
 const SQLITE_CORRUPT = 11;
@@ -79,7 +81,7 @@ export class ProviderLock {
       if (code === SQLITE_BUSY) throw refused("is held by another broker", error);
       if (created) Deno.removeSync(path);
       if (code === SQLITE_NOTADB) {
-        throw refused("is not a lock file; if nothing uses it, remove it", error);
+        throw refused(NO_LOCK_FILE, error);
       }
       if (error instanceof Deno.errors.NotFound) {
         throw refused("cannot be made: its directory is not there; make it first", error);
@@ -137,6 +139,25 @@ function claim(database: DatabaseSync): void {
   }
 }
 
+/**
+ * Looks at a lock file without locking it. This process must not hold the lock, because closing the
+ * file would release it.
+ * @throws StorageFailure if a start could not use the file
+ */
+export function demandLockFile(path: string, provider: string): void {
+  if (inodeAt(path) === undefined) return;
+  using file = Deno.openSync(path);
+  const head = new Uint8Array(16);
+  // SQLite takes a file of one byte for an empty one.
+  if ((file.readSync(head) ?? 0) <= 1 || new TextDecoder().decode(head) === "SQLite format 3\0") {
+    return;
+  }
+  throw new StorageFailure(
+    "failed",
+    `storage provider "${provider}": lock ${path} ${NO_LOCK_FILE}`,
+  );
+}
+
 /** Returns false, without opening the file, if it exists already. */
 export function createPrivate(path: string): boolean {
   try {
@@ -154,7 +175,7 @@ export function isReadOnly(error: unknown): boolean {
     error instanceof Deno.errors.PermissionDenied || /\(os error 30\)/.test(String(error));
 }
 
-function inodeAt(path: string): number | null | undefined {
+export function inodeAt(path: string): number | null | undefined {
   try {
     return Deno.statSync(path).ino;
   } catch (error) {

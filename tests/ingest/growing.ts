@@ -36,7 +36,7 @@ function hourly(values: string, keys = ""): string {
   return `{table: hourly, by: [device], values: [${values}], ${keys}}`;
 }
 
-function insert(ms: number, doc: string): string {
+export function insert(ms: number, doc: string): string {
   return `INSERT INTO readings (_topic, _received_at, doc) VALUES ('plant/a/d1', ${ms}, '${doc}')`;
 }
 

@@ -11,7 +11,8 @@ import { loadCredentials } from "../credentials.ts";
 import { parseUser } from "./store.ts";
 import type { StoredUser } from "./user.ts";
 
-const SELECT = `SELECT topic, payload FROM latest_values WHERE channel = '${USER_NOTES}'`;
+export const SELECT_USERS =
+  `SELECT topic, payload FROM latest_values WHERE channel = '${USER_NOTES}'`;
 
 type StoredValue = [topic: string, payload: Uint8Array];
 
@@ -28,7 +29,7 @@ export async function inspectUsers(
   const provider = storage.providers.get(auth!.users!.storage)!;
   const rows = provider.type === "memory"
     ? []
-    : await inspect(provider, (select) => select(SELECT));
+    : await inspect(provider, (select) => select(SELECT_USERS));
   const users = (rows as StoredValue[] | undefined ?? [])
     .map(([topic, payload]) => parseUser({ topic, payload }, provider.name));
   // A password file that cannot be read is left out here. `--check-config` reports it.

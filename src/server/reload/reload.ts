@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { packetTrace } from "../../broker/diagnostics/trace.ts";
 import { waitingForRestart } from "../../config/changes.ts";
 import type { Configuration } from "../../config/configuration.ts";
@@ -58,7 +59,11 @@ export async function reload(
     log.error("nothing was reloaded", { error: `${file} is empty` });
     return;
   }
-  const settings = settingsInForce(running.inForce, loading, room);
+  const [old, now] = [running.inForce.configuration, loading.configuration];
+  const heldTables = isDeepStrictEqual(old.ingest, now.ingest)
+    ? undefined
+    : await (await import("./forecast.ts")).tablesToHold(old, now, log);
+  const settings = settingsInForce(running.inForce, loading, { ...room, heldTables });
   const next = resolve(settings, file);
   const changes: PreparedReload[] = [];
   try {
@@ -81,6 +86,7 @@ export async function reload(
       keys: waiting.length,
       first: waiting.slice(0, MOST_KEYS).join(","),
     });
+    await (await import("./forecast.ts")).warnOfRestart(next, loading, log);
   }
   logRetention(log, settings, before.settings);
   for (const change of changes) change.report(log);

@@ -104,12 +104,12 @@ const FAULTS: readonly (readonly [kind: string, where: string])[] = [
   ["has rows without a time of receipt", "typeof(_received_at) <> 'integer'"],
 ];
 
-function isIngestTable(database: DatabaseSync, name: string): boolean {
+export function isIngestTable(database: DatabaseSync, name: string): boolean {
   const columns = columnsOf(database, name);
   return FIXED_COLUMNS.every((column, i) => columns[i] === column);
 }
 
-function columnsOf(database: DatabaseSync, table: string): string[] {
+export function columnsOf(database: DatabaseSync, table: string): string[] {
   return database.prepare("SELECT name FROM pragma_table_xinfo(?) ORDER BY cid").all(table)
     .map(({ name }) => name as string);
 }

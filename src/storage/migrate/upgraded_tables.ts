@@ -42,7 +42,7 @@ export function upgradedTables(file: DatabaseSync, tables: readonly string[]): D
   }
 }
 
-function copyRows(from: DatabaseSync, into: DatabaseSync, table: string): void {
+export function copyRows(from: DatabaseSync, into: DatabaseSync, table: string): void {
   const columns = from.prepare("SELECT name FROM pragma_table_info(?)").all(table);
   const insert = into.prepare(`INSERT INTO ${table} VALUES (${columns.map(() => "?")})`);
   const rows = iterate<string[]>(from, `SELECT * FROM ${table}`, [], "bigint arrays");

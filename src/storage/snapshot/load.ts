@@ -158,9 +158,7 @@ export class SnapshotLoader {
         const state = content.find(({ name }) => name === channel);
         if (state === undefined) continue;
         if (state.kind !== kind) {
-          throw new SnapshotFault(
-            `holds channel ${channel} as ${state.kind}, and it is configured as ${kind}`,
-          );
+          throw new SnapshotFault(otherKind(channel, state.kind, kind));
         }
         checkChannel(state);
         channels.push(header.writtenAt < last.at ? this.#withoutHolds(file, state) : state);
@@ -282,6 +280,10 @@ export class SnapshotLoader {
   #path(file: string): string {
     return `${this.directory.path}/${file}`;
   }
+}
+
+export function otherKind(channel: string, stored: string, configured: string): string {
+  return `holds channel ${channel} as ${stored}, and it is configured as ${configured}`;
 }
 
 /** Without a manifest, the newest undamaged file gives the time of the last shutdown. */

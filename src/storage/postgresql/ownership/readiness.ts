@@ -7,7 +7,7 @@ import { type ConnectionOptions, PostgresqlConnection, type Target } from "../co
 import { GatheringRunner } from "../gathering.ts";
 import { checkKinds } from "../opening.ts";
 import { TABLES, THIS_SCHEMA } from "../schema.ts";
-import { Raised, rowsOf, type Runner } from "../statement.ts";
+import { Raised, rowsOf, type Runner, type Statement } from "../statement.ts";
 import { isLockTimeout, LIMIT_LOCK_WAITS } from "../tables/locks.ts";
 import { changesOf, columnsToDrop } from "../tables/schema.ts";
 
@@ -21,6 +21,12 @@ const RIGHTS = `SELECT saguin_raise('${Raised.Refused}', format(
     'permission denied for table %s; the user needs every right on the schema and its tables', relname))
   FROM pg_class, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS needed
   WHERE relnamespace = ${THIS_SCHEMA} AND relname = ANY($1) AND NOT has_table_privilege(oid, needed)`;
+
+export const CHECK_RIGHTS: Statement = [RIGHTS, [
+  ...Object.keys(TABLES),
+  "saguin_owner",
+  "saguin_lease",
+]];
 
 /**
  * SQL that fails if the columns `$2` cannot be dropped from the table `$1` because a view or
@@ -55,7 +61,7 @@ export async function checkAhead(
       // One snapshot hides the changes that the owner makes to its tables meanwhile.
       ["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"],
       LIMIT_LOCK_WAITS,
-      [RIGHTS, [...Object.keys(TABLES), "saguin_owner", "saguin_lease"]],
+      CHECK_RIGHTS,
       checkKinds(specs),
     ]);
     for (const table of tables) {

@@ -426,10 +426,14 @@ interface FileAccess {
  * Applies the mode and group to the database and its `-wal` and `-shm` files, so that another user's
  * program can read them. Call it while the database is open, so that all three exist.
  */
-function grantAccess(filePath: string, { fileMode, fileGroup }: FileAccess): void {
+export function grantAccess(
+  filePath: string,
+  { fileMode, fileGroup }: FileAccess,
+  paths = [filePath, `${filePath}-wal`, `${filePath}-shm`],
+): void {
   try {
     const group = fileGroup === undefined ? undefined : groupId(fileGroup);
-    for (const path of [filePath, `${filePath}-wal`, `${filePath}-shm`]) {
+    for (const path of paths) {
       if (group !== undefined && Deno.statSync(path).gid !== group) {
         Deno.chownSync(path, null, group);
       }

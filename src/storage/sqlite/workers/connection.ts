@@ -2,7 +2,7 @@ import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { temporaryFolder } from "../../../platform/temporary_folder.ts";
-import { isReadOnly, sqliteCode } from "../../lock.ts";
+import { inodeAt, isReadOnly, sqliteCode } from "../../lock.ts";
 import type { Failure } from "../../database/messages.ts";
 import { demandSameFiles, type OpenedFile } from "../file_identity.ts";
 import { PAGE_SIZE } from "../page_size.ts";
@@ -143,6 +143,31 @@ export function openCopy(
   } finally {
     if (folder !== undefined) Deno.removeSync(folder, { recursive: true });
   }
+}
+
+/** Up to this size, copying a database takes about a second on an SD card. */
+const MOST_COPIED_BYTES = 32 * 1024 * 1024;
+
+/**
+ * Opens a database for reading, and adds no file to its folder. SQLite cannot read a database without
+ * its `-wal` and `-shm` files, and the broker could not use those of another user. So if they are
+ * missing, a copy is read. A large database is read in place by its owner or root, for whom SQLite
+ * makes these files with the right owner and removes them again.
+ */
+export function openLeavingNoFile(path: string): DatabaseSync {
+  const filePath = behindLinks(path);
+  if (sizeOf(`${filePath}-shm`) > 0 && inodeAt(`${filePath}-wal`) !== undefined) {
+    return new DatabaseSync(filePath, { readOnly: true, timeout: BUSY_TIMEOUT_MS });
+  }
+  const why = "no broker has it open";
+  const { size, uid, mode } = Deno.statSync(filePath);
+  const logged = sizeOf(`${filePath}-wal`);
+  // If this user may not read the file, the error should say that.
+  Deno.openSync(filePath).close();
+  if (size + logged <= MOST_COPIED_BYTES) return openCopy(filePath, why, openInPlace);
+  const mayWrite = Deno.uid() === 0 || Deno.uid() === uid && (mode! & 0o200) !== 0;
+  if (mayWrite && logged === 0) return openInPlace(filePath);
+  throw new Deno.errors.InvalidData(`${why}, and reading it would leave files beside it`);
 }
 
 /** Like `openToInspect`, but the first read fails where that would read a copy. */

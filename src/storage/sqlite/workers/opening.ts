@@ -59,11 +59,8 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
     const pageSize = Number(pragma(database, "page_size").page_size);
     const ceiling = ceilingOf(request, pageSize);
     const channels = upgradeAndLoad(database, request, say);
-    countEntries(database, channels.all());
     const opened: Opened = {
-      counters: countersOf(channels.all()),
-      positions: channels.all().map((channel) => positionsOf(database!, channel)),
-      unclaimed: unclaimedIn(database, request.stores),
+      ...contentsOf(database, channels, request.stores),
       pageSize,
       pages: Number(pragma(database, "page_count").page_count),
       freePages: Number(pragma(database, "freelist_count").freelist_count),
@@ -77,6 +74,19 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
     }
     throw error;
   }
+}
+
+export function contentsOf(
+  database: DatabaseSync,
+  channels: StoredChannels,
+  stores: readonly StoreSpec[],
+): Pick<Opened, "counters" | "positions" | "unclaimed"> {
+  countEntries(database, channels.all());
+  return {
+    counters: countersOf(channels.all()),
+    positions: channels.all().map((channel) => positionsOf(database, channel)),
+    unclaimed: unclaimedIn(database, stores),
+  };
 }
 
 /**
@@ -118,9 +128,9 @@ function countEntries(database: DatabaseSync, channels: readonly StoredChannel[]
  * The upgrade and the load happen in one transaction, so the upgrade is rolled back if a stored
  * channel conflicts with the configuration.
  */
-function upgradeAndLoad(
+export function upgradeAndLoad(
   database: DatabaseSync,
-  { filePath, stores }: OpenWriter,
+  { filePath, stores }: Pick<OpenWriter, "filePath" | "stores">,
   say: Say,
 ): StoredChannels {
   const from = schemaVersion(database);
@@ -182,17 +192,19 @@ function freeBytes(database: DatabaseSync): number {
  */
 function inspect(filePath: string): boolean {
   const readOnly = sizeOf(filePath + "-wal") > 0;
-  let database: DatabaseSync | undefined;
+  using database = new DatabaseSync(filePath, { readOnly });
+  return isEmpty(database);
+}
+
+/** @throws Error if this broker cannot read the database */
+export function isEmpty(database: DatabaseSync): boolean {
   try {
-    database = new DatabaseSync(filePath, { readOnly });
     const fault = schemaFault(database);
     if (fault !== undefined && fault !== "new") throw new Error(fault);
     return fault === "new";
   } catch (error) {
     if (sqliteCode(error) === SQLITE_NOTADB) throw new Error("is not a SQLite database");
     throw error;
-  } finally {
-    database?.close();
   }
 }
 
@@ -200,7 +212,10 @@ function inspect(filePath: string): boolean {
  * Converts the size limit `max_bytes` into two page counts: a lower limit for publishes, and the
  * total limit. The pages in between are reserved for other writes.
  */
-function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
+export function ceilingOf(
+  request: Pick<OpenWriter, "maxBytes" | "reserveBytes">,
+  pageSize: number,
+): Opened["ceiling"] {
   if (request.maxBytes === undefined) return undefined;
   const total = Math.floor(request.maxBytes / pageSize);
   const publish = total - Math.ceil(request.reserveBytes / pageSize);

@@ -1,0 +1,51 @@
+/** Tells `--check-config` what a start would say. */
+import { providersInUse } from "../broker/broker.ts";
+import type { Configuration } from "../config/configuration.ts";
+import { behindLinks } from "../platform/files.ts";
+import { errorText } from "../platform/log/log.ts";
+import { forecastStart } from "../server/forecast/data.ts";
+import { tryPorts } from "../server/forecast/ports.ts";
+import { lossesIn } from "../server/forecast/stored.ts";
+import { sizeOf } from "../storage/sqlite/workers/connection.ts";
+
+export interface StartVerdict {
+  readonly refusals: readonly Error[];
+  readonly warnings: readonly string[];
+  /** What `--strict` adds to the summary. */
+  readonly lines: readonly string[];
+}
+
+export async function judgeStart(
+  configuration: Configuration,
+  strict: boolean,
+): Promise<StartVerdict> {
+  const { refusals, passed, unread } = await forecastStart(configuration);
+  const warnings: string[] = [];
+  for (const provider of passed) {
+    try {
+      warnings.push(...(await lossesIn(provider, configuration)).map(({ says }) => says));
+    } catch (error) {
+      // The start does not read the rows of tables, so a failure here does not stop it.
+      unread.push(`provider ${provider.name}: the rows of its tables: ${errorText(error)}`);
+    }
+  }
+  if (!strict) return { refusals, warnings, lines: [] };
+  const isStopped = unread.length + refusals.length === 0 && hasClosedFiles(configuration);
+  const lines: string[] = [];
+  for (const { protocol, name, where, error } of await tryPorts(configuration)) {
+    // The running broker may be what listens there, and its user may have rights that this one lacks.
+    const inUse = error?.cause instanceof Deno.errors.AddrInUse;
+    const mayPass = inUse ? !isStopped : error?.cause instanceof Deno.errors.PermissionDenied;
+    if (error !== undefined && !mayPass) refusals.push(error);
+    lines.push(`port: ${where} for ${protocol} listener "${name}"${inUse ? ", in use now" : ""}`);
+  }
+  return { refusals, warnings, lines: [...lines, ...unread.map((data) => `not read: ${data}`)] };
+}
+
+/** Returns true if the broker has only SQLite files, and no process has one of them open. */
+function hasClosedFiles(configuration: Configuration): boolean {
+  return [...providersInUse(configuration)].every((name) => {
+    const provider = configuration.storage.providers.get(name)!;
+    return provider.type === "sqlite" && sizeOf(`${behindLinks(provider.filePath)}-shm`) === 0;
+  });
+}

@@ -1,0 +1,119 @@
+/** Says what a start would make of the stored data. It takes no lock and changes nothing. */
+import { demandRecoverable } from "../../amqp/stored_names.ts";
+import { SELECT_USERS } from "../../auth/users/inspect.ts";
+import { parseUser } from "../../auth/users/store.ts";
+import { providersInUse, storesOf } from "../../broker/broker.ts";
+import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
+import { behindLinks } from "../../platform/files.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { demandLockFile, isReadOnly } from "../../storage/lock.ts";
+import { rehearseSnapshots } from "../../storage/snapshot/rehearsal.ts";
+import { grantAccess } from "../../storage/sqlite/loop/provider.ts";
+import { type StoredData, Unreadable } from "../../storage/stored_data.ts";
+import { demandFolders } from "../folders.ts";
+import { openStored } from "./stored.ts";
+
+export interface Forecast {
+  /** The errors with which a start would fail, at most one for each provider. */
+  readonly refusals: Error[];
+  /** The providers on whose data a start would succeed. */
+  readonly passed: ProviderConfiguration[];
+  /** One sentence for each provider whose data could not be read. */
+  readonly unread: string[];
+}
+
+/** @param running the configuration in force, if this process is the running broker */
+export async function forecastStart(
+  configuration: Configuration,
+  running?: Configuration,
+): Promise<Forecast> {
+  const forecast: Forecast = { refusals: [], passed: [], unread: [] };
+  try {
+    demandFolders(configuration);
+  } catch (error) {
+    if (!isReadOnly((error as Error).cause)) return { ...forecast, refusals: [error as Error] };
+  }
+  for (const name of providersInUse(configuration)) {
+    const provider = configuration.storage.providers.get(name)!;
+    try {
+      await rehearse(configuration, provider, running);
+      forecast.passed.push(provider);
+      if (running === undefined && provider.type === "memory" && provider.snapshotDir) {
+        forecast.unread.push(`provider ${name}: what a running broker has in memory`);
+      }
+    } catch (error) {
+      const isUnread = error instanceof Unreadable || isReadOnly(error) ||
+        provider.type === "memory" && isReadOnly((error as Error).cause);
+      if (isUnread) forecast.unread.push(`provider ${name}: ${errorText(error)}`);
+      else forecast.refusals.push(error as Error);
+    }
+  }
+  return forecast;
+}
+
+/** Returns what tells a provider's data from that of others. */
+function placeOf(provider: ProviderConfiguration): string | undefined {
+  if (provider.type === "sqlite") return behindLinks(provider.filePath);
+  return provider.type === "memory" ? provider.snapshotDir : undefined;
+}
+
+async function rehearse(
+  configuration: Configuration,
+  provider: ProviderConfiguration,
+  running: Configuration | undefined,
+): Promise<void> {
+  const { amqp, auth, ingest, limits } = configuration;
+  const { name } = provider;
+  const [stores, place] = [storesOf(configuration, name), placeOf(provider)];
+  const ours = running && place &&
+    [...providersInUse(running)].find((each) =>
+      placeOf(running.storage.providers.get(each)!) === place
+    );
+  if (provider.type === "memory") {
+    if (place) {
+      await rehearseSnapshots(name, place, stores, ours ? storesOf(running, ours) : undefined);
+    }
+    return;
+  }
+  if (provider.type === "sqlite") {
+    // Closing a file would release the locks that this process has on it.
+    if (!ours) demandLockFile(`${place}.lock`, name);
+    grantAccess(place!, provider, []);
+  }
+  await using data = await openStored(provider);
+  const explained = <T>(work: () => Promise<T>) =>
+    Promise.try(work).catch((error) => Promise.reject(data.explain(error)));
+  const reserveBytes = limits.maxMessageSize + limits.maxHeaderBytes;
+  await explained(() =>
+    data.rehearse({
+      stores,
+      amqp: amqp?.storage === name,
+      ingest: ingest?.storage === name ? ingest.tables : [],
+      reserveBytes,
+      isOpen: Boolean(ours),
+    })
+  );
+  const rows = (table: string, sql: string) => explained(() => rowsIn(data, table, sql));
+  if (auth?.users?.storage === name) {
+    for (const [topic, payload] of await rows("latest_values", SELECT_USERS)) {
+      parseUser({ topic: topic as string, payload: payload as Uint8Array }, name);
+    }
+  }
+  if (amqp?.storage === name) {
+    demandRecoverable(amqp.vhost, {
+      exchanges: await rows(
+        "amqp_exchange",
+        "SELECT name, type FROM amqp_exchange WHERE name <> ''",
+      ),
+      queues: await rows("amqp_queue", "SELECT name FROM amqp_queue"),
+      hosts: await rows(
+        "saguin_amqp_definition",
+        "SELECT DISTINCT vhost FROM saguin_amqp_definition",
+      ),
+    });
+  }
+}
+
+async function rowsIn(data: StoredData, table: string, sql: string): Promise<unknown[][]> {
+  return (await data.columns(table)).length === 0 ? [] : await data.select(sql);
+}

@@ -1,0 +1,47 @@
+/** Compares the stored tables with a configuration, for the check, a start and a reload. */
+import type { DatabaseSync } from "node:sqlite";
+import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
+import { type Loss, lossesOf } from "../../ingest/losses.ts";
+import { errorText, type Log } from "../../platform/log/log.ts";
+import { SqliteInspection } from "../../storage/sqlite/inspection.ts";
+import { openInPlace } from "../../storage/sqlite/workers/connection.ts";
+import type { StoredData } from "../../storage/stored_data.ts";
+
+export async function openStored(
+  provider: Exclude<ProviderConfiguration, { type: "memory" }>,
+  openFile?: (path: string) => DatabaseSync,
+): Promise<StoredData> {
+  if (provider.type === "sqlite") return new SqliteInspection(provider, openFile);
+  const { PostgresqlInspection } = await import("../../storage/postgresql/inspection.ts");
+  return new PostgresqlInspection(provider);
+}
+
+/** @throws Error if the tables cannot be read */
+export async function lossesIn(
+  provider: ProviderConfiguration,
+  { ingest }: Configuration,
+): Promise<Loss[]> {
+  if (provider.type === "memory") return [];
+  await using data = await openStored(provider);
+  const tables = ingest?.storage === provider.name ? ingest.tables : [];
+  return await lossesOf(data, tables, () => data.ranUntil);
+}
+
+export function logLosses(losses: readonly Loss[], log: Log): void {
+  for (const { table, says } of losses) {
+    log.warn("the configuration takes rows or figures out of queries", { table, how: says });
+  }
+}
+
+/** A start calls this before it changes the tables. */
+export async function warnOfLosses({ ingest, storage }: Configuration, log: Log): Promise<void> {
+  const provider = storage.providers.get(ingest!.storage)!;
+  if (provider.type === "memory") return;
+  try {
+    await using data = await openStored(provider, openInPlace);
+    logLosses(await lossesOf(data, ingest!.tables, () => 0), log);
+  } catch (error) {
+    // If the error matters, the start meets it again and reports it.
+    log.debug("the stored tables were not compared with the file", { error: errorText(error) });
+  }
+}

@@ -1,0 +1,59 @@
+/** What a reload learns about the whole new file, also about the parts that wait for a restart. */
+import { providersInUse } from "../../broker/broker.ts";
+import type { Configuration } from "../../config/configuration.ts";
+import type { ConfigurationPair } from "../../config/in_force.ts";
+import { timeColumnOf } from "../../config/ingest/table.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../config/walk.ts";
+import { errorText, type Log } from "../../platform/log/log.ts";
+import { forecastStart } from "../forecast/data.ts";
+import { listenersOf, tryPorts } from "../forecast/ports.ts";
+import { logLosses, lossesIn } from "../forecast/stored.ts";
+import { readReferencedFiles } from "../referenced_files.ts";
+
+/**
+ * Warns of the rows and figures that the new file takes out of queries. Returns the tables whose new
+ * time column would hide some, and which therefore wait for a restart.
+ */
+export async function tablesToHold(
+  running: Configuration,
+  now: Configuration,
+  log: Log,
+): Promise<Set<string>> {
+  const name = (running.ingest ?? now.ingest)!.storage;
+  if (!providersInUse(running).has(name)) return new Set();
+  const losses = await lossesIn(running.storage.providers.get(name)!, now).catch((error) => {
+    log.warn("the stored tables were not compared with the file", { error: errorText(error) });
+    return [];
+  });
+  logLosses(losses, log);
+  const timeIn = ({ ingest }: Configuration, name: string) =>
+    ingest?.tables.filter((table) => table.name === name).map(timeColumnOf).join();
+  return new Set(
+    losses.filter(({ table, ofTime }) => ofTime && timeIn(running, table) !== timeIn(now, table))
+      .map(({ table }) => table),
+  );
+}
+
+export async function warnOfRestart(
+  running: Configuration,
+  now: ConfigurationPair,
+  log: Log,
+): Promise<void> {
+  const { findings } = await readReferencedFiles(now, DEFAULT_LOAD_OPTIONS.readFile);
+  const { refusals, unread } = await forecastStart(now.configuration, running);
+  const own = listenersOf(running).map(({ listener }) =>
+    listener.kind !== "unix" && listener.address.port
+  );
+  const ports = (await tryPorts(now.configuration)).flatMap(({ port, error }) =>
+    error === undefined || error.cause instanceof Deno.errors.AddrInUse && own.includes(port!)
+      ? []
+      : [error]
+  );
+  for (const error of [findings.trim(), ...[...ports, ...refusals].map(errorText)]) {
+    if (error === "") continue;
+    log.warn("do not restart: the broker will not start with this file", {
+      error: error.replace(/\n */g, " "),
+    });
+  }
+  for (const data of unread) log.info("a restart was not tried on some data", { data });
+}

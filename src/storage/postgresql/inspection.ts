@@ -1,0 +1,149 @@
+/**
+ * Tries a start on a PostgreSQL schema in a read-only transaction. The start's own code plans the
+ * changes of the tables. They would lock out a running broker, so they are judged and not run.
+ */
+import type { PostgresqlProviderConfiguration } from "../../config/configuration.ts";
+import type { IngestTable } from "../../config/ingest/table.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { type OpeningRequest, type StoredData, Unreadable } from "../stored_data.ts";
+import {
+  ConnectionLost,
+  findServer,
+  NoPrimary,
+  placeOf,
+  type PostgresqlConnection,
+  sqlState,
+} from "./connection.ts";
+import { storageFailure } from "./failures.ts";
+import { GatheringRunner } from "./gathering.ts";
+import { checkKinds } from "./opening.ts";
+import { CHECK_RIGHTS } from "./ownership/readiness.ts";
+import { columnTypes, hasTables } from "./schema.ts";
+import { demand, Raised, type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
+import { changesOf, columnsToDrop, ingestTablesIn } from "./tables/schema.ts";
+import { HAS_STANDBY } from "./transactions.ts";
+
+const PATIENCE_MS = 5_000;
+
+/** The SQLSTATEs of a lock that was not granted, a timeout, and a server that shuts down. */
+const PASSING = /^(55P03|57)/;
+
+const MAY_CREATE = `coalesce(
+  (SELECT has_schema_privilege(oid, 'USAGE') AND has_schema_privilege(oid, 'CREATE')
+    FROM pg_namespace WHERE nspname = $1),
+  has_database_privilege(current_database(), 'CREATE'))`;
+
+/** Lists the objects that would keep the relation `$1`, or its column `$2`, from being dropped. */
+const DEPENDENTS =
+  `SELECT replace(pg_describe_object(classid, objid, objsubid), 'rule _RETURN on ', '')
+  FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = to_regclass(quote_ident($1))
+    AND ($2::text IS NULL OR refobjsubid = (SELECT attnum FROM pg_attribute WHERE attrelid = refobjid AND attname = $2))
+  GROUP BY classid, objid, objsubid HAVING every(deptype = 'n')`;
+
+const CHANGE =
+  /^(CREATE|ALTER|DROP) (TABLE|VIEW|INDEX) +"(\w+)"(?: DROP COLUMN IF EXISTS "(\w+)")?/;
+
+export class PostgresqlInspection implements StoredData, Runner {
+  ranUntil = 0;
+  readonly #reads = new GatheringRunner(this);
+  #connection: PostgresqlConnection | undefined;
+  #opened: Promise<boolean> | undefined;
+
+  constructor(private readonly settings: PostgresqlProviderConfiguration) {}
+
+  /** Connects at the first call, and returns true if a broker has created its tables. */
+  #open(): Promise<boolean> {
+    return this.#opened ??= (async () => {
+      this.#connection = await findServer(this.settings, {
+        silenceMs: 2 * PATIENCE_MS,
+        prepare: false,
+        settings: { statement_timeout: PATIENCE_MS },
+      });
+      // One snapshot hides the changes that a running broker makes meanwhile.
+      await rowsOf(this, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
+      if (!await hasTables(this)) return false;
+      const [[inUse]] = await rowsOf(this, "SELECT lease_ms > 0 FROM saguin_lease");
+      if (inUse) this.ranUntil = Date.now();
+      return true;
+    })();
+  }
+
+  run(statements: readonly Statement[]): Promise<Rows[]> {
+    return this.#connection!.run(statements);
+  }
+
+  select(sql: string): Promise<unknown[][]> {
+    return rowsOf(this.#reads, sql);
+  }
+
+  async columns(table: string): Promise<string[]> {
+    return await this.#open() ? [...(await columnTypes(this.#reads, table)).keys()] : [];
+  }
+
+  async ingestTables(): Promise<string[]> {
+    return await this.#open() ? await ingestTablesIn(this.#reads) : [];
+  }
+
+  outdatedColumns(table: IngestTable): Promise<string[]> {
+    return columnsToDrop(this.#reads, table);
+  }
+
+  isSameName(one: string, other: string): boolean {
+    return one === other;
+  }
+
+  async rehearse({ stores, ingest }: OpeningRequest): Promise<void> {
+    const isMade = await this.#open();
+    if (this.settings.acknowledge === "replicated") await rowsOf(this, `SELECT ${HAS_STANDBY}`);
+    if (!isMade) return void await rowsOf(this, ...this.#mayCreate());
+    await this.run([CHECK_RIGHTS, checkKinds(stores)]);
+    for (const table of ingest) await this.#judge(await changesOf(this.#reads, table));
+  }
+
+  #mayCreate(): Statement {
+    const says = "permission denied; grant the user USAGE and CREATE on the schema";
+    return demand(Raised.Refused, says, MAY_CREATE, this.settings.schema);
+  }
+
+  /** Fails as the server would at the first of these statements that it must refuse. */
+  async #judge(statements: readonly Statement[]): Promise<void> {
+    const checks: Statement[] = [];
+    const dropped: string[] = [];
+    const relation = "to_regclass(quote_ident($1))";
+    for (const [text] of statements) {
+      const [, verb, kind, name, column] = CHANGE.exec(text) ?? [];
+      // A dropped table takes its indexes along.
+      if (verb === undefined || dropped.some((each) => name.includes(each))) continue;
+      if (verb === "CREATE") {
+        const says = `relation "${name}" already exists`;
+        checks.push(this.#mayCreate(), demand("42P07", says, `${relation} IS NULL`, name));
+        continue;
+      }
+      const owns =
+        `coalesce((SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = ${relation}), true)`;
+      checks.push(demand("42501", `must be owner of ${kind.toLowerCase()} ${name}`, owns, name));
+      if (verb === "DROP" && kind !== "INDEX") dropped.push(name.slice(0, 40));
+      if (verb === "ALTER" && column === undefined) continue;
+      const what = `${column ? `column ${column} of ` : ""}${kind.toLowerCase()} ${name}`;
+      checks.push([
+        `SELECT saguin_raise('${Raised.Refused}', format($3::text, object)) FROM (${DEPENDENTS}) AS found (object)`,
+        name,
+        column,
+        `cannot drop ${what} because other objects depend on it (%s depends on ${what}); ` +
+        "drop that object, start the broker, and create the object again",
+      ]);
+    }
+    if (checks.length > 0) await this.run(checks);
+  }
+
+  explain(error: unknown): Error {
+    const place = placeOf(this.settings);
+    const passing = error instanceof ConnectionLost ||
+      error instanceof NoPrimary && !error.lasting || PASSING.test(sqlState(error) ?? "");
+    return passing ? new Unreadable(`${place}: ${errorText(error)}`) : storageFailure(error, place);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#connection?.end();
+  }
+}

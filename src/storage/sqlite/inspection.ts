@@ -1,0 +1,141 @@
+/**
+ * Tries a start on a SQLite file without changing it. The steps that write run on a copy in memory,
+ * which has the file's whole schema but only the rows that those steps read.
+ */
+import { DatabaseSync } from "node:sqlite";
+import type { SqliteProviderConfiguration } from "../../config/configuration.ts";
+import { quoted } from "../../config/ingest/names.ts";
+import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
+import { behindLinks } from "../../platform/files.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { columnsOf as storedColumns, isIngestTable } from "../check/ingest_tables.ts";
+import { StorageFailure } from "../contract.ts";
+import { isReadOnly, sqliteCode } from "../lock.ts";
+import { copyRows, SESSION_TABLES } from "../migrate/upgraded_tables.ts";
+import { type OpeningRequest, type StoredData, Unreadable } from "../stored_data.ts";
+import { definitionOf, storedDefinition } from "./tables/column_sql.ts";
+import { IngestRows } from "./tables/rows.ts";
+import { createIngestTables } from "./tables/schema.ts";
+import { AMQP_TABLES } from "./workers/amqp_schema.ts";
+import { failureOf, openLeavingNoFile, pragma, sizeOf } from "./workers/connection.ts";
+import { ceilingOf, contentsOf, isEmpty, upgradeAndLoad } from "./workers/opening.ts";
+import { createSchema, SCHEMA_VERSION, schemaVersion } from "./workers/schema.ts";
+import { iterate } from "./workers/statements.ts";
+import { hasTable, openPart } from "./workers/upgrade.ts";
+
+const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
+
+/** SQLite's codes for a busy or locked database, a failed read, and a lost race for a lock. */
+const PASSING = [5, 6, 10, 15];
+const SQLITE_ERROR = 1;
+
+export class SqliteInspection implements StoredData {
+  readonly ranUntil: number;
+  readonly #path: string;
+  #opened: DatabaseSync | undefined;
+
+  /** @param open opens the file at the first read */
+  constructor(
+    private readonly settings: SqliteProviderConfiguration,
+    private readonly open = openLeavingNoFile,
+  ) {
+    const path = this.#path = behindLinks(settings.filePath);
+    const inUse = sizeOf(`${path}-shm`) > 0;
+    this.ranUntil = inUse || sizeOf(path) === 0 ? Date.now() : Deno.statSync(path).mtime!.getTime();
+  }
+
+  get #database(): DatabaseSync {
+    if (sizeOf(this.#path) === 0) return this.#opened ??= new DatabaseSync(":memory:");
+    if (Deno.statSync(this.#path).isDirectory) throw new Error("is a folder, and no database");
+    return this.#opened ??= this.open(this.#path);
+  }
+
+  select(sql: string): Promise<unknown[][]> {
+    return Promise.resolve(
+      Array.from(iterate<unknown[]>(this.#database, sql, [], "bigint arrays")),
+    );
+  }
+
+  columns(table: string): Promise<string[]> {
+    return Promise.resolve(storedColumns(this.#database, table));
+  }
+
+  async ingestTables(): Promise<string[]> {
+    const names = await this.select(
+      "SELECT name FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%_received_at%'",
+    );
+    return names.map(String).filter((name) => isIngestTable(this.#database, name));
+  }
+
+  async outdatedColumns(table: IngestTable): Promise<string[]> {
+    const { sql } = this.#database
+      .prepare("SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE")
+      .get(table.name)!;
+    const current = columnsOf(table)
+      .flatMap((each) => [definitionOf(each), definitionOf(each, true)]);
+    return (await this.columns(table.name)).filter((name) => {
+      const stored = storedDefinition(name, sql as string);
+      return stored !== undefined && !current.includes(stored);
+    });
+  }
+
+  isSameName(one: string, other: string): boolean {
+    return one.toLowerCase() === other.toLowerCase();
+  }
+
+  rehearse(request: OpeningRequest): Promise<void> {
+    const [file, filePath] = [this.#database, this.#path];
+    const say = () => {};
+    const isNew = isEmpty(file);
+    using copy = new DatabaseSync(":memory:");
+    if (isNew) createSchema(copy, "", 0n);
+    else {
+      copySchema(file, copy);
+      ceilingOf({ ...this.settings, ...request }, Number(pragma(file, "page_size").page_size));
+    }
+    const channels = upgradeAndLoad(copy, { filePath, stores: request.stores }, say);
+    if (request.amqp) openPart(copy, AMQP_TABLES);
+    if (request.ingest.length > 0) {
+      createIngestTables(copy, request.ingest);
+      new IngestRows(copy, request.ingest);
+    }
+    if (request.isOpen || schemaVersion(file) !== SCHEMA_VERSION) return Promise.resolve();
+    // A damaged page stops a start only where the start reads.
+    contentsOf(file, channels, request.stores);
+    for (const table of SESSION_TABLES) {
+      for (const _ of iterate(file, `SELECT * FROM ${table}`, []));
+    }
+    return Promise.resolve();
+  }
+
+  explain(error: unknown): Error {
+    const unreadable = isReadOnly(error) || error instanceof Deno.errors.InvalidData ||
+      PASSING.includes(sqliteCode(error)!);
+    if (unreadable) return new Unreadable(`${this.#path}: ${errorText(error)}`);
+    return new StorageFailure("failed", failureOf(error, this.#path).text);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    this.#opened?.close();
+    return Promise.resolve();
+  }
+}
+
+function copySchema(file: DatabaseSync, copy: DatabaseSync): void {
+  const objects = file.prepare(
+    "SELECT name, sql FROM sqlite_schema WHERE sql IS NOT NULL AND name NOT GLOB 'sqlite_*' " +
+      "ORDER BY type = 'trigger', type <> 'table', rowid",
+  ).all() as { name: string; sql: string }[];
+  pragma(copy, "foreign_keys=0");
+  for (const { name, sql } of objects) {
+    try {
+      copy.prepare(sql).run();
+    } catch (error) {
+      if (sqliteCode(error) !== SQLITE_ERROR) throw error;
+      // A user's object may need an extension that only the user's program has. Its name is taken.
+      copy.prepare(`CREATE TABLE IF NOT EXISTS ${quoted(name)}(unknown)`).run();
+    }
+    if (COPIED_TABLES.includes(name) && hasTable(file, name)) copyRows(file, copy, name);
+  }
+  pragma(copy, `user_version=${schemaVersion(file)}`);
+}

@@ -1,0 +1,34 @@
+import type { StoreSpec } from "./contract.ts";
+import type { IngestTable } from "./ingest.ts";
+
+/** What a start asks of a database. */
+export interface OpeningRequest {
+  readonly stores: readonly StoreSpec[];
+  readonly amqp: boolean;
+  readonly ingest: readonly IngestTable[];
+  readonly reserveBytes: number;
+  /** True if this process has the database open, so that its contents need no second reading. */
+  readonly isOpen: boolean;
+}
+
+/** A view of a database that takes no lock and changes nothing. A broker may be using the database. */
+export interface StoredData extends AsyncDisposable {
+  /** The last time at which a broker is known to have run, in Unix milliseconds. */
+  readonly ranUntil: number;
+  /** The statement must be valid in SQLite and in PostgreSQL. */
+  select(sql: string): Promise<unknown[][]>;
+  /** Returns an empty list if there is no such table. */
+  columns(table: string): Promise<string[]>;
+  ingestTables(): Promise<string[]>;
+  /** Returns the stored columns that a start would drop or compute anew. */
+  outdatedColumns(table: IngestTable): Promise<string[]>;
+  /** Returns true if the database takes two names for the same table. */
+  isSameName(one: string, other: string): boolean;
+  /** @throws the error that the start would fail with */
+  rehearse(request: OpeningRequest): Promise<void>;
+  /** Returns the start's words for an error, or an `Unreadable` if a start may not have it. */
+  explain(error: unknown): Error;
+}
+
+/** Says why this process cannot read some data. The broker may be able to. */
+export class Unreadable extends Error {}

@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { hasHistory, releasedCommand } from "../../compat/release.ts";
+import { assertChangesAreForetold } from "../../ingest/changes.ts";
+import { route } from "../../ingest/growing.ts";
+import { Plant } from "../../ingest/plant.ts";
+import { assertRefused, check } from "../../support/forecast.ts";
+import { freePort } from "../../support/ports.ts";
+import { PASSWORD, Server, urlOf } from "./support/server.ts";
+
+Deno.test("S250 N33 N34 the check foretells a start on PostgreSQL", async (t) => {
+  await using server = await Server.start();
+  const { url } = server;
+  await t.step(
+    "after random changes",
+    () => assertChangesAreForetold({ url, sql: (_, sql) => server.sql("saguin", sql) }),
+  );
+  await server.sql("public", "DROP SCHEMA saguin CASCADE");
+
+  const rollup = "{table: hourly, values: [t]}";
+  const good = { url, channels: "jobs: {type: queue}", ingest: route("t: REAL, p: REAL", rollup) };
+  await using plant = await Plant.start(good);
+  const { broker } = plant;
+  await server.sql("saguin", "CREATE VIEW report AS SELECT p FROM readings");
+  await broker.stop();
+  const refused = {
+    "a channel of another type": { channels: "jobs: {type: append}" },
+    "a column that a view needs": { ingest: route("t: REAL", rollup) },
+    "a wrong password": { url: url.replace(PASSWORD, "wrong") },
+  };
+  for (const [name, change] of Object.entries(refused)) {
+    await t.step(name, async () => {
+      plant.configure({ ...good, ...change });
+      await assertRefused(broker, await check(broker));
+    });
+  }
+  await t.step("a server that is down is listed, and is no error", async () => {
+    plant.configure({ ...good, url: urlOf({ port: freePort() }) });
+    const { code, stdout, stderr } = await check(broker, "--strict");
+    assert.deepEqual([code, stderr], [0, ""]);
+    assert.match(stdout, /^not read: provider store: /m);
+  });
+  await t.step({
+    name: "release 3d60cf96 opens the schema",
+    ignore: !hasHistory(),
+    async fn() {
+      plant.configure(good);
+      broker.command = releasedCommand("3d60cf96");
+      await broker.startAgain();
+      await plant.publish([["plant/a/d1", { t: 2 }]]);
+      assert.equal((await plant.ask("series?every=1h&figures=sum")).rows[0].t_sum, 2);
+    },
+  });
+});
