@@ -20,12 +20,12 @@ Deno.test("the test runner prints a line a file, failures in full, and one total
     }).output();
     const printed = new TextDecoder().decode(stdout);
     assert.equal(code, 1);
-    assert.match(printed, /^ok +2 passed +\d+ s {2}good_test\.ts$/m);
+    assert.match(printed, /^ok +2 passed +\d+ s, +\d+\.\d s busy {2}good_test\.ts$/m);
     assert.doesNotMatch(printed, /noise/);
     assert.match(printed, /Error: why[^]*FAILED: bad_test\.ts/);
     assert.match(printed, /missing\.ts[^]*FAILED: broken_test\.ts/);
     assert.equal(printed.match(/^(ok|FAILED) \| /gm)?.length, 1);
-    assert.match(printed, /\nFAILED \| 3 passed \| 2 failed \(3 files, \d+ s\)\n$/);
+    assert.match(printed, /\nFAILED \| 3 passed \| 2 failed \(3 files, \d+ s, \d+ s busy\)\n$/);
   } finally {
     Deno.removeSync(cwd, { recursive: true });
   }
