@@ -7,29 +7,30 @@ import { isIP } from "node:net";
 import { Slots } from "../async/slots.ts";
 
 /** Names that answer have their own slots, so that they do not wait behind those of a dead uplink. */
-const answering = new Slots(4);
+const local = new Slots(1);
+const answering = new Slots(3);
 const doubtful = new Slots(4);
 
 /** The names in both maps all come from the configuration. */
 const running = new Map<string, Promise<string[]>>();
-const answeredLast = new Map<string, boolean>();
+const slotsOf = new Map<string, Slots>();
 
 /** Returns the addresses in the system's order of preference. Callers share a lookup under way. */
 export function addressesOf(host: string): Promise<string[]> {
   if (isIP(host)) return Promise.resolve([host]);
   let found = running.get(host);
   if (found === undefined) {
-    const slots = answeredLast.get(host) ?? isInHostsFile(host) ? answering : doubtful;
-    found = slots.run(() => ask(host)).finally(() => running.delete(host));
+    const slots = slotsOf.get(host) ?? (isInHostsFile(host) ? local : doubtful);
+    found = slots.run(() => ask(host, slots)).finally(() => running.delete(host));
     running.set(host, found);
   }
   return found;
 }
 
-async function ask(host: string): Promise<string[]> {
-  answeredLast.set(host, false);
+async function ask(host: string, slots: Slots): Promise<string[]> {
+  slotsOf.set(host, doubtful);
   const found = await lookup(host, { all: true, order: "verbatim" });
-  answeredLast.set(host, true);
+  slotsOf.set(host, slots === local ? local : answering);
   return [...new Set(found.map(({ address }) => address))];
 }
 
