@@ -1,7 +1,7 @@
 #!/bin/sh
 # Puts the unmodified clients in place that the interop tests drive: Debian's mosquitto-clients,
 # mosquitto (for mosquitto_passwd, and as a reader of our password files), python3-paho-mqtt,
-# python3-pika, openssl, sqlite3, curl and strace, npm's mqtt and amqplib below .interop/. What is there is
+# python3-pika, openssl, sqlite3, curl, strace and iproute2, npm's mqtt and amqplib below .interop/. What is there is
 # left alone; what cannot be installed is an error, never a reason to test less.
 set -eu
 cd "$(dirname "$0")/../../.."
@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../../.."
 MQTTJS=5.16.0
 AMQPLIB=2.3.1
 
-tests/support/debian_packages.sh mosquitto-clients mosquitto openssl sqlite3 curl strace \
+tests/support/debian_packages.sh mosquitto-clients mosquitto openssl sqlite3 curl strace iproute2 \
   python3-paho-mqtt python3-pika
 
 version() {
