@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
+import { bufferCollector } from "../platform/memory/garbage.ts";
 import { withLatin1 } from "../storage/tables/repair.ts";
 import { type FileReading, ImportStopped, type LineFormat } from "./reading.ts";
 
@@ -117,10 +118,12 @@ export class ImportFile {
       ? pipeline(stored, createGunzip({ chunkSize: 64 * 1024 }), () => {})
       : stored;
     this.#read = 0;
+    const collectBuffers = bufferCollector();
     try {
       for await (const chunk of plain) {
         this.#read += chunk.length;
         yield chunk;
+        collectBuffers();
       }
     } catch (error) {
       throw new ImportStopped(`it cannot be read to its end: ${(error as Error).message}`);

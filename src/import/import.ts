@@ -18,7 +18,8 @@ import type { ImportReport } from "./report.ts";
 import { reachBack } from "./rollups.ts";
 import { namesIn, templatesOfLevels, type TopicChoice, Topics } from "./topics.ts";
 
-const ROWS_A_COMMIT = 4_000;
+/** With more, the rows outlive the young heap, which costs memory and time. */
+const ROWS_A_COMMIT = 1_000;
 const CHARACTERS_A_COMMIT = 1024 * 1024;
 
 const EARLIEST_MS = Date.UTC(1975, 0);
