@@ -37,6 +37,7 @@ export class CsvLines implements LineFormat {
   #delimiter = "";
   #header: CsvHeader | undefined;
   #times!: TimeReader;
+  readonly #otherTimes = new Map<string, TimeReader>();
   #numbers!: NumberReader;
 
   /** @param topicNames the columns from which the topic may be built */
@@ -156,7 +157,7 @@ export class CsvLines implements LineFormat {
     if (at === null) return `${cited(time)} is no time such as 2026-07-01T12:00:00Z`;
     const fields = new Map<string, string>();
     const add = (name: string, text: string | undefined) => {
-      const json = text && this.#json(this.documents.columnOf(name), unguarded(text));
+      const json = text && this.#json(name, unguarded(text), tags);
       if (json) fields.set(name, json);
     };
     for (const i of header.fields) add(names[i], cells[i]);
@@ -165,7 +166,14 @@ export class CsvLines implements LineFormat {
     return { at, tags, fields };
   }
 
-  #json(column: Column | undefined, text: string): string | undefined {
+  #json(name: string, text: string, tags: FileReading["tags"]): string | undefined {
+    const column = this.documents.columnOf(name);
+    if (column?.type === "TIMESTAMP") {
+      const times = this.#otherTimes.get(column.name) ?? new TimeReader(this.flags, column.source);
+      this.#otherTimes.set(column.name, times);
+      const at = times.read(text, tags);
+      if (at !== null) return JSON.stringify(new Date(at));
+    }
     if (column?.type === "TEXT") return JSON.stringify(text);
     if (/^(true|false)$/i.test(text)) return text.toLowerCase();
     const needed = isNumeric(column);
