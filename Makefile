@@ -3,8 +3,7 @@
 #   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
 #   make test     unit, contract and wire tests; make test-long  kills, fuzzing and load
 #   make build    executables in dist/; make deb, make npm  packages
-#   make ci       what .ci/run calls: check, test-executable, interop, first-hour, compat-executable, test-built,
-#                 bench-smoke
+#   make ci       what .ci/run calls: the STAGES below, each with its time
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
 # nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes of
@@ -21,6 +20,7 @@ export DENO_NO_UPDATE_CHECK := 1
 
 # Every *_test.ts is run by one of `test`, `test-long`, `interop` and `test-built`; `check` sees to that.
 ALL_TESTS := $(sort $(shell find tests -name '*_test.ts'))
+FIRST_HOUR := tests/interop/first_hour_test.ts
 # The ledger test takes longest, so it starts first.
 INTEROP_TESTS := $(filter tests/interop/ledger/%,$(ALL_TESTS))
 INTEROP_TESTS += $(filter-out $(INTEROP_TESTS),$(filter tests/interop/%,$(ALL_TESTS)))
@@ -32,7 +32,7 @@ CAMPAIGNS = $(shell grep -lE 'support/campaign\.ts|\bseeded."' $(OWN_TESTS) $(IN
 BENCHES := $(wildcard bench/*.ts)
 TYPED = main.ts worker.ts $(shell find src packaging -name '*.ts')
 
-# Types are what `check` is for; the tests would only check them twice.
+# Only the source has types, and `check` checks them.
 TEST := test --allow-all --cached-only --no-check
 SIDE_BY_SIDE = $(DENO) run --allow-all --cached-only tests/side_by_side.ts $(TEST)
 BENCH = $(DENO) run --allow-all --cached-only --v8-flags=--expose-gc
@@ -50,7 +50,7 @@ BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
 .PHONY: page run test test-long check peers interop compat transcripts bench bench-smoke campaign build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
-	ci built-and-benches clean dependencies
+	ci check-and-build built-and-benches clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
@@ -84,7 +84,7 @@ peers:
 
 # Unmodified clients against a running broker.
 interop: bin/saguin peers
-	@$(SIDE_BY_SIDE) $(INTEROP_TESTS)
+	@$(SIDE_BY_SIDE) $(filter-out $(FIRST_HOUR),$(INTEROP_TESTS))
 
 # The last release's own tests and examples against today's broker. Those of every release:
 # make compat ARGS=tests/; some files alone: make compat ARGS='9b16071/tests/cli bridge/'
@@ -155,25 +155,22 @@ test-arm64: small-debian
 smoke: dependencies
 	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin $(SMOKE)
 
-# `test` and `test-long`, with the built executable wherever they start a broker. If it cannot be
-# built they run from source, so that one failure does not hide the others; it stays a failure.
+# The walk through the first hour in a browser, with the executable that `build` made.
+first-hour: peers
+	$(MAKE) test TESTS=$(FIRST_HOUR) $(EXECUTABLE)
+
+# `first-hour`, `test-long` and `test` in one run, with the executable that `build` made. If there is none
+# they run from source, so that one failure does not hide the others.
 # The variable is the service's, for a compiled executable; a portable one drops it and sets its own.
 EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 \
 	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin SAGUIN_CACHE=$(CURDIR)/.packaging/cache
-test-executable:
-	@if $(MAKE) build TARGETS=$(HOST); then $(MAKE) --keep-going test test-long $(EXECUTABLE); \
-	else $(MAKE) --keep-going test test-long; echo "test-executable: there is no executable to test" >&2; exit 1; fi
+IF_BUILT = $(if $(wildcard $(BUILT)-$(HOST)/saguin),$(EXECUTABLE))
+test-executable: bin/saguin peers
+	@$(IF_BUILT) $(SIDE_BY_SIDE) $(FIRST_HOUR) $(LONG_TESTS) $(TESTS)
 
-# `compat` with the executable that `test-executable` built, without the files that today's tests still
-# contain. If that build failed, it runs from source.
+# `compat` with that executable, without the files that today's tests still contain.
 compat-executable:
-	@if [ -x $(BUILT)-$(HOST)/saguin ]; then $(MAKE) compat ARGS=--changed $(EXECUTABLE); \
-	else $(MAKE) compat ARGS=--changed; fi
-
-# The walk through the first hour in a browser, with the executable that `test-executable` built.
-FIRST_HOUR := tests/interop/first_hour_test.ts
-first-hour: peers
-	$(MAKE) test TESTS=$(FIRST_HOUR) $(EXECUTABLE)
+	@$(MAKE) --no-print-directory compat ARGS=--changed $(IF_BUILT)
 
 # Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
 release-check: dependencies
@@ -188,10 +185,19 @@ release: deb npm
 	$(MAKE) test-built DOWNLOADS=
 	cd dist && sha256sum --check checksums.txt
 
-ci: INTEROP_TESTS := $(filter-out $(FIRST_HOUR),$(INTEROP_TESTS))
-ci: check test-executable interop first-hour compat-executable built-and-benches
+# A stage that fails does not stop the next ones.
+STAGES := check-and-build test-executable interop compat-executable built-and-benches
+ci:
+	@times=; failed=; for stage in $(STAGES); do \
+	  from=$$(date +%s); \
+	  $(MAKE) --no-print-directory --keep-going $$stage || failed="$$failed $$stage"; \
+	  times="$${times}stage $$stage took $$(($$(date +%s) - from)) s\n"; \
+	done; printf "$$times"; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }
 
-# Each of these mostly uses one core, so they run side by side.
+# In these two stages each part mostly uses one core, so the parts run side by side.
+check-and-build: bin/saguin
+	$(MAKE) --jobs=2 --output-sync=recurse check build TARGETS=$(HOST)
+
 built-and-benches:
 	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built
 

@@ -4,7 +4,7 @@
  */
 import { HIGHEST, LOWEST } from "./ports.ts";
 
-const LANES = Number(Deno.env.get("SAGUIN_LANES") ?? "4");
+const LANES = Number(Deno.env.get("SAGUIN_LANES") ?? "6");
 const VERBOSE = Deno.env.get("SAGUIN_VERBOSE") === "1";
 
 export interface TestFile {

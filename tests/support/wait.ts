@@ -15,7 +15,7 @@ export function patient(ms: number): number {
  * How long a wait may take where nothing else is said: far more than it does take, since a machine with
  * other work has seconds in which nothing here runs.
  */
-export const ANSWER_MS = patient(20_000);
+export const ANSWER_MS = patient(30_000);
 
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
