@@ -145,13 +145,17 @@ function claim(database: DatabaseSync): void {
  * @throws StorageFailure if a start could not use the file
  */
 export function demandLockFile(path: string, provider: string): void {
-  if (inodeAt(path) === undefined) return;
-  using file = Deno.openSync(path);
   const head = new Uint8Array(16);
-  // SQLite takes a file of one byte for an empty one.
-  if ((file.readSync(head) ?? 0) <= 1 || new TextDecoder().decode(head) === "SQLite format 3\0") {
-    return;
+  try {
+    using file = Deno.openSync(path);
+    // SQLite takes a file of one byte for an empty one.
+    if ((file.readSync(head) ?? 0) <= 1) return;
+  } catch (error) {
+    // The lock is private even where others may read the data.
+    if (error instanceof Deno.errors.NotFound || isReadOnly(error)) return;
+    throw error;
   }
+  if (new TextDecoder().decode(head) === "SQLite format 3\0") return;
   throw new StorageFailure(
     "failed",
     `storage provider "${provider}": lock ${path} ${NO_LOCK_FILE}`,

@@ -1,9 +1,15 @@
 import assert from "node:assert/strict";
 import { reloaded, route } from "../ingest/growing.ts";
 import { Plant } from "../ingest/plant.ts";
-import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
+import {
+  BrokerProcess,
+  configurationText,
+  type Place,
+  temporaryPlace,
+} from "../support/broker_process.ts";
 import { openDatabase } from "../support/database.ts";
 import { assertRefused, check, reasonOf } from "../support/forecast.ts";
+import { freePort } from "../support/ports.ts";
 
 /** A file that is created and removed again changes the folder's time too. */
 function traces({ directory, database }: BrokerProcess): unknown[] {
@@ -77,5 +83,22 @@ Deno.test("S250 the check and a reload foretell the refusal of a snapshot", asyn
   broker.signal("SIGHUP");
   await broker.line(/will not start with this file.*holds channel jobs as queue/);
   await broker.stop();
+  await assertRefused(broker, await check(broker));
+});
+
+Deno.test("S250 the check foretells a default virtual host whose name is taken", async () => {
+  const port = freePort();
+  const file = (keys: string) => (place: Place) =>
+    configurationText(place, {
+      broker: `amqp: {listen: {tcp: {address: 127.0.0.1:${port}}}, ${keys}}`,
+    });
+  const place = temporaryPlace();
+  Deno.writeTextFileSync(`${place.directory}/hosts.json`, '{"vhosts": [{"name": "plant"}]}');
+  await using broker = await BrokerProcess.start(
+    file("definitions_file: hosts.json"),
+    place,
+  );
+  await broker.stop();
+  broker.configure(file("vhost: plant"));
   await assertRefused(broker, await check(broker));
 });

@@ -42,6 +42,8 @@ for (const { commit, schema: version, folder } of RELEASES) {
       const path = kind === "snapshots" ? place.directory : place.database;
       await succeeds("--check-storage", path);
       const contents = new Contents(kind, { schema: version });
+      Deno.writeTextFileSync(`${place.directory}/saguin.yaml`, contents.configuration(place));
+      await succeeds("--check-config", `${place.directory}/saguin.yaml`, "--strict");
       await using broker = await BrokerProcess.start(contents.configuration, place);
       await contents.find(broker);
       assert.equal((await broker.stop()).code, 0);

@@ -103,7 +103,7 @@ export class SqliteInspection implements StoredData {
     // A damaged page stops a start only where the start reads.
     contentsOf(file, channels, request.stores);
     for (const table of SESSION_TABLES) {
-      for (const _ of iterate(file, `SELECT * FROM ${table}`, []));
+      for (const _ of iterate(file, `SELECT * FROM ${table}`, [], "bigint arrays"));
     }
     return Promise.resolve();
   }
