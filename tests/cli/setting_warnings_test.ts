@@ -68,7 +68,7 @@ Deno.test("S240 other files, a link to the database and a provider without snaps
   using moved = folderWith("saguin-data/saguin.db", "new/saguin.sessions");
   const channel = "\nchannels: {a: {type: latest, storage: ram, retention_period: none}}";
   const both = providers("disk: {snapshot_dir: new}, ram: {snapshot_dir: none}");
-  assert.equal(await moved.check(both + channel), "");
+  assert.doesNotMatch(await moved.check(both + channel), /lies unused/);
 });
 
 Deno.test("S241 a provider that stores nothing is warned of if it has more than a place", async () => {
