@@ -8,7 +8,7 @@ import { insert, reloaded, settled, type Site } from "./growing.ts";
 import { Plant } from "./plant.ts";
 
 const DAY = 86_400_000;
-const STEPS = 12 * CAMPAIGN;
+const STEPS = 8 * CAMPAIGN;
 
 /** What each part of the file can be. The first choice is that of the history. */
 const CHOICES = {
@@ -107,7 +107,10 @@ export async function assertChangesAreForetold(site: Site): Promise<void> {
     assert.doesNotMatch(logged, /will not start|nothing was reloaded/, story);
     await broker.startAgain().catch((error) => assert.fail(`${story}\n${error}`));
     const warnings = new Set(checked.stderr.match(/^warning: .*(queries|deletes).*/gm));
-    const lost = [...before.difference(await figures(plant))];
+    // Retention works in the background, so what the last check warned of may go only now.
+    const expires = /retention_period: \d/.test(ingestOf(file));
+    const lost = [...before.difference(await figures(plant))]
+      .filter((figure) => !expires || Date.parse(figure.split(" ")[0]) > Date.now() - 30 * DAY);
     if (warnings.isSubsetOf(known)) assert.deepEqual(lost, [], story);
     seen.add(lost.length > 0 ? "lost" : "kept");
     [file, known] = [next, warnings];

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { gunzipSync } from "node:zlib";
 import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema.ts";
 import { BrokerProcess, runToEnd } from "../../support/broker_process.ts";
+import { freePort } from "../../support/ports.ts";
 import { Contents, RELEASES } from "../../upgrade/contents.ts";
 import { Server } from "./support/server.ts";
 import { restore, storedIn } from "./support/stored.ts";
@@ -30,6 +31,12 @@ for (const { commit, schema, folder } of RELEASES.slice(1)) {
     const released = schema - RELEASES[0].schema;
     assert.equal(await version(), released);
     const contents = new Contents("killed", { schema, postgresql: storedIn(server) });
+    const path = `${server.folder}/saguin.yaml`;
+    const place = { directory: server.folder, port: freePort(), database: "" };
+    Deno.writeTextFileSync(path, contents.configuration(place));
+    const checked = await runToEnd(["--check-config", path, "--strict"]);
+    assert.doesNotMatch(checked.stdout, /will not start|not read/, checked.stdout + checked.stderr);
+    assert.equal(checked.code, 0, checked.stderr);
     await using broker = await BrokerProcess.start(contents.configuration);
     if (released < SCHEMA_VERSION) {
       await broker.line(new RegExp(`storage is upgraded.* from=${released} to=${SCHEMA_VERSION} `));
