@@ -125,7 +125,7 @@ function lockPartial(partial: string): Deno.FsFile {
 /** This thread must not touch the target's disk while it has the source open, as that may hang. */
 async function copyPages(source: string, partial: string, progress: CopyProgress): Promise<void> {
   const real = behindLinks(source);
-  requireSpace(real, dirname(partial));
+  const requireSpace = spaceCheck(real, dirname(partial));
   const database = openToInspect(source);
   try {
     database.prepare("BEGIN").run();
@@ -134,6 +134,7 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
     if (fault !== undefined) throw refusal(`${source}: ${fault}`);
     const pageSize = Number(pragma(database, "page_size").page_size);
     const total = Number(pragma(database, "page_count").page_count) * pageSize;
+    requireSpace(total);
     progress.copied(0, total);
     if (progress.copyFiles === undefined) {
       using file = Deno.openSync(real);
@@ -150,17 +151,18 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
   }
 }
 
-/** Keeps a backup from filling the broker's disk. */
-function requireSpace(source: string, folder: string): void {
+/** Measures the disk now. The returned check keeps a backup from filling the broker's disk. */
+function spaceCheck(source: string, folder: string): (bytes: number) => void {
   const { available } = freeSpaceOf(statfsSync(folder));
-  const { dev, size } = Deno.statSync(source);
-  const withLog = size + (lookAt(`${source}-wal`)?.size ?? 0);
-  const shared = dev === Deno.statSync(folder).dev;
-  const needed = shared ? withLog + Math.min(withLog, LEFT_FOR_BROKER_BYTES) : size;
-  if (available >= needed) return;
-  throw refusal(
-    `the disk of ${folder} is too full: the copy needs ${needed} bytes, and ${available} are free`,
-  );
+  const shared = Deno.statSync(source).dev === Deno.statSync(folder).dev;
+  const logBytes = lookAt(`${source}-wal`)?.size ?? 0;
+  return (bytes) => {
+    const needed = bytes + (shared ? logBytes + Math.min(bytes, LEFT_FOR_BROKER_BYTES) : 0);
+    if (available >= needed) return;
+    throw refusal(
+      `the disk of ${folder} is too full: the copy needs ${needed} bytes, and ${available} are free`,
+    );
+  };
 }
 
 /**

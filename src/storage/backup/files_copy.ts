@@ -83,8 +83,14 @@ async function readAt(file: Deno.FsFile, at: number, buffer: Uint8Array): Promis
 }
 
 async function append(file: Deno.FsFile, bytes: Uint8Array): Promise<void> {
-  for (let at = 0; at < bytes.length;) at += await file.write(bytes.subarray(at));
-  await file.syncData();
+  try {
+    for (let at = 0; at < bytes.length;) at += await file.write(bytes.subarray(at));
+    await file.syncData();
+  } catch (cause) {
+    // SQLite writes to the copy next, and has these words for the same fault.
+    if (Object(cause).code === "ENOSPC") throw new Error("database or disk is full", { cause });
+    throw cause;
+  }
 }
 
 function unlessMissing(error: unknown): undefined {
