@@ -19,7 +19,6 @@ const OTHER_SOURCES = [
   "src/operations/tables/csv.ts",
   "src/operations/topics/measurements.ts",
   "src/operations/topics/values.ts",
-  "src/topics/filter.ts",
 ];
 
 const read = (path: string) => Deno.readTextFileSync(ROOT + path);

@@ -20,6 +20,22 @@ export interface Curve {
   readonly to: number;
   /** The top of the vertical axis of a small chart. A small chart begins at 0 and has no axes. */
   readonly top?: number;
+  /** The ends of the vertical axis, if the lines do not set them. */
+  readonly scale?: readonly [low: number, high: number];
+  /** A timeline has no vertical axis. This must not change while the chart is shown. */
+  readonly isTimeline?: boolean;
+  /** Draws what is no line. */
+  readonly paint?: (painter: Painter) => void;
+}
+
+/** Places are CSS pixels within the axes, and colours are the names of the style sheet's variables. */
+interface Painter {
+  x(time: number): number;
+  y(value: number): number;
+  box(colour: string, left: number, top: number, width: number, height: number): void;
+  dot(colour: string, x: number, y: number): void;
+  /** Draws a triangle at the upper or lower edge, which points beyond it. */
+  pointer(colour: string, x: number, isUp: boolean): void;
 }
 
 interface ChartEvents {
@@ -58,7 +74,38 @@ function dataOf(curve: Curve): uPlot.AlignedData {
   return [[...times], ...all.map((line) => [...line ?? none])];
 }
 
-function axes(small: boolean): uPlot.Axis[] {
+function paint(plot: uPlot, curve: Curve): void {
+  const { ctx, bbox } = plot;
+  const [ratio, colours] = [uPlot.pxRatio, new Map<string, string>()];
+  const fill = (name: string, shape: (path: Path2D) => void) => {
+    if (!colours.has(name)) colours.set(name, colour(name)());
+    ctx.fillStyle = colours.get(name)!;
+    const path = new Path2D();
+    shape(path);
+    ctx.fill(path);
+  };
+  ctx.save();
+  ctx.beginPath();
+  ctx.rect(bbox.left, 0, bbox.width, ctx.canvas.height);
+  ctx.clip();
+  ctx.transform(ratio, 0, 0, ratio, bbox.left, bbox.top);
+  curve.paint?.({
+    x: (time) => plot.valToPos(time, "x"),
+    y: (value) => plot.valToPos(value, "y"),
+    box: (name, ...place) => fill(name, (path) => path.rect(...place)),
+    dot: (name, x, y) => fill(name, (path) => path.arc(x, y, 2.5, 0, 2 * Math.PI)),
+    pointer: (name, x, isUp) =>
+      fill(name, (path) => {
+        const [tip, base] = isUp ? [-8, 3] : [bbox.height / ratio, bbox.height / ratio - 11];
+        path.moveTo(x, tip);
+        path.lineTo(x - 6, base);
+        path.lineTo(x + 6, base);
+      }),
+  });
+  ctx.restore();
+}
+
+function axes(small: boolean, isTimeline = false): uPlot.Axis[] {
   const common = {
     stroke: colour("quiet"),
     font: "12px system-ui, sans-serif",
@@ -73,11 +120,12 @@ function axes(small: boolean): uPlot.Axis[] {
     {
       ...common,
       size: 28,
-      space: 80,
+      space: 60,
       values: (_plot, times, _axis, _space, step) => times.map((time) => axisTime(time, step)),
     },
     {
       ...common,
+      show: !isTimeline,
       size: (_plot, labels) =>
         16 + 7.5 * Math.max(2, ...(labels ?? []).map(({ length }) => length)),
       values: (_plot, values) => values.map((value) => measured(value, decimalsOf(values))),
@@ -87,6 +135,7 @@ function axes(small: boolean): uPlot.Axis[] {
 
 function create(element: HTMLElement, live: Chart["live"]): Chart {
   const small = live.curve.top !== undefined;
+  const { isTimeline } = live.curve;
   const size = () => ({ width: element.clientWidth, height: element.clientHeight });
   const edge = { stroke: "transparent", points: { show: false } };
   const zoom = (plot: uPlot) => {
@@ -100,14 +149,19 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
     {
       ...size(),
       ms: 1,
-      padding: small ? [2, 0, 2, 0] : [10, 18, 0, 0],
+      padding: small ? [2, 0, 2, 0] : isTimeline ? [0, 18, 0, 10] : [10, 18, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: live.events.zoom !== undefined, setScale: false } },
       scales: {
         x: { range: () => [live.curve.from, live.curve.to] },
-        y: small ? { range: () => [0, live.curve.top!] } : {},
+        y: {
+          range(_plot, low, high) {
+            const { top, scale = small ? [0, top!] as const : undefined } = live.curve;
+            return scale ? [...scale] : uPlot.rangeNum(low ?? 0, high ?? 1, 0.1, true);
+          },
+        },
       },
-      axes: axes(small),
+      axes: axes(small, isTimeline),
       series: [
         {},
         edge,
@@ -128,7 +182,7 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
         series: [1, 2],
         fill: () => colour(`line-${Math.max(0, live.curve.lines.findIndex(Boolean))}`, "30")(),
       }],
-      hooks: { setSelect: [zoom] },
+      hooks: { setSelect: [zoom], draw: [(plot) => paint(plot, live.curve)] },
     },
     dataOf(live.curve),
     element,

@@ -174,25 +174,39 @@ let noticeTimer: ReturnType<typeof setTimeout> | undefined;
 
 export function notify(notice: string): void {
   clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => change({ notice: undefined }), NOTICE_MS);
+  noticeTimer = setTimeout(
+    () => change({ notice: undefined }),
+    Math.max(NOTICE_MS, 80 * notice.length),
+  );
   change({ notice });
 }
 
+/** The form of CSV that a spreadsheet in the browser's language opens as it is. */
+export const SPREADSHEET = 1.5.toLocaleString().includes(",")
+  ? "spreadsheet-semicolon"
+  : "spreadsheet";
+
+/** @param notes say what the file has or lacks */
+export function saveCsv(file: Blob, name: string, notes: readonly string[]): void {
+  const href = URL.createObjectURL(file);
+  const download = `${name.replace(/[^\p{L}\d.-]+/gu, "_").slice(0, 100)}.csv`;
+  Object.assign(document.createElement("a"), { href, download }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+  notify([`Saved ${download}.`, ...notes].join(" ").trim());
+}
+
 /** Returns a button that saves the answer of a route as a CSV file. */
-export function exportButton(route: string, name: string): Content {
+export function exportButton(label: string, route: string, name: string): Content {
   const save = async () => {
     notify("The export is running…");
     try {
-      const href = URL.createObjectURL(await fetchBody(route));
-      const download = `${name.replace(/[^\p{L}\d.-]+/gu, "_").slice(0, 100)}.csv`;
-      Object.assign(document.createElement("a"), { href, download }).click();
-      setTimeout(() => URL.revokeObjectURL(href), 60_000);
-      notify(`Saved ${download}.`);
+      const { body, headers } = await fetchBody(route);
+      saveCsv(body, name, [headers.get("Saguin-Note") ?? ""]);
     } catch (error) {
       notify(`The export failed: ${(error as Error).message}.`);
     }
   };
-  return h("button", { key: "export", onclick: save }, "Export CSV");
+  return h("button", { key: label, onclick: save }, label);
 }
 
 /** Draws text for the configuration file. One click selects all of the text. */

@@ -55,6 +55,24 @@ export function fullTime(time: number | string): string {
   return Number.isNaN(date.getTime()) ? "–" : ofAnyDay.format(date);
 }
 
+export const localZone = ofToday.resolvedOptions().timeZone;
+
+/** Formats a local time as `2026-03-01T14:00:05`. */
+export function localTime(ms: number): string {
+  return new Date(ms - 60_000 * new Date(ms).getTimezoneOffset()).toISOString().slice(0, 19);
+}
+
+const PERIOD_FORMATS = {
+  hour: new Intl.DateTimeFormat("en", { ...DAY, ...TIME, weekday: "short" }),
+  day: new Intl.DateTimeFormat("en", { ...DAY, weekday: "short" }),
+  month: new Intl.DateTimeFormat("en", { month: "long", year: "numeric" }),
+};
+
+/** Names the hour, day or month that has the time `ms`. */
+export function periodText(period: keyof typeof PERIOD_FORMATS, ms: number): string {
+  return PERIOD_FORMATS[period].format(ms).replace(/:\d\d$/, ":00");
+}
+
 /** Formats a label of a time axis whose labels are `stepMs` apart. */
 export function axisTime(ms: number, stepMs: number): string {
   if (stepMs < 60_000) return withSeconds.format(ms);

@@ -4,6 +4,7 @@ import type { Content } from "./dom.ts";
 import { restAfter } from "./figures.ts";
 
 const EVERY_MS = 2_000;
+const PATIENCE_MS = 30_000;
 
 /** The answer of the route `me`: who the operator is, and what the broker offers. */
 export interface Me {
@@ -87,7 +88,7 @@ export function setQuery(fields: Query): void {
 // ---------------------------------------------------------------------------------------- token
 
 /** Returns the browser's storage for this origin, or undefined if the browser forbids its use. */
-function storage(): Storage | undefined {
+export function storage(): Storage | undefined {
   try {
     return globalThis.localStorage;
   } catch {
@@ -122,10 +123,13 @@ export class RouteError extends Error {
 }
 
 /**
- * Fetches a route and returns its body. A route without a leading slash is below `/v1/operations/`.
+ * Fetches a route and returns its body and headers. A route without a leading slash is below `/v1/operations/`.
  * @throws RouteError
  */
-export async function fetchBody(route: string, options: RequestInit = {}): Promise<Blob> {
+export async function fetchBody(
+  route: string,
+  options: RequestInit = {},
+): Promise<{ body: Blob; headers: Headers }> {
   const url = new URL(route.startsWith("/") ? route : `/v1/operations/${route}`, location.origin);
   const sent = token;
   const headers = { ...options.headers, ...sent && { Authorization: `Bearer ${sent}` } };
@@ -137,7 +141,7 @@ export async function fetchBody(route: string, options: RequestInit = {}): Promi
     throw new RouteError("The broker does not answer");
   }
   const { ok, status } = response;
-  if (ok) return body;
+  if (ok) return { body, headers: response.headers };
   if (status === 401 && sent !== undefined) {
     // The token is from an earlier start, so the browser may now ask for a password.
     if (token === sent) token = undefined;
@@ -160,9 +164,13 @@ export type Reviver = (key: string, value: unknown, context?: { source?: string 
  * @throws RouteError
  */
 export async function ask<T>(route: string, options?: RequestInit, reviver?: Reviver): Promise<T> {
-  const body = await fetchBody(route, options);
+  const { body } = await fetchBody(route, options);
   if (body.type !== "application/json") throw new RouteError("The broker does not answer");
   return JSON.parse(await body.text(), reviver);
+}
+
+export function askInTime<T>(route: string): Promise<T> {
+  return ask(route, { signal: AbortSignal.timeout(PATIENCE_MS) });
 }
 
 /** The latest answer of a route that the page polls. */
@@ -174,7 +182,14 @@ export interface Feed<T> {
   heardAt?: number;
 }
 
-interface Polling extends Feed<{ readonly loading?: boolean; readonly took_ms?: number }> {
+interface Polled {
+  readonly loading?: boolean;
+  readonly took_ms?: number;
+  readonly restMs?: number;
+}
+
+interface Polling extends Feed<Polled> {
+  load?: (before: Polled | undefined) => Promise<Polled>;
   reviver?: Reviver;
   route: string;
   everyMs: number;
@@ -194,7 +209,7 @@ const feeds = new Map<string, Polling>();
 export function feed<T>(
   key: string,
   route: string,
-  { everyMs = EVERY_MS, patienceMs = 30_000, reviver = undefined as Reviver | undefined } = {},
+  { everyMs = EVERY_MS, patienceMs = PATIENCE_MS, reviver = undefined as Reviver | undefined } = {},
 ): Feed<T> {
   const polling = Object.assign(feeds.get(key) ?? {}, {
     route,
@@ -205,6 +220,19 @@ export function feed<T>(
   });
   feeds.set(key, polling);
   return polling as Feed<T>;
+}
+
+/**
+ * Is like `feed`, for an answer that takes several requests. The answer says when the next is due.
+ * @param question stands for the route
+ * @param load gets the last answer to the same question, unless that may have become wrong
+ */
+export function computed<T extends { readonly restMs: number }>(
+  key: string,
+  question: string,
+  load: (before: T | undefined) => Promise<T>,
+): Feed<T> {
+  return Object.assign(feed<T>(key, question), { load });
 }
 
 /** Stops polling the routes that the last redraw did not use. Call it after each redraw. */
@@ -228,13 +256,14 @@ export function readWhatIsDue(): void {
 }
 
 async function read(each: Polling): Promise<void> {
+  const before = each.asked === each.route && !each.error ? each.body : undefined;
   Object.assign(each, { busy: true, asked: each.route });
   try {
     const signal = AbortSignal.timeout(each.patienceMs);
-    const body = await ask<NonNullable<Polling["body"]>>(each.route, { signal }, each.reviver);
+    const body = await (each.load?.(before) ?? ask<Polled>(each.route, { signal }, each.reviver));
     Object.assign(each, { before: each.body, body, error: undefined, heardAt: Date.now() });
     each.dueAt = performance.now() +
-      Math.max(each.everyMs, body.loading ? 0 : restAfter(body.took_ms));
+      (body.restMs ?? Math.max(each.everyMs, body.loading ? 0 : restAfter(body.took_ms)));
   } catch (error) {
     const { status = Infinity } = each.error = error as RouteError;
     // Retry slowly after a refusal, because the broker logs each one.

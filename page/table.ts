@@ -178,7 +178,7 @@ export function listSection<Row>(list: List<Row>): Content {
       "div.panel",
       null,
       error?.status && h("p.empty", null, errorText(error)),
-      !!body?.rows.length && table(list, body.rows, settings.sort),
+      !!body?.rows.length && sortedTable(list, body.rows, settings.sort),
       body?.matched === 0 && h("p.empty", null, filtered ? "Nothing matches." : list.empty),
       !body && !error?.status && h("p.empty", null, error?.message ?? "Reading…"),
       body && pager(body, turn),
@@ -241,7 +241,8 @@ function hasButtons<Row>(list: List<Row>): boolean {
     (list.changeable?.() ?? state.me.actions.length > 0);
 }
 
-function table<Row>(list: List<Row>, rows: readonly Row[], sort = ""): Content {
+/** Draws rows that the broker has sorted. A click on a heading chooses another order. */
+export function sortedTable<Row>(list: List<Row>, rows: readonly Row[], sort = ""): Content {
   const head = (column: Column<Row>) => {
     const { field, label, kind, width } = column;
     const order = field && { [field]: "ascending", [`-${field}`]: "descending" }[sort];
@@ -359,6 +360,20 @@ export function trail(view: string, name: string, badges?: Content, buttons?: Co
     { key: "trail" },
     h("h2", null, back, h("span.quiet", null, " / "), name, badges),
     h("div.buttons", null, buttons),
+  );
+}
+
+export function section(
+  id: string,
+  title: Content,
+  buttons: Content,
+  ...content: Content[]
+): Content {
+  return h(
+    "section.list",
+    { key: id, id: `${id}-list` },
+    h("div.title", null, h("h2", null, title), buttons),
+    content,
   );
 }
 

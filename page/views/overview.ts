@@ -1,6 +1,7 @@
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import { bytes } from "../figures.ts";
+import { pinnedPlots } from "../plot/pins.ts";
 import { plotSection, type Problem, statusFeed } from "../plots.ts";
 import { type Query, state, withQuery } from "../state.ts";
 import { badge, figure, type List, listSection, words } from "../table.ts";
@@ -74,6 +75,7 @@ export function overviewView(): Content {
         h("h2.title", null, "Needs attention"),
       h("ul.panel", { id: "problems" }, problemLines()),
     ),
+    pinnedPlots(),
     recentTopics(),
     plotSection([
       "publishes",

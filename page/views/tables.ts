@@ -1,44 +1,38 @@
 // The view of the ingest tables: their series, last values, rows and misfits.
-import { exportButton, showDetails, snippet } from "../dialogs.ts";
+import { snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { exact, fullTime, keptFor, measured, some } from "../figures.ts";
 import {
   type Cells,
-  chosenTime,
   isNumber,
   notes,
   type OpenTable,
   openTable,
   plottable,
-  seriesPlot,
   tableFeed,
   type TableRow,
   timeChoice,
   timeOf,
-} from "../series.ts";
-import { feed, phone, place, type Reviver, setQuery, state, withQuery } from "../state.ts";
+} from "../open_table.ts";
+import { fieldChoice } from "../plot/controls.ts";
+import { sourceIn } from "../plot/plot.ts";
+import { plotSectionOf } from "../plot/section.ts";
+import { storedRows } from "../rows.ts";
+import { feed, place, setQuery, state, withQuery } from "../state.ts";
 import {
   ago,
   badge,
-  cursorPager,
+  type Column,
   figure,
   type List,
   listSection,
-  type PlainColumn,
-  plainTable,
+  section,
+  settingsOf,
+  sortedTable,
   trail,
   waiting,
   words,
 } from "../table.ts";
-import { chosenRange, fieldChoice, rangeControls } from "../time_plot.ts";
-import { ruleButton } from "./alerts.ts";
-
-interface StoredRow {
-  readonly id: number;
-  readonly topic: string;
-  readonly received_at: string;
-  readonly doc: unknown;
-}
 
 interface Misfit {
   readonly column: string;
@@ -80,19 +74,15 @@ const TABLES: List<TableRow> = {
   ],
 };
 
-const LAST_VALUES_SHOWN = 50;
-
 function seriesSection(open: OpenTable): Content {
-  const { fields = [], others = [], first = others[0] } = plottable(open) ?? {};
-  const field = [...fields, ...others].find((name) => name === place().query.get("field")) ?? first;
-  const { table, selection: { topic }, items: [by], last } = open;
-  return field !== undefined && h(
-    "section",
-    { key: "plot", id: "plot", "aria-label": "Series" },
-    h("div.title", null, fieldChoice(fields, field, others), rangeControls()),
-    seriesPlot(open, field),
-    ruleButton({ table, topic, field, by, value: last.body?.rows[0]?.[field] }),
-  );
+  const found = plottable(open);
+  const { fields = [], others = [], first = others[0] } = found ?? {};
+  const source = { ...sourceIn(place().query), source: undefined };
+  const field = [...fields, ...others].find((name) => name === source.field) ?? first;
+  return field !== undefined &&
+    plotSectionOf({ ...source, field }, () => fieldChoice(fields, field, others), {
+      by: open.items[0],
+    });
 }
 
 function retentionNote({ retention, rollups }: TableRow): Content {
@@ -103,15 +93,6 @@ function retentionNote({ retention, rollups }: TableRow): Content {
       ? `The table ${retention.says}.`
       : "No route writes to this table, and it keeps its rows.",
     rollups.map((each) => each.retention && ` The rollup ${each.table} ${each.retention.says}.`),
-  );
-}
-
-function section(id: string, title: Content, buttons: Content, ...content: Content[]): Content {
-  return h(
-    "section.list",
-    { key: id, id: `${id}-list` },
-    h("div.title", null, h("h2", null, title), buttons),
-    content,
   );
 }
 
@@ -131,22 +112,45 @@ function groupChoice({ columns }: TableRow, by: string | undefined): Content {
   );
 }
 
-function lastValues({ columns, items, last: answer }: OpenTable, menu: Content): Content {
+function lastValues({ route, columns, items, last: answer }: OpenTable, menu: Content): Content {
   const { body } = answer;
-  const choose = (row: Cells) => {
+  const nameOf = (row: Cells) =>
+    [row._topic, ...items.flatMap((item) => row[item] ?? [])].join(" · ");
+  const link = (row: Cells) => {
     const is = row[items[0]] ?? undefined;
     const onclick = () =>
       setQuery({ topic: String(row._topic), is, line: undefined, before: undefined });
-    const name = [row._topic, ...items.flatMap((item) => row[item] ?? [])].join(" · ");
-    return h("button.plain.name", { onclick }, name);
+    return h("button.plain.name", { onclick, title: nameOf(row) }, h("bdi", null, nameOf(row)));
   };
-  const cell = (value: Cells[string]) => typeof value === "number" ? measured(value) : value ?? "–";
+  const cell = (name: string, value: Cells[string]) =>
+    typeof value !== "number"
+      ? value ?? "–"
+      : body!.booleans.includes(name)
+      ? String(value === 1)
+      : measured(value);
   const age = (ms: number) => ms > state.me.now_ms + 60_000 ? fullTime(ms) : ago(ms);
   // The answer has the table's time column under the name `time`.
   const shown = columns.filter(({ name, level }) =>
     !level && !items.includes(name) && name in (body?.rows[0] ?? {})
-  );
-  const hidden = (body?.rows.length ?? 0) - LAST_VALUES_SHOWN;
+  ).map((column): Column<Cells> => ({
+    field: column.name,
+    label: column.name,
+    kind: isNumber(column) ? "number" : "words",
+    on: "phone",
+    show: (row) => cell(column.name, row[column.name]),
+  }));
+  const list: List<Cells> = {
+    ...{ id: "last", title: "Last values", route, key: nameOf, link },
+    columns: [
+      words("_topic", "Topic"),
+      words("_time", "Time", {
+        on: "phone",
+        show: (row) => [age(timeOf(row)), row._silent === 1 && badge("silent", "bad")],
+      }),
+      ...shown,
+    ],
+  };
+  const hidden = body ? body.total - body.rows.length : 0;
   return section(
     "last",
     "Last values",
@@ -156,77 +160,19 @@ function lastValues({ columns, items, last: answer }: OpenTable, menu: Content):
       null,
       !body
         ? waiting(answer)
-        : plainTable(body.rows.slice(0, LAST_VALUES_SHOWN), "The table has no row yet.", [
-          ["Topic", "words", choose],
-          ["Time", "words", (row) => age(timeOf(row))],
-          ...shown.map((column): PlainColumn<Cells> => [
-            column.name,
-            isNumber(column) ? "number" : "words",
-            (row) => cell(row[column.name]),
-          ]),
-        ]),
+        : body.rows.length === 0
+        ? h("p.empty", null, "The table has no row yet.")
+        : sortedTable(list, body.rows, settingsOf("last").sort),
     ),
     hidden > 0 &&
       h(
         "p.about",
         null,
-        `The list leaves out ${some(hidden, "row")}. Enter a topic filter to find more.`,
+        `The list leaves out ${
+          some(hidden, "row")
+        }. Sort it, or enter a topic filter to find more.`,
       ),
     notes(body),
-  );
-}
-
-/** Keeps the digits of numbers such as `2024.10` for `JSON.stringify`, if the browser can do so. */
-const keepDigits: Reviver = (_key, value, { source } = {}) => {
-  const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
-  const isChanged = typeof value === "number" && source !== undefined && source !== String(value);
-  return isChanged && rawJSON ? rawJSON(source) : value;
-};
-
-function storedRows({ table, route, selection }: OpenTable): Content {
-  const { topic } = selection;
-  const before = place().query.get("before") ?? undefined;
-  // The route of the rows takes one topic, but no filter.
-  const one = topic !== undefined && /[+#]/.test(topic) ? undefined : topic;
-  const answer = feed<{ rows: StoredRow[]; next: string | null }>(
-    `rows ${route}`,
-    withQuery(route, { ...selection, topic: one, ...chosenRange(), before, limit: 10 }),
-    { everyMs: 5_000, reviver: keepDigits },
-  );
-  const { body } = answer;
-  const open = (row: StoredRow) =>
-    showDetails(`Row ${exact(row.id)}`, () => ({
-      facts: [["Topic", row.topic], ["Received", fullTime(row.received_at)]],
-      more: h("pre", null, JSON.stringify(row.doc, null, 2)),
-    }));
-  return section(
-    "rows",
-    one === topic ? "Rows" : "Rows of all topics",
-    !!body?.rows.length &&
-      exportButton(
-        withQuery(`${route}/series`, {
-          ...selection,
-          ...chosenRange(),
-          time: chosenTime(),
-          by: "_topic",
-          format: "csv",
-        }),
-        table,
-      ),
-    h(
-      "div.panel",
-      null,
-      !body ? waiting(answer) : plainTable(body.rows, "There is no row in this range.", [
-        [
-          "Received",
-          "time",
-          (row) => h("button.plain.name", { onclick: () => open(row) }, fullTime(row.received_at)),
-        ],
-        !phone.matches && ["Topic", "wide", (row) => row.topic],
-        ["Payload", "payload", (row) => JSON.stringify(row.doc).slice(0, 300)],
-      ]),
-      body && cursorPager(before, body.next, (to) => setQuery({ before: to })),
-    ),
   );
 }
 
@@ -267,7 +213,7 @@ export function tablesView(): Content {
   if (name === null) return listSection(TABLES);
   const answer = tableFeed(name);
   const { table } = answer;
-  const open = table && openTable(table);
+  const open = table && openTable(table, sourceIn(place().query), settingsOf("last").sort);
   const topic = place().query.get("topic") ?? undefined;
   const filter = h("input", {
     type: "search",

@@ -1,16 +1,25 @@
 // The view of one topic: its last message, its plot and its stored records.
-import { isLabel, isSideline, measuredFirst } from "../../src/operations/topics/measurements.ts";
-import { numberOf, visitValues } from "../../src/operations/topics/values.ts";
-import { type Curve, curveFor } from "../chart.ts";
+import {
+  isLabel,
+  isSideline,
+  measuredFirst,
+  soundsLikeState,
+} from "../../src/operations/topics/measurements.ts";
 import { errorText } from "../closed.ts";
-import { actionButton, exportButton, factList, type Facts, showDetails } from "../dialogs.ts";
+import {
+  actionButton,
+  exportButton,
+  factList,
+  type Facts,
+  showDetails,
+  SPREADSHEET,
+} from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import {
   bytes,
-  decimalsOf,
   exact,
   fullTime,
-  measured,
+  localZone,
   type Payload,
   payloadText,
   wholePayload,
@@ -20,13 +29,16 @@ import {
   type OpenTable,
   openTable,
   plottable,
-  seriesPlot,
   tableFeed,
   timeChoice,
-} from "../series.ts";
+} from "../open_table.ts";
+import { fieldChoice } from "../plot/controls.ts";
+import { type PlotSource, rangeIn, rangeQuery, sourceIn } from "../plot/plot.ts";
+import { plotSectionOf } from "../plot/section.ts";
+import type { TopicFields } from "../plot/topic_source.ts";
+import { storedRows } from "../rows.ts";
 import { feed, phone, place, setQuery, withQuery } from "../state.ts";
-import { ago, badge, cursorPager, plainTable, trail, waiting } from "../table.ts";
-import { chosenRange, fieldChoice, rangeControls, shownRange, timePlot } from "../time_plot.ts";
+import { ago, badge, cursorPager, plainTable, section, trail, waiting } from "../table.ts";
 import { keepHistory } from "./keep_history.ts";
 
 interface TopicMessage extends Payload {
@@ -35,32 +47,18 @@ interface TopicMessage extends Payload {
   readonly qos: number;
   readonly retain: boolean;
   readonly publisher: string;
+  /** The table whose newest row stands for the message. A row has no QoS, flag or publisher. */
+  readonly table?: string;
 }
 
-interface Topic {
+interface Topic extends TopicFields {
   readonly topic: string;
   readonly channel: string | null;
   readonly channel_type: string | null;
   readonly tables: readonly string[];
   readonly publishable: boolean;
   readonly has_retained: boolean;
-  readonly messages: number;
   readonly message: TopicMessage | null;
-  readonly numbers: readonly [name: string, value: number][];
-}
-
-interface Series {
-  readonly field: string | null;
-  readonly fields: readonly string[];
-  readonly records: number;
-  readonly count: number;
-  readonly min?: number;
-  readonly max?: number;
-  readonly avg?: number;
-  readonly thinned: boolean;
-  readonly complete: boolean;
-  readonly times: readonly number[];
-  readonly values: readonly number[];
 }
 
 type TopicRecord = TopicMessage & { readonly offset: number };
@@ -82,9 +80,10 @@ export function publishButton(topic: string, payload = ""): Content {
   });
 }
 
-function messageFacts({ at, publisher, qos, retain, bytes: size }: TopicMessage): Facts {
-  return [
-    ["Received", [fullTime(at), h("span.quiet", null, " · ", ago(at))]],
+function messageFacts({ at, publisher, qos, retain, bytes: size, table }: TopicMessage): Facts {
+  const received = ["Received", [fullTime(at), h("span.quiet", null, " · ", ago(at))]] as const;
+  return table ? [received, ["From", `the newest row of the table ${table}`]] : [
+    received,
     ["Publisher", publisher || "not an MQTT client"],
     ["QoS", qos],
     ["Retain flag", retain ? "set" : "not set"],
@@ -112,210 +111,103 @@ function lastMessage({ message }: Topic): Content {
   );
 }
 
-/** Draws the buttons that choose the field. */
-type FieldButtons = (fields: readonly string[], chosen: string | null | undefined) => Content;
-
-const byMeasure: FieldButtons = (fields, chosen) =>
-  fieldChoice(fields.toSorted(measuredFirst), chosen);
-
-function firstMeasured(numbers: Topic["numbers"]): string | undefined {
-  return numbers.map(([name]) => name).sort(measuredFirst)[0];
+/** Returns the fields of the last message that are worth a button, and the other texts. */
+function fieldsOf({ numbers, states }: Topic): [fields: string[], others: string[]] {
+  const texts = states.map(([name]) => name);
+  const fields = new Set([...numbers.map(([name]) => name), ...texts.filter(soundsLikeState)]);
+  return [[...fields].sort(measuredFirst), texts.filter((name) => !fields.has(name))];
 }
 
-function storedPlot(
-  { topic, numbers }: Topic,
-  choice = byMeasure,
-  field = place().query.get("field") ?? firstMeasured(numbers),
-): Content {
-  const asked = withQuery("messages/series", { topic, field, ...chosenRange() });
-  const answer = feed<Series>(`series ${topic}`, asked);
-  const { body } = answer;
-  const note = body?.complete === false
-    ? "Reading took too long, so the end of this range is missing. Choose a shorter range."
-    : body?.thinned
-    ? "The plot shows fewer points than there are, but every peak. Drag over the plot to zoom in."
-    : "Drag over the plot to zoom in.";
-  const nothing = body?.records === 0
-    ? "The channel has no record of this topic in this range."
-    : "The records in this range have no number to plot.";
-  return [
-    h("div.title", null, choice(body?.fields ?? [], body?.field), rangeControls()),
-    h(
-      "div.panel.large",
-      null,
-      !body ? waiting(answer) : body.count === 0 ? h("p.empty", null, nothing) : timePlot({
-        field: body.field!,
-        curve: curveFor(
-          body,
-          () => ({ times: body.times, lines: [body.values], ...shownRange(body.times) }),
-        ),
-        figures: [
-          ["min", measured(body.min)],
-          ["mean", measured(body.avg, decimalsOf(body.values.slice(-200)))],
-          ["max", measured(body.max)],
-          ["values", exact(body.count)],
-        ],
-        zooms: true,
-      }),
-    ),
-    !!body?.count && h("p.about", null, note),
-  ];
+/** Plots a field from the topic's channel, or else live. */
+function ownPlot(topic: Topic, chosen: PlotSource, footer?: Content, buttons?: Content): Content {
+  const [fields, others] = fieldsOf(topic);
+  const source = topic.channel_type === "append" ? "channel" : "live";
+  // A message without the field does not take the plot away.
+  if (opened?.topic !== topic.topic) opened = { topic: topic.topic };
+  const field = chosen.field || (opened.field ??= fields.at(0));
+  if (field === undefined && source === "live") return footer;
+  return plotSectionOf(
+    { topic: topic.topic, field: field ?? "", kind: chosen.kind, source },
+    (data) => {
+      const all = new Set([
+        ...fields,
+        ...data?.fields?.filter((name) => !others.includes(name)) ?? [],
+      ]);
+      return buttons ?? fieldChoice([...all].sort(measuredFirst), data?.field ?? field, others);
+    },
+    { footer },
+  );
 }
 
-/** The largest number of messages that the plot of a topic without history keeps. */
-const MOST_LIVE_POINTS = 3_600;
+let opened: { topic: string; field?: string } | undefined;
 
-/** The messages that the page has seen of the open topic, if no channel stores the topic. */
-let live = { topic: "", messages: -1, points: [] as [time: number, Map<string, number>][] };
-let liveCurve: { key: string; curve: Curve } | undefined;
-
-function livePlot(
-  { topic, messages, message, numbers }: Topic,
-  choice = byMeasure,
-  wanted = place().query.get("field") ?? firstMeasured(numbers),
-): Content {
-  if (live.topic !== topic) live = { topic, messages: -1, points: [] };
-  if (message && live.messages !== messages && numbers.length > 0) {
-    const time = Math.max(Date.parse(message.at), (live.points.at(-1)?.[0] ?? 0) + 1);
-    live.points = [...live.points.slice(-MOST_LIVE_POINTS), [time, new Map(numbers)]];
-  }
-  live.messages = messages;
-  const fields = [...new Set(live.points.flatMap(([, each]) => [...each.keys()]))];
-  const field = fields.find((name) => name === wanted) ?? fields[0];
-  if (field === undefined) return undefined;
-  const key = JSON.stringify([topic, field, messages]);
-  if (liveCurve?.key !== key) {
-    const points = live.points.filter(([, each]) => each.has(field));
-    const times = points.map(([time]) => time);
-    const values = points.map(([, each]) => each.get(field)!);
-    liveCurve = { key, curve: { times, lines: [values], ...shownRange(times) } };
-  }
-  return [
-    h(
-      "div.title",
-      null,
-      choice(fields, field),
-      h("span.quiet", null, "Live, since you opened this topic"),
-    ),
-    h(
-      "div.panel.large.live",
-      null,
-      timePlot({ field, curve: liveCurve.curve, figures: [], zooms: false }),
-    ),
-  ];
-}
-
-/** The largest number of rows that the route of a table returns at once. */
-const MOST_ROWS = 1_000;
-
-interface StoredRows {
-  readonly rows: readonly { readonly received_at: string; readonly doc: unknown }[];
-  readonly next: string | null;
-}
-
-/** Plots a field that has no column of numbers from the payloads in the table's newest rows. */
-function rowsPlot(
-  topic: Topic,
-  { route }: OpenTable,
-  field: string,
-  choice: FieldButtons,
-): Content {
-  const asked = withQuery(route, { topic: topic.topic, ...chosenRange(), limit: MOST_ROWS });
-  const answer = feed<StoredRows>(`${field} of ${asked}`, asked, { everyMs: 5_000 });
-  const { body } = answer;
-  if (!body) return h("div.panel.large.unknown", null, waiting(answer));
-  const curve = curveFor(body, () => {
-    const times: number[] = [];
-    const values: number[] = [];
-    for (const { received_at: at, doc } of body.rows.toReversed()) {
-      visitValues(doc, (name, value) => {
-        const number = name === field ? numberOf(value) : undefined;
-        if (number === undefined) return;
-        times.push(Math.max(Date.parse(at), (times.at(-1) ?? 0) + 1));
-        values.push(number);
-      });
-    }
-    return { times, lines: [values], ...shownRange(times) };
-  });
-  // A table that decodes or splits the payloads names their fields in another way.
-  if (curve.times.length === 0 && !place().query.has("from")) return livePlot(topic, choice, field);
-  const figures = [["values", exact(curve.times.length)]] as const;
-  return [
-    h("div.title", null, choice([field], field), rangeControls()),
-    h(
-      "div.panel.large",
-      null,
-      curve.times.length === 0
-        ? h("p.empty", null, `The table has no value of ${field} in this range.`)
-        : timePlot({ field, curve, figures, zooms: true }),
-    ),
-    h(
-      "p.about",
-      null,
-      `The table has no column of numbers for ${field}, so no rollup keeps it. The plot reads it from `,
-      body.next === null
-        ? "the rows."
-        : `the newest ${exact(body.rows.length)} rows of this range.`,
-    ),
-  ];
-}
-
-/** Returns the column that stores a number of the last message. */
-function columnOf({ columns }: OpenTable, field: string): string | undefined {
+/** Returns the column that stores a field of the last message. */
+function columnOf({ columns }: OpenTable, { states }: Topic, field: string): string | undefined {
   const plain = (name: string) => name.replace(/[.[\]_]+/g, "_").replace(/_$/, "");
-  return columns.filter(isNumber).find(({ name, path }) =>
-    plain(path?.join(".") ?? name) === plain(field)
+  const isState = states.some(([name]) => name === field);
+  return columns.find((column) =>
+    !column.level && (isNumber(column) || isState && column.type === "TEXT") &&
+    plain(column.path?.join(".") ?? column.name) === plain(field)
   )?.name;
 }
 
 /** Plots a field from the topic's table if that has it, or else from its channel or live. */
-function plotOf(topic: Topic): Content {
-  const { query } = place();
+function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
   const isStored = topic.channel_type === "append";
-  const ownPlot = isStored ? storedPlot : livePlot;
-  const [name] = topic.tables;
-  if (name === undefined) return ownPlot(topic);
-  const source = (label: string, to?: string) =>
-    h("button.plain.link", { onclick: () => setQuery({ source: to }) }, label);
-  if (isStored && query.get("source") === "channel") {
-    return [storedPlot(topic), h("p.about", null, source(`Plot the table ${name}`))];
+  const link = (label: string, source?: string) =>
+    h("p.about", null, h("button.plain.link", { onclick: () => setQuery({ source }) }, label));
+  if (isStored && chosen.source === "channel") {
+    return ownPlot(topic, chosen, link(`Plot the table ${open.table}`));
   }
-  const { table, error } = tableFeed(name);
-  const open = table && openTable(table);
-  const failure = error ?? open?.last.error;
-  if (failure) return [ownPlot(topic), h("p.about", null, `Table ${name}: `, errorText(failure))];
-  const found = open && plottable(open);
+  const found = plottable(open);
   if (!found) return h("div.panel.large.unknown", null, waiting({}));
   // A table with a row for each item of a message names its numbers in another way.
-  const own = topic.numbers.map(([field]) => field)
-    .filter((field) => open.items.length === 0 && !isLabel(field) && !columnOf(open, field)).sort(
-      measuredFirst,
-    );
-  const choice = (field: string | null | undefined) =>
-    fieldChoice([...found.fields, ...own].sort(measuredFirst), field, found.others);
+  const [own, ownTexts] = fieldsOf(topic).map((fields) =>
+    fields.filter((field) =>
+      open.items.length === 0 && !isLabel(field) && !columnOf(open, topic, field)
+    )
+  );
   // A topic without rows is new in the table, or so long silent that only a rollup has it.
   const hasRows = open.last.body!.rows.length > 0;
   const first = found.first ??
     (hasRows || isStored
       ? undefined
-      : columnOf(open, firstMeasured(topic.numbers) ?? "") ?? found.others[0]);
+      : columnOf(open, topic, fieldsOf(topic)[0][0] ?? "") ?? found.others[0]);
   // A new kind of device may share only its battery with those that the table was made for.
   const isOwnFirst = own.length > 0 && !isSideline(own[0]) && isSideline(first ?? "");
-  const wanted = query.get("field") ?? (isOwnFirst ? own[0] : first ?? own[0]);
-  const field = [...found.fields, ...found.others].find((each) => each === wanted) ??
-    columnOf(open, wanted ?? "");
-  if (field === undefined) {
-    const buttons: FieldButtons = (_, chosen) => choice(chosen);
-    return hasRows && !isStored && wanted !== undefined
-      ? rowsPlot(topic, open, wanted, buttons)
-      : ownPlot(topic, hasRows ? buttons : undefined, wanted);
+  const wanted = chosen.field || ((isOwnFirst ? own[0] : first ?? own[0]) ?? "");
+  const column = [...found.fields, ...found.others].find((each) => each === wanted) ??
+    columnOf(open, topic, wanted);
+  const choice = fieldChoice([...found.fields, ...own].sort(measuredFirst), column ?? wanted, [
+    ...found.others,
+    ...ownTexts,
+  ]);
+  if (column === undefined && (isStored || !hasRows || wanted === "")) {
+    return ownPlot(topic, { ...chosen, field: wanted }, undefined, hasRows ? choice : undefined);
   }
-  return [
-    h("div.title", null, choice(field), h("div.ranges", null, timeChoice(open)), rangeControls()),
-    seriesPlot(open, field),
-    isStored &&
-    h("p.about", null, source(`Plot the records of the channel ${topic.channel}`, "channel")),
-  ];
+  return plotSectionOf(
+    { ...chosen, table: open.table, field: column ?? wanted, source: column ? undefined : "rows" },
+    () => [choice, column && h("div.ranges", null, timeChoice(open))],
+    {
+      by: open.items[0],
+      footer: isStored && link(`Plot the records of the channel ${topic.channel}`, "channel"),
+    },
+  );
+}
+
+/** Returns the topic's plot, and its rows if a table has it. */
+function historyOf(topic: Topic): [plot: Content, rows?: Content] {
+  const chosen = sourceIn(place().query);
+  const [name] = topic.tables;
+  if (name === undefined) return [ownPlot(topic, chosen)];
+  const { table, error } = tableFeed(name);
+  const open = table && openTable(table, chosen);
+  const failure = error ?? open?.last.error;
+  if (failure) {
+    return [ownPlot(topic, chosen, h("p.about", null, `Table ${name}: `, errorText(failure)))];
+  }
+  if (!open) return [h("div.panel.large.unknown", null, waiting({}))];
+  return [tablePlot(topic, open, chosen), topic.channel_type !== "append" && storedRows(open)];
 }
 
 function showRecord(topic: string, row: TopicRecord): void {
@@ -327,23 +219,23 @@ function showRecord(topic: string, row: TopicRecord): void {
 }
 
 function storedRecords({ topic }: Topic): Content {
+  const range = rangeQuery(rangeIn(place().query));
   const before = place().query.get("before") ?? undefined;
   const answer = feed<{ rows: TopicRecord[]; next: number | null }>(
     `records ${topic}`,
-    withQuery("messages/records", { topic, ...chosenRange(), before, limit: 10 }),
+    withQuery("messages/records", { topic, ...range, before, limit: 10 }),
   );
   const { body } = answer;
   const wide = !phone.matches;
-  return h(
-    "section.list",
-    { key: "records", id: "records-list", "aria-label": "Stored records" },
-    h(
-      "div.title",
-      null,
-      h("h2", null, "Stored records"),
-      !!body?.rows.length &&
-        exportButton(withQuery("messages/csv", { topic, ...chosenRange() }), topic),
-    ),
+  const save = (label: string, form = {}) =>
+    exportButton(label, withQuery("messages/csv", { topic, ...range, ...form }), topic);
+  return section(
+    "records",
+    "Stored records",
+    !!body?.rows.length && [
+      save("Export for a spreadsheet", { format: SPREADSHEET, time_zone: localZone }),
+      save("Export CSV"),
+    ],
     h(
       "div.panel",
       null,
@@ -400,7 +292,7 @@ export function topicView(topic: string): Content {
   });
   const { body } = answer;
   const stored = body?.channel_type === "append";
-  const plot = body && plotOf(body);
+  const [plot, rows] = body ? historyOf(body) : [];
   const offer = body?.message && body.publishable && body.tables.length === 0 &&
     body.channel_type !== "queue" && keepHistory(topic);
   return [
@@ -412,9 +304,10 @@ export function topicView(topic: string): Content {
       body?.has_retained && badge("retained", "good"),
     ], body && buttons(body)),
     !body && waiting(answer),
-    plot && h("section", { key: "plot", id: "plot", "aria-label": "Plot" }, plot),
+    plot,
     !stored && offer,
     body && lastMessage(body),
+    rows,
     stored && [storedRecords(body), offer],
   ];
 }

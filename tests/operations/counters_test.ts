@@ -65,7 +65,7 @@ function readingsOf(start: number, steps: { minutes: number; event: string; amou
   });
 }
 
-Deno.test("counters, states and devices", async (t) => {
+Deno.test("05 17.60 counters, states and devices", async (t) => {
   await using site = await AlertSite.start(undefined, {
     edit: ({ ingest }) => ingest.routes = ROUTES,
   });
@@ -200,8 +200,25 @@ Deno.test("counters, states and devices", async (t) => {
     assert.deepEqual([source, rows[0].kwh_count, rows[0].kwh_max], ["rolled_hourly", 2, 3]);
   });
 
+  await t.step("the manual's SQL renames a device, with its history", async () => {
+    await send("rolled/north/kiln", [1, 2]);
+    await counted(site, "north", 2);
+    await site.broker.stop();
+    {
+      using database = openDatabase(site.broker.database);
+      const manual = Deno.readTextFileSync(
+        new URL("../../rfcs/manual/queries.md", import.meta.url),
+      );
+      const sql = /```sql\n([^`]*)```/.exec(manual)![1].replace(/.*_daily.*/, "");
+      database.exec(sql.replaceAll(/readings|plant/g, "rolled"));
+    }
+    await site.broker.startAgain();
+    await site.publish(["rolled/north/oven", { ts: STARTS[0] + HOUR, kwh: 5 }]);
+    assert.deepEqual((await increases("rolled", "site=north&by=device&every=1d")).uses, [4]);
+    assert.equal((await site.get("ingest/rolled/series?device=oven")).returned, 3);
+  });
+
   await t.step("after a restart, a topic has the last message from its table", async () => {
-    await site.restart("stop");
     await until("the topic", async () => (await site.get("topics?filter=plain/d/b")).matched === 1);
   });
 });

@@ -43,6 +43,11 @@ export function soundsLikeMeasurement(name: string): boolean {
   return /temp|celsius|humid|pressure|co2|power|kw$|volt|current|batt|level|yesterday/i.test(name);
 }
 
+/** Returns true for the name of a text that is worth a timeline, unlike a model or an address. */
+export function soundsLikeState(name: string): boolean {
+  return /state|status|mode$|action|contact|door|alarm|power\d*$|^(payload|value|v)$/i.test(name);
+}
+
 /** Returns the longest pause between two readings that is no silence, for a device with these. */
 export function longestUsualPause(pauses: readonly number[]): number {
   return 5 * pauses.toSorted((a, b) => a - b)[Math.floor(0.9 * (pauses.length - 1))];

@@ -1,0 +1,202 @@
+// A table as the views and the plots see it: its columns, its devices, and what can be plotted.
+import {
+  isFavourite,
+  isLabel,
+  measuredFirst,
+  soundsLikeState,
+} from "../src/operations/topics/measurements.ts";
+import { type Content, type FieldEvent, h } from "./dom.ts";
+import type { Retention } from "./figures.ts";
+import { type PlotSource, sourceIn } from "./plot/plot.ts";
+import { type Feed, feed, place, type Query, setQuery, withQuery } from "./state.ts";
+
+export interface TableColumn {
+  readonly name: string;
+  readonly type: string;
+  /** The level of the topic that the column holds, or else its path in the payload. */
+  readonly level?: number;
+  readonly path?: readonly (string | number)[];
+}
+
+export interface Rollup {
+  readonly table: string;
+  readonly every: string;
+  readonly every_ms: number;
+  readonly time_zone: string;
+  readonly time: string;
+  readonly by: readonly string[];
+  readonly values: readonly string[];
+  /** True if no two topics share a row. */
+  readonly per_topic: boolean;
+  readonly retention: Retention | null;
+}
+
+export interface TableRow {
+  readonly table: string;
+  readonly filters: readonly string[];
+  readonly columns: readonly TableColumn[];
+  readonly rows: number;
+  readonly misfits: number;
+  readonly retention: Retention | null;
+  readonly rollups: readonly Rollup[];
+}
+
+export type Cells = Readonly<Record<string, string | number | null>>;
+
+/** The answer of the queries `last` and `series`. */
+export interface QueryAnswer {
+  readonly source: string;
+  readonly rows: readonly Cells[];
+  readonly notes?: readonly string[];
+}
+
+export interface DeviceAnswer extends QueryAnswer {
+  readonly total: number;
+  /** The columns that hold true and false. */
+  readonly booleans: readonly string[];
+}
+
+export interface StoredRow {
+  readonly id: number;
+  readonly topic: string;
+  readonly received_at: string;
+  readonly doc: unknown;
+}
+
+export interface StoredRows {
+  readonly rows: readonly StoredRow[];
+  readonly next: string | null;
+}
+
+/** A table with the rows that the user has selected. */
+export interface SelectedTable extends TableRow {
+  readonly route: string;
+  /** The text columns that tell the readings of one topic apart, such as the name of a tag. */
+  readonly items: readonly string[];
+  /** The query parameters that select a topic, and a value of the first of `items`. */
+  readonly selection: Query & { readonly topic?: string };
+  /** The `time` parameter of the queries. Without it, they use the table's time column. */
+  readonly time: PlotSource["time"];
+}
+
+export interface OpenTable extends SelectedTable {
+  readonly last: Feed<DeviceAnswer>;
+}
+
+const BY_RECEIPT = "Time of receipt";
+
+/** Returns the time of a query's row. The time is the first field, whose name can vary. */
+export function timeOf(row: Cells): number {
+  return new Date(Object.values(row)[0] ?? NaN).getTime();
+}
+
+export function notes(answer: Pick<QueryAnswer, "notes"> | undefined): Content {
+  return answer?.notes?.map((note) =>
+    h("p.about.warn", null, note.replace("Write time=received_at", `Choose “${BY_RECEIPT}”`))
+  );
+}
+
+/** Draws the menu that chooses between the time in the payload and the time of receipt. */
+export function timeChoice({ columns }: TableRow): Content {
+  return columns.some(({ type }) => type === "TIMESTAMP") && h(
+    "select",
+    {
+      value: sourceIn(place().query).time ?? "",
+      "aria-label": "Time",
+      onchange: ({ target }: FieldEvent) => setQuery({ time: target.value || undefined }),
+    },
+    h("option", { value: "" }, "Time in the payload"),
+    h("option", { value: "received_at" }, BY_RECEIPT),
+  );
+}
+
+export function isNumber({ type }: TableColumn): boolean {
+  return type === "REAL" || type === "INTEGER";
+}
+
+/** Returns the keys in the last values of a table that declares no columns for its payloads. */
+function keysIn(rows: readonly Cells[]): TableColumn[] {
+  return Object.keys(rows[0] ?? {}).slice(1).filter((name) =>
+    name !== "_topic" && name !== "_silent"
+  ).map((name) => ({
+    name,
+    type: rows.some((row) => typeof row[name] === "number") ? "REAL" : "TEXT",
+  }));
+}
+
+export function routeOf(table: string): string {
+  return `ingest/${encodeURIComponent(table)}`;
+}
+
+export function tablesQuery(filter?: string): string {
+  return withQuery("ingest", { filter, page_size: 500 });
+}
+
+export function tableFeed(name: string): Feed<unknown> & { readonly table?: TableRow } {
+  const answer = feed<{ rows: TableRow[] }>("table", tablesQuery(name));
+  return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };
+}
+
+export function selected(table: TableRow, { topic, by, is, time }: PlotSource): SelectedTable {
+  const texts = table.columns.filter(({ type }) => type === "TEXT");
+  const rolled = texts.filter(({ name, level }) => !level && table.rollups[0]?.by.includes(name));
+  const items =
+    (by !== undefined
+      ? texts.filter(({ name }) => name === by)
+      : rolled.length > 0
+      ? rolled
+      : texts.filter(({ name }) => /^(id|n|_key)$/.test(name)).slice(0, 1)).map(({ name }) => name);
+  const selection = { topic, ...items[0] && { [`${items[0]}.eq`]: is } };
+  return { ...table, route: routeOf(table.table), items, selection, time };
+}
+
+export function devicesQuery(
+  { route, selection: { topic }, items, time }: SelectedTable,
+  more: Query = {},
+): string {
+  return withQuery(`${route}/devices`, { topic, time, by: items.join() || undefined, ...more });
+}
+
+/** @param sort the order of the devices, of which only the first are read */
+export function openTable(row: TableRow, source: PlotSource, sort?: string): OpenTable {
+  const table = selected(row, source);
+  const last = feed<DeviceAnswer>(devicesQuery(table), devicesQuery(table, { sort }), {
+    everyMs: 5_000,
+  });
+  const isDeclared = table.columns.some(({ level }) => !level);
+  return { ...table, columns: isDeclared ? table.columns : keysIn(last.body?.rows ?? []), last };
+}
+
+/** The columns that have had a value since a selection was opened, and the first choice. */
+const filled = new Map<string, { names: Set<string>; first?: string }>();
+
+/**
+ * Returns the columns to plot, with measured values first, and the one to open with. `others` have
+ * no recent value, or are seldom plotted. Returns undefined while that is not known.
+ */
+export function plottable({ route, columns, items, selection, last }: OpenTable) {
+  if (!last.body) return undefined;
+  const key = JSON.stringify([route, selection]);
+  const known = filled.get(key) ?? filled.set(key, { names: new Set() }).get(key)!;
+  const texts = columns.filter(({ name, type, level }) =>
+    type === "TEXT" && !level && !items.includes(name)
+  )
+    .map(({ name }) => name);
+  const numbers = columns.filter((column) => isNumber(column) && !column.level).map(({ name }) =>
+    name
+  );
+  const all = [...numbers, ...texts].sort(measuredFirst);
+  const is = selection[`${items[0]}.eq`];
+  const rows = last.body.rows.filter((row) => is === undefined || row[items[0]] === is);
+  const devices = (name: string) => rows.filter((row) => row[name] !== null).length;
+  for (const name of all) if (devices(name) > 0) known.names.add(name);
+  const present = all.filter((name) => known.names.has(name) && !isLabel(name));
+  const fields = present.filter((name) => !texts.includes(name) || soundsLikeState(name));
+  // In a table of several kinds of devices, the plot opens on what most of them measure.
+  known.first ??= fields.filter(isFavourite).sort((a, b) => devices(b) - devices(a))[0] ??
+    fields[0];
+  const others = [...numbers.sort(measuredFirst), ...texts].filter((name) =>
+    !fields.includes(name)
+  );
+  return { fields, others, first: known.first ?? present.at(0) };
+}

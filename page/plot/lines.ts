@@ -1,0 +1,150 @@
+// Draws measurements as lines, with gaps where a device was silent and marks for absurd readings.
+import { longestUsualPause } from "../../src/operations/topics/measurements.ts";
+import { type Curve, MOST_LINES, nearest, type Values } from "../chart.ts";
+import { h } from "../dom.ts";
+import { decimalsOf, exact, fullTime, measured } from "../figures.ts";
+import { showReadings } from "../rows.ts";
+import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
+import type { TracePoint } from "./traces.ts";
+
+/** A line has at most this many absurd points at each end of the scale. More are its habit. */
+const MOST_ABSURD = 3;
+
+/** A line with fewer points has no habit that a reading or a pause could be judged by. */
+const FEWEST_POINTS = 6;
+
+/** Returns the bounds beyond which a reading would flatten all the others. */
+function boundsOf(lines: readonly DrawnLine[]): readonly [low: number, high: number] {
+  let [low, high] = [Infinity, -Infinity];
+  for (const { trace: { points } } of lines) {
+    const spared = points.length < FEWEST_POINTS
+      ? 0
+      : Math.min(MOST_ABSURD, Math.ceil(points.length / 20));
+    low = Math.min(low, points.map(({ min }) => min).sort((a, b) => a - b)[spared]);
+    high = Math.max(high, points.map(({ max }) => max).sort((a, b) => b - a)[spared]);
+  }
+  const room = 3 * Math.max(high - low, Math.abs(high) / 10) || Infinity;
+  return [low - room, high + room];
+}
+
+/** Returns a point without its absurd readings, or nothing if the rest of it is not known. */
+function tamed(
+  point: TracePoint,
+  absurd: readonly number[],
+  [low, high]: readonly [number, number],
+) {
+  if (absurd.length === 0) return [point];
+  const { count, min, max } = point;
+  const value = absurd.reduce((sum, each) => sum - each, point.value * count) /
+    (count - absurd.length);
+  const rest = { ...point, value, min: min < low ? value : min, max: max > high ? value : max };
+  return value >= low && value <= high ? [rest] : [];
+}
+
+/** Returns whether the device was silent before each point. */
+function silences(points: readonly TracePoint[]): boolean[] {
+  const pauses = points.slice(1).map(({ at }, i) => at - points[i].at);
+  const longest = points.length < FEWEST_POINTS
+    ? Infinity
+    : Math.max(60_000, longestUsualPause(pauses));
+  return [false, ...pauses.map((ms) => ms > longest)];
+}
+
+export function linesPicture(
+  lines: readonly DrawnLine[],
+  span: TimeSpan,
+  showsAll: boolean,
+): Picture {
+  const bounds = showsAll ? [-Infinity, Infinity] as const : boundsOf(lines);
+  const marks: { line: DrawnLine; at: number; value: number }[] = [];
+  const kept = lines.map((line) =>
+    line.trace.points.flatMap((point) => {
+      const absurd = [...new Set([point.min, point.max])].filter((each) =>
+        each < bounds[0] || each > bounds[1]
+      );
+      marks.push(...absurd.map((value) => ({ line, at: point.at, value })));
+      return tamed(point, absurd, bounds);
+    })
+  );
+  const gaps = kept.map(silences);
+  const gapTimes = kept.flatMap((points, n) =>
+    points.flatMap(({ at }, i) => gaps[n][i] ? at - 1 : [])
+  );
+  const times = [...new Set([...kept.flat().map(({ at }) => at), ...gapTimes])].sort((a, b) =>
+    a - b
+  );
+  const valuesOf = (n: number, figure: "value" | "min" | "max"): Values => {
+    let next = 0;
+    return times.map((time) =>
+      kept[n][next]?.at === time ? kept[n][next++][figure] : gaps[n][next] ? null : undefined
+    );
+  };
+  const drawn = Array.from({ length: MOST_LINES }, (_, colour) => {
+    const n = lines.findIndex((line) => line.colour === colour);
+    return n < 0 ? undefined : valuesOf(n, "value");
+  });
+  const curve: Curve = {
+    ...span,
+    times,
+    lines: drawn,
+    band: lines.length === 1 && lines[0].data.bucketMs
+      ? [valuesOf(0, "min"), valuesOf(0, "max")]
+      : undefined,
+    paint({ x, y, dot, pointer }) {
+      for (const { line, at, value } of marks) {
+        pointer(`line-${line.colour}`, x(at), value > bounds[1]);
+      }
+      // A point between two gaps has no line.
+      kept.forEach((points, n) =>
+        points.forEach(({ at, value }, i) => {
+          if ((i === 0 || gaps[n][i]) && (gaps[n][i + 1] ?? true)) {
+            dot(`line-${lines[n].colour}`, x(at), y(value));
+          }
+        })
+      );
+    },
+  };
+  const all = lines.flatMap(({ trace }) => trace.points);
+  const decimals = decimalsOf(all.flatMap(({ min, max }) => [min, max]));
+  const totals = {
+    count: all.reduce((sum, { count }) => sum + count, 0),
+    min: all.reduce((least, { min }) => Math.min(least, min), Infinity),
+    max: all.reduce((most, { max }) => Math.max(most, max), -Infinity),
+    ...lines.length === 1 && lines[0].data.totals,
+  };
+  const mean = totals.avg ??
+    all.reduce((sum, { value, count }) => sum + value * count, 0) / totals.count;
+  const pointTimes = [...new Set(kept.flat().map(({ at }) => at))];
+  return {
+    curve,
+    figures: all.length === 0 ? [] : [
+      ["min", measured(totals.min)],
+      ["mean", measured(mean, decimals)],
+      ["max", measured(totals.max)],
+      ["values", exact(totals.count)],
+    ],
+    caption: (at) =>
+      at === undefined
+        ? `last value${lines.length > 1 ? "s" : ""}`
+        : fullTime(pointTimes[nearest(pointTimes, pointTimes, at) ?? -1]),
+    reading({ colour, trace }, at) {
+      if (at === undefined) return measured(trace.points.at(-1)?.last, decimals);
+      const values = drawn[colour]!;
+      const isInGap = values[times.findIndex((time) => time >= at)] === null;
+      return measured(isInGap ? null : values[nearest(times, values, at) ?? -1], decimals);
+    },
+    below: marks.map(({ line: { source, trace, label, data }, at, value }) =>
+      h(
+        "p.absurd",
+        null,
+        `${value > bounds[1] ? "▲" : "▼"} ${measured(value)} is off the scale: ${label}, ${
+          fullTime(at)
+        }. `,
+        trace.rows && h("button.plain.link", {
+          onclick: () =>
+            showReadings(source.table!, { ...trace.rows, [`${data.field}.eq`]: value }),
+        }, "Show the reading"),
+      )
+    ),
+  };
+}

@@ -1,0 +1,220 @@
+// Draws a plot. Sources that can share an axis get one chart, and the others stand below it.
+import { chart, MOST_LINES } from "../chart.ts";
+import { errorText } from "../closed.ts";
+import { type Content, h } from "../dom.ts";
+import { change, computed, type Feed, state } from "../state.ts";
+import { waiting } from "../table.ts";
+import { barsPicture } from "./bars.ts";
+import { setRange } from "./controls.ts";
+import { linesPicture } from "./lines.ts";
+import type { DrawnLine, Picture, PlotLine, TimeSpan } from "./picture.ts";
+import { changeSource, type Plot, timesOf } from "./plot.ts";
+import { fromColumn, shownLines, type TableData } from "./table_source.ts";
+import { timelinePicture } from "./timeline.ts";
+import { TOPIC_READERS } from "./topic_source.ts";
+import type { SourceData } from "./traces.ts";
+
+/** Returns the data of a plot's source, and keeps it up to date. */
+export function sourceFeed(
+  { sources, from, to, per }: Plot,
+  index: number,
+  id = "",
+): Feed<SourceData> {
+  const [source, range] = [sources[index], { from, to, per }];
+  const read = source.source ? TOPIC_READERS[source.source] : fromColumn;
+  return computed<TableData>(
+    JSON.stringify([id, { ...source, line: undefined }]),
+    JSON.stringify([source, range]),
+    (before) => before?.update?.() ?? read(source, range),
+  );
+}
+
+interface ChartGroup {
+  readonly lines: readonly PlotLine[];
+  readonly drawn: readonly DrawnLine[];
+  readonly picture: Picture;
+}
+
+type SourceLines = Pick<PlotLine, "source" | "index" | "data">;
+
+function sharesAxis(a: SourceData, b: SourceData): boolean {
+  const [small, large] = [a, b].map(({ traces }) => {
+    const sizes = traces.flatMap(({ points }) => points.map(({ value }) => Math.abs(value)));
+    return sizes.sort((a, b) => a - b)[Math.floor(0.9 * sizes.length)] ?? 0;
+  }).sort((a, b) => a - b);
+  return a.kind === b.kind && (a.kind !== "counter" || a.per === b.per) &&
+    (a.kind === "state" || large <= 100 || large <= 10 * small);
+}
+
+/** Lists the lines of one chart. If they are too many, the sources take turns in getting one. */
+function linesOf(sources: readonly SourceLines[], hasOthers: boolean): PlotLine[] {
+  const all = sources.flatMap((each) => {
+    const { names, field, kind } = each.data;
+    const shown = kind === "state" ? names : shownLines(each.source, names);
+    const isAlike = !hasOthers ||
+      sources.length > 1 && sources.every(({ data }) => data.field === field);
+    return names.map((name) => ({
+      ...each,
+      name,
+      label: isAlike ? name : `${name} ${field}`,
+      turn: shown.indexOf(name),
+    }));
+  });
+  const wanted = all.filter(({ turn }) => turn >= 0).sort((a, b) => a.turn - b.turn);
+  if (sources[0].data.kind === "state") return all.map((line) => ({ ...line, colour: 0 }));
+  const shown = all.filter((line) => wanted.slice(0, MOST_LINES).includes(line));
+  // The first lines of the legend always keep their colours.
+  const later = shown.filter((line) => all.indexOf(line) >= MOST_LINES);
+  const colours = Array.from(
+    { length: MOST_LINES },
+    (_, i) => shown.includes(all[i]) ? all[i] : later.shift(),
+  );
+  return all.map((line) => ({ ...line, colour: colours.indexOf(line) }));
+}
+
+/**
+ * The time axis begins at the first point, so that a few minutes of data fill a plot of a week. A
+ * range that the user has zoomed to is shown whole.
+ */
+function spanOf(plot: Plot, sources: readonly SourceLines[]): TimeSpan {
+  const [from, to] = timesOf(plot);
+  if (plot.to !== undefined && Number.isFinite(from)) return { from, to };
+  const ends = sources.flatMap(({ data }) => data.traces).flatMap(({ points, changes }) => [
+    ...[points[0], points.at(-1)].flatMap((point) => point?.at ?? []),
+    ...[changes[0], changes.at(-1)].flatMap((each) => each ? Math.max(from, each[0]) : []),
+  ]);
+  const end = Math.max(to, ...ends);
+  return { from: Math.min(end - 10_000, ...ends), to: end };
+}
+
+/** The charts are kept, because moving the pointer redraws the page. */
+const made = new WeakMap<SourceData, { key: string; data: SourceData[]; groups: ChartGroup[] }>();
+
+export function chartsOf(plot: Plot, feeds: readonly Feed<SourceData>[]): ChartGroup[] {
+  const sources = feeds.flatMap(({ body: data }, index) =>
+    data?.names.length ? { source: plot.sources[index], index, data } : []
+  );
+  const data = sources.map(({ data }) => data);
+  if (data.length === 0) return [];
+  const [key, known] = [JSON.stringify(plot), made.get(data[0])];
+  if (
+    known?.key === key && known.data.length === data.length &&
+    known.data.every((each, i) => each === data[i])
+  ) {
+    return known.groups;
+  }
+  const span = spanOf(plot, sources);
+  const together = Map.groupBy(
+    sources,
+    (each) => data.find((other) => sharesAxis(other, each.data)),
+  );
+  const groups = [...together.values()].map((some) => {
+    const lines = linesOf(some, sources.length > 1);
+    const drawn = lines.flatMap((line) => {
+      const trace = line.data.traces.find(({ name }) => name === line.name);
+      return trace && line.colour >= 0 ? { ...line, trace } : [];
+    });
+    const { kind, per } = some[0].data;
+    const picture = kind === "state"
+      ? timelinePicture(drawn, span)
+      : kind === "counter"
+      ? barsPicture(drawn, span, per!)
+      : linesPicture(drawn, span, plot.scale === "all");
+    return { lines, drawn, picture };
+  });
+  made.set(data[0], { key, data, groups });
+  return groups;
+}
+
+function toggle(plot: Plot, lines: readonly PlotLine[], { index, name, colour }: PlotLine): void {
+  const shown = lines.filter((line) => line.colour >= 0);
+  const own = shown.filter((line) => line.index === index).map(({ name }) => name);
+  const next = colour >= 0
+    ? own.filter((each) => each !== name)
+    : [...shown.length < MOST_LINES ? own : own.slice(0, -1), name];
+  changeSource(plot, index, { line: next.length > 0 ? next : [""] });
+}
+
+function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, isLarge: boolean): Content {
+  const { curve, figures, headline, legend, below } = picture;
+  const { pointedAt } = state;
+  const at = pointedAt! >= curve.from && pointedAt! <= curve.to ? pointedAt : undefined;
+  const fields = [...new Set(lines.map(({ data }) => data.field))].join(", ");
+  const reading = (line: PlotLine) => {
+    const shown = drawn.find(({ index, name }) => index === line.index && name === line.name);
+    return shown ? picture.reading(shown, at) : "–";
+  };
+  const entry = (line: PlotLine) => [
+    h("span.swatch", { class: line.colour >= 0 && `line-${line.colour}` }),
+    h("bdi", null, line.label),
+    line.colour >= 0 && h("strong", null, reading(line)),
+  ];
+  const hasLegend = lines.length > 1 || plot.sources.length > 1;
+  const zoom = isLarge && plot.sources[0].source !== "live" ? setRange : undefined;
+  const canvas = chart(`${fields} over time`, curve, {
+    point: (time) => change({ pointedAt: time }),
+    zoom,
+  }, at);
+  return h(
+    "div",
+    { key: `${lines[0].data.kind} ${lines[0].index}`, "data-kind": lines[0].data.kind },
+    h(
+      "div.figures",
+      null,
+      h(
+        "div.reading",
+        null,
+        (headline || isLarge || !hasLegend) &&
+          h("strong", null, headline ?? (hasLegend ? fields : reading(lines[0]))),
+        h("span", null, picture.caption(at)),
+      ),
+      isLarge &&
+        figures.map(([label, text]) => h("div", null, h("span.quiet", null, `${label} `), text)),
+    ),
+    !curve.isTimeline ? canvas : h(
+      "div.timeline",
+      null,
+      drawn.map((line) =>
+        h("div.row", null, h("bdi", null, line.label), h("strong", null, reading(line)))
+      ),
+      canvas,
+    ),
+    legend || !isLarge
+      ? h(
+        "div.key",
+        null,
+        legend ?? (hasLegend && drawn.map((line) => h("span", { title: line.label }, entry(line)))),
+      )
+      : hasLegend && h(
+        "div.legend",
+        { role: "group", "aria-label": "Lines", class: plot.sources.length > 1 && "long" },
+        lines.map((line) =>
+          h("button", {
+            key: `${line.index} ${line.name}`,
+            title: line.label,
+            "aria-pressed": String(line.colour >= 0),
+            onclick: () => toggle(plot, lines, line),
+          }, entry(line))
+        ),
+      ),
+    isLarge && below,
+  );
+}
+
+/** Draws the charts of a plot, and says why a source has none. */
+export function plotBody(
+  plot: Plot,
+  feeds: readonly Feed<SourceData>[],
+  isLarge: boolean,
+): Content {
+  return [
+    chartsOf(plot, feeds).map((group) => chartBlock(plot, group, isLarge)),
+    feeds.map((each) =>
+      !each.body
+        ? waiting(each)
+        : each.error?.status
+        ? h("p.empty.warn", null, errorText(each.error))
+        : each.body.names.length === 0 && h("p.empty", null, each.body.empty)
+    ),
+  ];
+}

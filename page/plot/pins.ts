@@ -1,0 +1,123 @@
+// The plots that are pinned to the overview. A pin is the address of its plot, and the browser keeps it.
+import { notify, showDetails, snippet } from "../dialogs.ts";
+import { type Content, h } from "../dom.ts";
+import { fullTime } from "../figures.ts";
+import { notes } from "../open_table.ts";
+import { place, setQuery, state, storage, withQuery } from "../state.ts";
+import { rangeLabel } from "./controls.ts";
+import { plotBody, sourceFeed } from "./panel.ts";
+import { linkTo, type Plot, plotIn } from "./plot.ts";
+import type { SourceData } from "./traces.ts";
+
+/** The pins while the browser refuses to store them. */
+let unstored: string[] = [];
+
+function storedPins(): string[] {
+  return storage()?.getItem("pins")?.split("\n").filter(Boolean) ?? unstored;
+}
+
+function storePins(pins: readonly string[], done: string): void {
+  unstored = [...new Set(pins)];
+  storage()?.setItem("pins", unstored.join("\n"));
+  notify(
+    storage() ? done : `${done} This browser stores nothing, so bookmark the overview's link.`,
+  );
+}
+
+export function pinButton(plot: Plot, data: readonly SourceData[]): Content {
+  // A pin names the kinds that were guessed, so that it stays what the user has seen.
+  const sources = plot.sources.map((source, i) => ({ ...source, kind: data[i]?.kind }));
+  const [pin, pins] = [linkTo({ ...plot, sources }), storedPins()];
+  const isPinned = pins.includes(pin);
+  const onclick = () =>
+    isPinned
+      ? storePins(pins.filter((each) => each !== pin), "The plot was unpinned.")
+      : storePins([...pins, pin], "The plot is pinned to the overview.");
+  const disabled = data.length < sources.length;
+  return h("button", { key: "pin", disabled, onclick }, isPinned ? "Unpin" : "Pin");
+}
+
+function pinnedPlot(pin: string, buttons: Content): Content {
+  const plot = plotIn(new URLSearchParams(pin.slice(pin.indexOf("?") + 1)));
+  const feeds = plot.sources.map((_, index) => sourceFeed(plot, index, pin));
+  const fields = [...new Set(plot.sources.map(({ field }) => field))].join(", ");
+  const places = [...new Set(plot.sources.map(({ table, topic, is }) => is ?? topic ?? table))]
+    .join(", ");
+  const range = plot.sources[0].source === "live"
+    ? "live"
+    : plot.to
+    ? `until ${fullTime(+plot.to)}`
+    : rangeLabel(plot.from);
+  return h(
+    "figure.panel.pin",
+    { key: pin },
+    h(
+      "figcaption",
+      null,
+      // The link is built anew, because a pin may come from somebody else.
+      h(
+        "a.name",
+        { href: linkTo(plot), title: `${fields} of ${places}` },
+        fields,
+        h("span.quiet", null, ` ${places}`),
+      ),
+      h("span", null, range),
+      buttons,
+    ),
+    plotBody(plot, feeds, false),
+    notes({ notes: feeds.flatMap(({ body }) => body?.notes ?? []) }),
+  );
+}
+
+function showLink(pins: readonly string[]): void {
+  const link = location.origin + location.pathname +
+    withQuery("#overview", { pin: pins.map((pin) => pin.slice(1)) });
+  showDetails("Link to these plots", () => ({
+    more: [
+      h("p", null, "Whoever opens it needs a login that may read the plots' data."),
+      snippet(link),
+    ],
+  }));
+}
+
+/** Draws the browser's own pins, or those of a link that was opened. */
+export function pinnedPlots(): Content {
+  const linked = place().query.getAll("pin").map((pin) => `#${pin.replaceAll("\n", "")}`);
+  const pins = linked.length > 0 ? [...new Set(linked)] : storedPins();
+  const keep = () => {
+    storePins([...storedPins(), ...linked], "The plots are pinned.");
+    setQuery({ pin: undefined });
+  };
+  const button = (label: string, sign: string, next: () => string[], done: string) =>
+    h(
+      "button.plain",
+      { "aria-label": label, title: label, onclick: () => storePins(next(), done) },
+      sign,
+    );
+  const buttons = (pin: string, i: number) =>
+    linked.length === 0 && [
+      i > 0 && button("Move forward", "‹", () =>
+        pins.toSpliced(i - 1, 2, pin, pins[i - 1]), "The plot was moved."),
+      button("Unpin", "×", () => pins.toSpliced(i, 1), "The plot was unpinned."),
+    ];
+  return pins.length > 0 && h(
+    "section",
+    { key: "pins", id: "pins", "aria-label": "Pinned plots" },
+    h(
+      "div.title",
+      null,
+      h("h2", null, linked.length > 0 ? "Plots of this link" : "Pinned plots"),
+      h(
+        "div.ranges",
+        null,
+        linked.length > 0
+          ? h("button", { onclick: keep }, "Pin these plots")
+          : h("button", { onclick: () => showLink(pins) }, "Link"),
+      ),
+    ),
+    h("div.pins", null, pins.map((pin, i) => pinnedPlot(pin, buttons(pin, i)))),
+  );
+}
+
+// Another tab may pin a plot.
+addEventListener("storage", () => state.draw());

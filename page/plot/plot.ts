@@ -1,0 +1,127 @@
+// What a plot shows. The address of a view holds it, and so does a pin.
+import { type Query, setQuery, state, withQuery } from "../state.ts";
+
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 24 * HOUR_MS;
+
+export const KINDS = ["measurement", "counter", "state"] as const;
+export type ValueKind = typeof KINDS[number];
+
+/** The periods of a counter's bars, with the longest that each can last. */
+export const PERIODS = { hour: HOUR_MS, day: 25 * HOUR_MS, month: 31 * DAY_MS };
+export type Period = keyof typeof PERIODS;
+
+/** One field of one or many devices. The names are those of the query parameters. */
+export type PlotSource = {
+  readonly table?: string;
+  readonly topic?: string;
+  readonly field: string;
+  /** Where a topic's field is read from. Without it, the field is a column of the table. */
+  readonly source?: "channel" | "rows" | "live";
+  /** The text column that tells one topic's devices apart, and the value that it must have. */
+  readonly by?: string;
+  readonly is?: string;
+  readonly time?: "received_at";
+  /** Without it, the kind is guessed. */
+  readonly kind?: ValueKind;
+  /** The names of the lines that the user has chosen. */
+  readonly line?: readonly string[];
+};
+
+export interface PlotRange {
+  /** `all`, a span such as `-7d`, or Unix milliseconds. */
+  readonly from: string;
+  readonly to?: string;
+  readonly per?: Period;
+}
+
+export interface Plot extends PlotRange {
+  readonly sources: readonly PlotSource[];
+  /** `all` widens the scale to absurd readings. */
+  readonly scale?: "all";
+}
+
+function oneOf<T extends string>(text: string | null, choices: readonly T[]): T | undefined {
+  return choices.find((each) => each === text);
+}
+
+export function sourceIn(query: URLSearchParams): PlotSource {
+  const [table, topic, field = "", by, is] = ["table", "topic", "field", "by", "is"]
+    .map((name) => query.get(name) ?? undefined);
+  return {
+    ...{ table, topic, field, by, is },
+    source: oneOf(query.get("source"), ["channel", "rows", "live"]),
+    time: oneOf(query.get("time"), ["received_at"]),
+    kind: oneOf(query.get("kind"), KINDS),
+    line: query.has("line") ? query.getAll("line") : undefined,
+  };
+}
+
+export function rangeIn(query: URLSearchParams): PlotRange {
+  return {
+    from: /^(all|-\d{1,4}[mhd]|\d{1,14})$/.exec(query.get("from") ?? "")?.[0] ?? "-7d",
+    to: /^\d{1,14}$/.exec(query.get("to") ?? "")?.[0],
+    per: oneOf(query.get("per"), Object.keys(PERIODS) as Period[]),
+  };
+}
+
+/** Each source after the first is a query of its own, in the parameter `with`. */
+export function plotIn(query: URLSearchParams, first = sourceIn(query)): Plot {
+  const more = query.getAll("with").map((text) => sourceIn(new URLSearchParams(text)));
+  return {
+    ...rangeIn(query),
+    scale: oneOf(query.get("scale"), ["all"]),
+    sources: [first, ...more],
+  };
+}
+
+function withOf(sources: readonly PlotSource[]): string[] {
+  return sources.map((source) => withQuery("", source).slice(1));
+}
+
+/** Returns the address of the view that shows the plot. */
+export function linkTo({ sources: [first, ...more], ...range }: Plot): string {
+  return withQuery(first.source ? "#topics" : "#tables", {
+    ...first,
+    ...range,
+    with: withOf(more),
+  });
+}
+
+/** Sets the sources that the open plot has after its first. */
+export function setAdded(sources: readonly PlotSource[]): void {
+  setQuery({ with: withOf(sources) });
+}
+
+export function changeSource({ sources }: Plot, index: number, fields: Partial<PlotSource>): void {
+  if (index === 0) setQuery(fields);
+  else setAdded(sources.with(index, { ...sources[index], ...fields }).slice(1));
+}
+
+/** Returns a range as the query parameters of a route. */
+export function rangeQuery({ from, to }: PlotRange): Query {
+  return { from: from === "all" ? undefined : from, to };
+}
+
+/** Returns a range in Unix milliseconds. "All" begins at `-Infinity`. */
+export function timesOf({ from, to }: PlotRange): readonly [from: number, to: number] {
+  const now = state.me.now_ms;
+  const unit = { m: 60_000, h: HOUR_MS, d: DAY_MS }[from.at(-1)!];
+  const start = from === "all" ? -Infinity : unit ? now + parseInt(from) * unit : Number(from);
+  return [start, to ? Number(to) : now];
+}
+
+/** Returns the start of the local period that has the time `ms`, or of the one `later` after it. */
+export function startOf(period: Period, ms: number, later = 0): number {
+  const date = new Date(ms);
+  // Setting the hour would be ambiguous when the clocks go back.
+  if (period === "hour") return ms - date.getMinutes() * 60_000 - ms % 60_000 + later * HOUR_MS;
+  const [year, month, day] = [date.getFullYear(), date.getMonth(), date.getDate()];
+  return period === "day" ? +new Date(year, month, day + later) : +new Date(year, month + later);
+}
+
+/** Returns the period for bars that cover `ms`. A chosen one holds unless it gives too many bars. */
+export function periodFor(ms: number, chosen: Period | undefined): Period {
+  const usual = ms <= 2.5 * DAY_MS ? "hour" : ms <= 100 * DAY_MS ? "day" : "month";
+  return chosen !== undefined && ms / PERIODS[chosen] <= 1_500 ? chosen : usual;
+}

@@ -1,0 +1,140 @@
+// The large plot of a table's or a topic's view, with its toolbars.
+import { MOST_LINES } from "../chart.ts";
+import { type Content, type FieldEvent, h } from "../dom.ts";
+import { notes } from "../open_table.ts";
+import { place, setQuery } from "../state.ts";
+import { ruleButton } from "../views/alerts.ts";
+import { addButton } from "./add_value.ts";
+import { rangeControls } from "./controls.ts";
+import { plotExportButton } from "./export.ts";
+import { chartsOf, plotBody, sourceFeed } from "./panel.ts";
+import { pinButton } from "./pins.ts";
+import {
+  changeSource,
+  KINDS,
+  PERIODS,
+  type Plot,
+  plotIn,
+  type PlotSource,
+  setAdded,
+  type ValueKind,
+} from "./plot.ts";
+import type { SourceData } from "./traces.ts";
+
+const capital = (word: string) => word[0].toUpperCase() + word.slice(1);
+
+function kindChoice(plot: Plot, index: number, data: SourceData | undefined): Content {
+  return data && !data.isText && h(
+    "select",
+    {
+      key: "kind",
+      value: data.kind,
+      "aria-label": `Kind of ${data.field}`,
+      onchange: ({ target }: FieldEvent) =>
+        changeSource(plot, index, { kind: target.value as ValueKind }),
+    },
+    KINDS.map((kind) => h("option", { value: kind }, capital(kind))),
+  );
+}
+
+function addedValue(plot: Plot, index: number, data: SourceData | undefined): Content {
+  const { table, topic, field } = plot.sources[index];
+  const onclick = () => setAdded(plot.sources.toSpliced(index, 1).slice(1));
+  return h(
+    "div.ranges.added",
+    null,
+    h("bdi", null, `${field} of ${topic ?? table}`),
+    kindChoice(plot, index, data),
+    h("button", { onclick }, "Remove"),
+  );
+}
+
+/**
+ * @param first the source that the view has chosen. The address may add others.
+ * @param choice draws the buttons that choose the first source's field
+ * @param by the column that tells one topic's devices apart, for an alert
+ */
+export function plotSectionOf(
+  first: PlotSource,
+  choice: (data: SourceData | undefined) => Content,
+  { by, footer }: { by?: string; footer?: Content } = {},
+): Content {
+  const plot = plotIn(place().query, first);
+  const feeds = plot.sources.map((_, index) => sourceFeed(plot, index));
+  const all = feeds.flatMap(({ body }) => body ?? []);
+  const groups = chartsOf(plot, feeds);
+  const data = feeds[0].body;
+  const per = all.find(({ kind }) => kind === "counter")?.per;
+  const isLive = first.source === "live";
+  const trace = data?.traces[0];
+  const state = trace?.changes.at(-1)?.[1];
+  const value = trace?.points.at(-1)?.last ?? state;
+  const hasMarks = groups.some(({ picture }) =>
+    !picture.headline && [picture.below ?? []].flat().length > 0
+  );
+  const lines = Math.max(
+    0,
+    ...groups.map(({ lines, picture }) => picture.legend ? 0 : lines.length),
+  );
+  return h(
+    "section",
+    { key: "plot", id: "plot", "aria-label": "Plot" },
+    h("div.title", null, choice(data), !isLive && rangeControls()),
+    h(
+      "div.panel.large",
+      { class: !data ? "unknown" : isLive && "live" },
+      plotBody(plot, feeds, true),
+    ),
+    h(
+      "div.title.tools",
+      null,
+      h(
+        "div.ranges.fields",
+        null,
+        kindChoice(plot, 0, data),
+        per &&
+          Object.keys(PERIODS).map((each) =>
+            h("button", {
+              key: each,
+              "aria-pressed": String(each === per),
+              onclick: () => setQuery({ per: each }),
+            }, capital(each))
+          ),
+        (hasMarks || plot.scale) && h("button", {
+          key: "scale",
+          "aria-pressed": String(!!plot.scale),
+          onclick: () => setQuery({ scale: plot.scale ? undefined : "all" }),
+        }, "Whole scale"),
+      ),
+      h(
+        "div.ranges",
+        null,
+        pinButton(plot, all),
+        addButton(plot),
+        groups.length > 0 && plotExportButton(groups.flatMap(({ drawn }) => drawn), all),
+        first.table !== undefined && !first.source &&
+          ruleButton({
+            table: first.table,
+            topic: first.topic,
+            field: first.field,
+            by,
+            kind: data?.kind,
+            value,
+          }),
+      ),
+    ),
+    feeds.slice(1).map(({ body }, i) => addedValue(plot, i + 1, body)),
+    groups.length > 0 && h(
+      "p.about",
+      null,
+      [...new Set(all.map(({ about }) => about))].map((text) => text && `${text} `),
+      groups.some(({ picture }) => picture.curve.band) &&
+        "The band spans the lowest to the highest value. ",
+      lines > 1 &&
+        `Click a name to hide or show it${lines > MOST_LINES ? `, up to ${MOST_LINES}` : ""}. `,
+      !isLive && "Drag over the plot to zoom in.",
+    ),
+    notes({ notes: [...new Set(all.flatMap(({ notes }) => notes))] }),
+    footer,
+  );
+}

@@ -1,0 +1,254 @@
+// Reads a column of a table, with a trace for each device. Later reads ask only for the newest part.
+import { MOST_LINES } from "../chart.ts";
+import { duration, localZone } from "../figures.ts";
+import {
+  type Cells,
+  type DeviceAnswer,
+  devicesQuery,
+  type QueryAnswer,
+  selected,
+  type SelectedTable,
+  type TableRow,
+  tablesQuery,
+  timeOf,
+} from "../open_table.ts";
+import { askInTime, type Query, state, withQuery } from "../state.ts";
+import type { PlotRange, PlotSource, ValueKind } from "./plot.ts";
+import { barsPlan, changesPlan, linesPlan, MOST_CHANGES, type SeriesPlan } from "./series_plan.ts";
+import { noteOnChanges } from "./topic_source.ts";
+import { guessKind, knownKind, type SourceData, type Trace, withoutRepeats } from "./traces.ts";
+
+const MOST_IN_LEGEND = 48;
+
+/** Up to this many readings are quick to read from the rows, which give a finer picture. */
+const FEW_READINGS = 4_000;
+
+/** A late row may have an older time than this, and then shows at the next read of everything. */
+const OVERLAP_MS = 60_000;
+const LONGEST_BETWEEN_WHOLE_READS_MS = 3_600_000;
+
+/** The devices that have a recent value. If `isMany`, only those with a line are asked for. */
+interface Devices {
+  readonly known: readonly Cells[];
+  readonly total: number;
+  readonly isMany: boolean;
+  readonly isBoolean: boolean;
+}
+
+interface Answered {
+  readonly kind: ValueKind;
+  readonly plan: SeriesPlan;
+  readonly query: Query;
+  readonly answer: QueryAnswer;
+}
+
+export interface TableData extends SourceData {
+  /** Reads what is new, or returns undefined if it is time to read everything again. */
+  readonly update?: () => Promise<TableData> | undefined;
+}
+
+/** Returns the names of the lines that the user has chosen, or else the first ones. */
+export function shownLines({ line: chosen = [] }: PlotSource, names: readonly string[]): string[] {
+  const known = names.filter((name) => chosen.includes(name));
+  return (known.length > 0 || chosen.join() === "" && chosen.length > 0 ? known : names)
+    .slice(0, MOST_LINES);
+}
+
+/** Returns a function that names the line of a row. It leaves out what all of `rows` share. */
+function namer(by: readonly string[], rows: readonly Cells[]): (row: Cells) => string {
+  const partsOf = (row: Cells) =>
+    by.flatMap((name) => name === "_topic" ? String(row[name]).split("/") : row[name] ?? "–");
+  const [first = [], ...rest] = rows.map(partsOf);
+  const isShared = first.map((part, i) => rest.every((other) => other[i] === part));
+  return (row) => {
+    const parts = partsOf(row);
+    const own = parts.filter((part, i) => !isShared[i] || part !== first[i]);
+    return (own.length > 0 ? own : parts).join("/") || "all rows";
+  };
+}
+
+/** Returns the conditions that leave out most of the rows of other devices than these. */
+function conditionsFor(by: readonly string[], devices: readonly Cells[]): Query {
+  return Object.fromEntries(
+    by.filter((name) => devices.every((row) => row[name] !== null))
+      .map((name) => [`${name}.eq`, [...new Set(devices.map((row) => String(row[name])))]]),
+  );
+}
+
+function firstTimeOf(rows: readonly Cells[]): number {
+  return rows.reduce((least, row) => Math.min(least, timeOf(row)), Infinity);
+}
+
+class ColumnReader {
+  readonly #began = state.me.now_ms;
+  readonly #stopwatch = performance.now();
+
+  constructor(
+    private readonly source: PlotSource,
+    private readonly range: PlotRange,
+    private readonly table: SelectedTable,
+    private readonly devices: Devices,
+    private readonly isText: boolean,
+  ) {}
+
+  async read(): Promise<TableData> {
+    const { source, table, range } = this;
+    let kind = this.isText
+      ? "state"
+      : knownKind(source) ?? (this.devices.isBoolean ? "state" : undefined);
+    let [first, isFew, usesRollupZone] = [-Infinity, false, false];
+    let done: Answered | undefined;
+    // Each answer shows when the values begin and how many they are, which may allow a finer plan.
+    for (let tries = 0; tries < 6; tries++) {
+      const plan: SeriesPlan = kind === "state"
+        ? changesPlan(table, range)
+        : kind === "counter"
+        ? barsPlan(table, source, range, first, usesRollupZone)
+        : linesPlan(table, source, range, first, isFew);
+      if (plan.id === done?.plan.id) break;
+      done = await this.#ask(kind ?? "measurement", plan);
+      const { rows, source: answeredBy, notes } = done.answer;
+      const devices = this.#traces(done).map(({ points }) => points);
+      const guess: ValueKind = kind ?? guessKind(source, devices);
+      if (guess !== "measurement") kind = guess;
+      // The rows are gone, and the rollup's buckets do not line up with the browser's time zone.
+      const lacksRollup = done.kind === "counter" && plan.needsRollup && answeredBy === table.table;
+      if (lacksRollup && notes && !usesRollupZone) usesRollupZone = true;
+      else if (rows.length > 0) first = firstTimeOf(rows);
+      isFew = devices.flat().reduce((sum, { count }) => sum + count, 0) <= FEW_READINGS;
+    }
+    return this.#dataOf(done!, this.#began, firstTimeOf(done!.answer.rows));
+  }
+
+  async #ask(kind: ValueKind, plan: SeriesPlan): Promise<Answered> {
+    const { source, table: { selection }, devices: { known, total, isMany } } = this;
+    const nameOf = namer(plan.by, known);
+    const lines = shownLines(source, [...new Set(known.map(nameOf))]);
+    // The state before the range would be searched in all rows of a device that never has one.
+    const isNarrowed = known.length > 0 && (kind === "state" ? known.length < total : isMany);
+    const wanted = kind === "state" ? known : known.filter((row) => lines.includes(nameOf(row)));
+    const query = {
+      ...isNarrowed && conditionsFor(plan.by, wanted),
+      ...Object.fromEntries(Object.entries(selection).filter(([, value]) => value !== undefined)),
+      ...plan.query,
+      time: source.time,
+      by: plan.by.join(),
+      values: source.field,
+    };
+    const answer = isNarrowed && wanted.length === 0
+      ? { source: "", rows: [] }
+      : await askInTime<QueryAnswer>(withQuery(plan.route, query));
+    return { kind, plan, query, answer };
+  }
+
+  async #update(done: Answered, askedAt: number, first: number): Promise<TableData> {
+    const { kind, plan, query, answer } = done;
+    const [now, edge] = [state.me.now_ms, askedAt - OVERLAP_MS];
+    // Only the time of a row is known to be the start of a bucket.
+    const from = kind === "state" ? edge : answer.rows.map(timeOf).filter((at) => at <= edge)
+      .reduce((a, b) => Math.max(a, b), first);
+    if (from >= Number(this.range.to)) return this.#dataOf(done, now, first);
+    const newest = await askInTime<QueryAnswer>(withQuery(plan.route, { ...query, from }));
+    const rows = [
+      ...answer.rows.filter((row) => timeOf(row) < from),
+      ...newest.rows.filter((row) => timeOf(row) >= from),
+    ];
+    return this.#dataOf({ ...done, answer: { ...answer, rows } }, now, first);
+  }
+
+  #traces({ kind, plan: { by }, answer }: Answered): Trace[] {
+    const { source: { field }, table: { selection }, devices: { known, isBoolean } } = this;
+    const rows = answer.rows.filter((row) => !isBirth(row, selection));
+    const stateOf = (row: Cells) => String(isBoolean ? row[field] === 1 : row[field]);
+    const pointOf = (row: Cells) => {
+      const [count, min, max, last, value] = [
+        "count",
+        "min",
+        "max",
+        "last",
+        kind === "counter" ? "increase" : "avg",
+      ]
+        .map((figure) => row[`${field}_${figure}`] as number);
+      return { at: timeOf(row), count, min, max, last, value };
+    };
+    return [...Map.groupBy(rows, namer(by, known))].map(([name, own]) => ({
+      name,
+      points: kind === "state" ? [] : own.map(pointOf).filter(({ count }) => count > 0),
+      changes: kind === "state"
+        ? withoutRepeats(own.map((row) => [timeOf(row), stateOf(row)]))
+        : [],
+      rows: {
+        ...Object.fromEntries(
+          by.map((name) => [name === "_topic" ? "topic" : `${name}.eq`, own[0][name] ?? undefined]),
+        ),
+        ...selection.topic && !/[+#]/.test(selection.topic) && { topic: selection.topic },
+      },
+    })).filter(({ points, changes }) => points.length + changes.length > 0);
+  }
+
+  #dataOf(done: Answered, askedAt: number, first: number): TableData {
+    const { kind, plan, answer } = done;
+    const { source: { field }, table, devices: { known, total, isMany }, isText } = this;
+    const traces = this.#traces(done);
+    const names = isMany && kind !== "state" && known.length > 0
+      ? [...new Set(known.map(namer(plan.by, known)))]
+      : traces.map(({ name }) => name).slice(0, MOST_IN_LEGEND);
+    const [onIncrease, notes] = [true, false].map((is) =>
+      answer.notes?.filter((note) => note.startsWith("The increase") === is) ?? []
+    );
+    if (traces.some(({ changes }) => changes.length >= MOST_CHANGES)) {
+      notes.push(noteOnChanges(MOST_CHANGES));
+    }
+    if (names.length === MOST_IN_LEGEND && total > MOST_IN_LEGEND) {
+      notes.push(`Only ${MOST_IN_LEGEND} devices are listed. Enter a topic filter to find others.`);
+    }
+    const rollup = table.rollups.some(({ table }) => table === answer.source)
+      ? `, from the rollup ${answer.source}`
+      : "";
+    const zone = plan.query.time_zone === localZone
+      ? ""
+      : ` in the time zone ${plan.query.time_zone}`;
+    // The picture of a short span soon needs other buckets, and is quick to read.
+    const wholeAt = this.#began +
+      Math.min(LONGEST_BETWEEN_WHOLE_READS_MS, (this.#began - first) / 20);
+    return {
+      ...{ kind, field, traces, names, isText, notes, bucketMs: plan.ms, per: plan.per },
+      empty: `The table has no value of ${field} in this range.`,
+      about: {
+        measurement: `Each point is the mean of ${duration(plan.ms / 1_000)}${rollup}.`,
+        counter: [`Each bar is the use of one ${plan.per}${zone}.`, ...onIncrease].join(" "),
+        state: "",
+      }[kind],
+      // An empty range is read whole each time, so a slow one must rest for long.
+      restMs: 3_000 +
+        (traces.length === 0
+          ? 20 * (performance.now() - this.#stopwatch)
+          : Math.min(27_000, plan.ms / 30)),
+      update: () => state.me.now_ms < wholeAt ? this.#update(done, askedAt, first) : undefined,
+    };
+  }
+}
+
+/** Returns true for a Sparkplug birth, which would give each device a second line. */
+function isBirth({ _topic: topic }: Cells, { topic: chosen }: SelectedTable["selection"]): boolean {
+  return topic !== chosen && /^spBv1\.0\/[^/]*\/[ND]BIRTH\//.test(String(topic));
+}
+
+export async function fromColumn(source: PlotSource, range: PlotRange): Promise<TableData> {
+  const { table: name = "", field } = source;
+  const tables = await askInTime<{ rows: TableRow[] }>(tablesQuery(name));
+  const found = tables.rows.find((row) => row.table === name);
+  if (found === undefined) throw new Error(`There is no table ${name}.`);
+  const table = selected(found, source);
+  const { rows, total, booleans } = await askInTime<DeviceAnswer>(
+    devicesQuery(table, { ...table.selection, has: field, limit: MOST_IN_LEGEND }),
+  );
+  const known = rows.filter((row) => !isBirth(row, table.selection));
+  const isMany = known.length > MOST_LINES || total > MOST_IN_LEGEND;
+  const column = table.columns.find(({ name }) => name === field);
+  const isText = column
+    ? column.type === "TEXT"
+    : known.length > 0 && known.every((row) => typeof row[field] === "string");
+  const devices = { known, total, isMany, isBoolean: !isText && booleans.includes(field) };
+  return await new ColumnReader(source, range, table, devices, isText).read();
+}

@@ -1,0 +1,99 @@
+// The data of a plot's source, whatever it was read from, and the guess of its kind.
+import {
+  soundsLikeCounter,
+  soundsLikeMeasurement,
+} from "../../src/operations/topics/measurements.ts";
+import type { Query } from "../state.ts";
+import type { Period, PlotSource, ValueKind } from "./plot.ts";
+
+/** A reading, or the figures of a bucket. A counter's `value` is its use, and any other's a mean. */
+export interface TracePoint {
+  readonly at: number;
+  readonly value: number;
+  readonly count: number;
+  readonly min: number;
+  readonly max: number;
+  readonly last: number;
+}
+
+export type StateChange = readonly [at: number, state: string];
+
+/** The values of one device. A state has `changes`, and the other kinds have `points`. */
+export interface Trace {
+  readonly name: string;
+  readonly points: readonly TracePoint[];
+  readonly changes: readonly StateChange[];
+  /** The conditions that select the device's rows, if the values are a table's column. */
+  readonly rows?: Query;
+}
+
+export interface SourceData {
+  readonly kind: ValueKind;
+  readonly field: string;
+  readonly traces: readonly Trace[];
+  /** The devices for the legend. Only those that have a line may have been read. */
+  readonly names: readonly string[];
+  /** True if the field is text, and so can only be a state. */
+  readonly isText?: boolean;
+  /** The length of a measurement's buckets. Without it, each point is a reading. */
+  readonly bucketMs?: number;
+  readonly per?: Period;
+  /** The figures of all readings, if the traces do not show them. */
+  readonly totals?: { count: number; min?: number; max?: number; avg?: number };
+  /** The other fields of a channel's records. */
+  readonly fields?: readonly string[];
+  /** The sentence for a source without values. */
+  readonly empty: string;
+  /** Says how the points were made. */
+  readonly about: string;
+  /** These say what is missing. */
+  readonly notes: readonly string[];
+  readonly restMs: number;
+}
+
+export function readingPoint(at: number, value: number): TracePoint {
+  return { at, value, count: 1, min: value, max: value, last: value };
+}
+
+/** Leaves out the changes that repeat the state before them. */
+export function withoutRepeats(changes: readonly StateChange[]): StateChange[] {
+  return changes.filter(([, state], i) => state !== changes[i - 1]?.[1]);
+}
+
+/** A source that has shown itself as a counter or a state stays one in every range. */
+const guessed = new Map<string, ValueKind>();
+
+const keyOf = ({ table, topic, field, is }: PlotSource) =>
+  JSON.stringify([table, topic, field, is]);
+
+export function knownKind(source: PlotSource): ValueKind | undefined {
+  return source.kind ?? guessed.get(keyOf(source));
+}
+
+/** Guesses the kind from each device's points, which were read as those of a measurement. */
+export function guessKind(source: PlotSource, devices: readonly (readonly TracePoint[])[]) {
+  const kind = kindOf(source.field, devices);
+  if (kind !== "measurement") guessed.set(keyOf(source), kind);
+  return kind;
+}
+
+function kindOf(field: string, devices: readonly (readonly TracePoint[])[]): ValueKind {
+  const lastWord = field.split(/[._]/).at(-1)!;
+  if (soundsLikeMeasurement(field) && !soundsLikeCounter(lastWord)) return "measurement";
+  const values = new Set(devices.flat().flatMap(({ min, max, last }) => [min, max, last]));
+  const isNamed = soundsLikeCounter(field);
+  if (!isNamed && values.size === 2 && values.has(0) && values.has(1)) return "state";
+  let [rises, falls, restarts] = [0, 0, 0];
+  for (const points of devices) {
+    const steps = points.flatMap(({ min, last }) => [min, last]);
+    steps.forEach((value, i) => {
+      const before = steps[i - 1] ?? value;
+      if (value > before) rises++;
+      else if (value < before) value < before / 5 ? restarts++ : falls++;
+    });
+  }
+  const counts = isNamed
+    ? rises >= 2 && rises >= 5 * falls && rises >= restarts
+    : rises >= 24 && rises >= 20 * (falls + restarts);
+  return counts ? "counter" : "measurement";
+}

@@ -1,0 +1,106 @@
+// The stored rows of a table: their list, their export, and the deletion of one.
+import { actionButton, exportButton, showDetails, SPREADSHEET } from "./dialogs.ts";
+import { type Content, h } from "./dom.ts";
+import { exact, fullTime, localZone } from "./figures.ts";
+import { routeOf, type SelectedTable, type StoredRow, type StoredRows } from "./open_table.ts";
+import { rangeIn, rangeQuery } from "./plot/plot.ts";
+import {
+  feed,
+  phone,
+  place,
+  type Query,
+  type Reviver,
+  setQuery,
+  state,
+  withQuery,
+} from "./state.ts";
+import { cursorPager, plainTable, section, waiting } from "./table.ts";
+
+/** Keeps the digits of numbers such as `2024.10` for `JSON.stringify`, if the browser can do so. */
+const keepDigits: Reviver = (_key, value, { source } = {}) => {
+  const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
+  const isChanged = typeof value === "number" && source !== undefined && source !== String(value);
+  return isChanged && rawJSON ? rawJSON(source) : value;
+};
+
+function rowDetails(table: string, { id, topic, received_at, doc }: StoredRow) {
+  return {
+    facts: [["Topic", topic], ["Received", fullTime(received_at)]] as const,
+    more: h("pre", null, JSON.stringify(doc, null, 2)),
+    buttons: actionButton({
+      name: "delete",
+      deletes: withQuery(routeOf(table), { _id: id }),
+      label: "Delete this row",
+      danger: true,
+      body: {},
+      question: `Delete the row of ${topic} from ${fullTime(received_at)}?`,
+      consequence: "All its values are deleted for good, and the rollups are corrected.",
+      done: (rows) => rows > 0 ? "The row was deleted." : "The row was already gone.",
+    }),
+  };
+}
+
+export function storedRows({ table, route, selection, time }: SelectedTable): Content {
+  const range = rangeQuery(rangeIn(place().query));
+  const { topic } = selection;
+  const before = place().query.get("before") ?? undefined;
+  // The route of the rows takes one topic, but no filter.
+  const one = topic !== undefined && /[+#]/.test(topic) ? undefined : topic;
+  const answer = feed<StoredRows>(
+    `rows ${route}`,
+    withQuery(route, { ...selection, topic: one, ...range, before, limit: 10 }),
+    { everyMs: 5_000, reviver: keepDigits },
+  );
+  const { body } = answer;
+  const open = (row: StoredRow) =>
+    showDetails(`Row ${exact(row.id)}`, () => rowDetails(table, row));
+  return section(
+    "rows",
+    one === topic ? "Rows" : "Rows of all topics",
+    !!body?.rows.length &&
+      exportButton(
+        "Export rows",
+        withQuery(`${route}/series`, {
+          ...selection,
+          ...range,
+          time,
+          by: "_topic",
+          format: SPREADSHEET,
+          time_zone: localZone,
+        }),
+        table,
+      ),
+    h(
+      "div.panel",
+      null,
+      !body ? waiting(answer) : plainTable(body.rows, "There is no row in this range.", [
+        [
+          "Received",
+          "time",
+          (row) => h("button.plain.name", { onclick: () => open(row) }, fullTime(row.received_at)),
+        ],
+        !phone.matches && ["Topic", "wide", (row) => row.topic],
+        ["Payload", "payload", (row) => JSON.stringify(row.doc).slice(0, 300)],
+      ]),
+      body && cursorPager(before, body.next, (to) => setQuery({ before: to })),
+    ),
+  );
+}
+
+/** Opens the newest row that meets the conditions, so that it can be deleted. */
+export function showReadings(table: string, conditions: Query): void {
+  const asked = withQuery(routeOf(table), { ...conditions, limit: 1 });
+  let before: string | undefined;
+  showDetails("The reading", () => {
+    const route = before ? `${asked}&${new URLSearchParams({ before })}` : asked;
+    const answer = feed<StoredRows>(route, route, { reviver: keepDigits, everyMs: Infinity });
+    const { rows: [row] = [], next } = answer.body ?? {};
+    if (row) return rowDetails(table, row);
+    // A long search ends with an empty page, and goes on from there.
+    if (next) queueMicrotask(state.draw);
+    before = next ?? before;
+    const gone =
+      "Retention has deleted its row. Only a rollup has it, from which one reading cannot be removed.";
+    return { more: next === null ? h("p", null, gone) : waiting(answer) };
+  });
+}
