@@ -47,12 +47,12 @@ Deno.test("two output buffers on one page pool each return their own bytes in or
   await fc.assert(property, { seed: 1, numRuns: 60 });
 });
 
-Deno.test("the page pool keeps at most 64 pages and 1 MiB of each size", () => {
-  for (const [size, kept] of [[1_024, 64], [4_096, 64], [16_384, 64], [65_536, 16], [65_537, 0]]) {
+Deno.test("the page pool keeps at most 1 MiB of each size", () => {
+  for (const [size, kept] of [[256, 4_096], [4_096, 256], [65_536, 16], [65_537, 0]]) {
     const pages = new PagePool();
-    const taken = new Set(Array.from({ length: 70 }, () => pages.take(size)));
+    const taken = new Set(Array.from({ length: kept + 6 }, () => pages.take(size)));
     for (const page of taken) pages.giveBack(page);
-    const again = Array.from({ length: 70 }, () => pages.take(size));
+    const again = Array.from({ length: kept + 6 }, () => pages.take(size));
     assert.equal(again.filter((page) => taken.has(page)).length, kept, `pages of ${size} bytes`);
   }
 });

@@ -7,10 +7,9 @@ import type { Delivery } from "../../broker/session/link.ts";
 import type { Headers } from "../../storage/record.ts";
 import { NO_HEADERS } from "../../storage/record.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
-import { type PagePool, sharedPages } from "../../platform/page_pool.ts";
+import { type PagePool, sharedPages, SMALLEST_PAGE_BYTES } from "../../platform/page_pool.ts";
 import {
   binaryFieldSize,
-  PAGE_BYTES,
   SHARED_PAYLOAD_BYTES,
   textFieldSize,
   writeBinary,
@@ -63,7 +62,7 @@ export class PacketWriter {
   readonly output: OutputBuffer;
 
   constructor(pages: PagePool = sharedPages) {
-    this.output = new OutputBuffer(pages, PAGE_BYTES);
+    this.output = new OutputBuffer(pages, SMALLEST_PAGE_BYTES);
   }
 
   /** The bytes that have not yet been passed to the socket. */

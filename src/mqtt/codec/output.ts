@@ -3,7 +3,7 @@ import type { OutputBuffer } from "../../platform/output_buffer.ts";
 import { utf8Length } from "../../storage/record.ts";
 import { LONGEST_FIELD_BYTES } from "./primitives.ts";
 
-/** The initial size of the output buffer, which holds a few hundred small packets. */
+/** The initial size of a buffer that collects a few hundred small packets. */
 export const PAGE_BYTES = 16 * 1024;
 
 /** A payload of this size or more goes to the socket without a copy into the output buffer. */
