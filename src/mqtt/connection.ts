@@ -86,6 +86,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
   dialect = PLAIN_MQTT;
   #session: Session | undefined;
   readonly #broker: MqttCore;
+  readonly input: PacketInput;
   readonly output: OutputQueue;
   readonly #answers: OrderedAnswers;
   readonly keepAlive: KeepAlive;
@@ -114,6 +115,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     this.address = arrival.address;
     this.#openedAt = clock.monotonic() / 1_000 | 0;
     this.keepAlive = new KeepAlive(clock, timers, link, () => this.end(SILENT));
+    this.input = new PacketInput(link, this, broker.context);
     this.output = new OutputQueue(link, broker.context, this);
     this.output.packets.traced = this;
     this.#answers = new OrderedAnswers((kind, packetId, refusal) => {
@@ -131,7 +133,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
    */
   serve(served: Set<MqttConnection>): void {
     this.#served = served.add(this);
-    new PacketInput(this.link, this, this.#broker.context).read();
+    this.input.read();
   }
 
   readingEnded(fault: MalformedPacket | undefined): void {

@@ -78,6 +78,11 @@ export class PacketInput {
     this.link.read(this.#input.space()).then(this.#onRead, this.#onError);
   }
 
+  /** Says that nothing refers to a decoded payload any more, so the next read may overwrite it. */
+  release(payload: Uint8Array): void {
+    this.#decoder.release(payload);
+  }
+
   #take(packet: InboundPacket): boolean {
     this.context.counters.packetsReceived++;
     return !this.handler.dialect.nested?.enter(packet) && this.handler.take(packet);

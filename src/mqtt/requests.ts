@@ -20,6 +20,7 @@ import type {
   UnsubscribePacket,
 } from "./packet.ts";
 import type { Pacing } from "./pacing.ts";
+import type { PacketInput } from "./reading.ts";
 import { TopicAliases } from "./topic_aliases.ts";
 import { traceReceived } from "./tracing.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
@@ -45,6 +46,7 @@ const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "intern
 
 export interface Requester extends ClientLink {
   readonly open: boolean;
+  readonly input: Pick<PacketInput, "release">;
   readonly output: OutputQueue;
 }
 
@@ -188,11 +190,12 @@ export class Requests {
       return false;
     }
     const token = this.answers.push(qos, packetId, bytes);
-    const { overloaded, fanOut } = qos === 2
+    const { overloaded, fanOut, payloadFree } = qos === 2
       ? this.broker.exactlyOnce.hold(session, request, route, this.answers, token)
       : publisher.publish(request, session.clientId, this.answers, token, access?.rules, route);
     pacing.overloaded = overloaded;
     this.#fanOut += fanOut;
+    if (payloadFree) this.link.input.release(request.payload);
     // An MQTT 3.1.1 client does not know the Receive Maximum, and its PUBRELs are queued behind its
     // publishes. Waiting for a PUBREL would deadlock, so read one Receive Maximum of publishes at a
     // time.

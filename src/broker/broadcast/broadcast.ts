@@ -6,6 +6,7 @@ import { logReaders } from "./log_reader.ts";
 import { liveQueues } from "./live_queue.ts";
 import { PublishOrder } from "./publish_order.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { SHARED_PAYLOAD_BYTES } from "../session/link.ts";
 import { Outgoing } from "../session/outgoing.ts";
 
 const CACHED_TOPICS = 8_192;
@@ -135,12 +136,23 @@ export class Broadcast {
 
   /** Delivers a message from memory. It must own its payload. */
   deliver(message: Message, live: readonly Session[], bytes?: number): void {
-    if (live.length === 0) return;
-    const outgoing = new Outgoing(message, 0, bytes);
+    if (live.length > 0) this.#offer(new Outgoing(message, 0, bytes), live);
+  }
+
+  /** Like `deliver`, for a payload that is valid only during the call. Whoever keeps it gets a copy. */
+  deliverBorrowed(message: Message, live: readonly Session[]): void {
+    const outgoing = new Outgoing(message);
+    outgoing.borrowed = true;
+    // A window keeps a delivery until it is acknowledged, and a link keeps a large payload.
+    if (message.qos > 0 || message.payload.length >= SHARED_PAYLOAD_BYTES) outgoing.own();
+    this.#offer(outgoing, live);
+  }
+
+  #offer(outgoing: Outgoing, live: readonly Session[]): void {
     outgoing.atOnce = true;
     for (const session of live) {
       if (session.link === undefined) continue;
-      const grant = session.grant(message);
+      const grant = session.grant(outgoing.message);
       if (grant !== undefined) liveQueues.of(session)!.offer(outgoing, grant);
     }
   }

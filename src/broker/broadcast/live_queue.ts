@@ -158,6 +158,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
 
   #queue(outgoing: Outgoing, grant: SubscriptionGrant): void {
     const { session, context } = this;
+    outgoing.own();
     const { message, bytes } = outgoing;
     const right = askRight(this, session, message.topic, this.length > 0);
     if (right === "denied" || right === "skip") return;

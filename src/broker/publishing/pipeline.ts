@@ -69,6 +69,8 @@ export interface Backpressure {
   readonly overloaded: Provider | undefined;
   /** The subscribers of an ordinary topic. After many of them, other clients should have a turn. */
   readonly fanOut: number;
+  /** True if nothing refers to the request's payload any more, so its bytes may be overwritten. */
+  readonly payloadFree?: boolean;
 }
 
 export const NO_BACKPRESSURE: Backpressure = { overloaded: undefined, fanOut: 0 };

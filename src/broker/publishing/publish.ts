@@ -1,13 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { isOutage, type Provider, StorageFailure } from "../../storage/contract.ts";
-import {
-  type Headers,
-  type Message,
-  NO_PROPERTIES,
-  ownedMessage,
-  utf8Length,
-} from "../../storage/record.ts";
+import { type Headers, type Message, NO_PROPERTIES, utf8Length } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import {
   inProperties,
@@ -54,6 +48,8 @@ const NOT_UTF8: Refusal = {
 };
 
 const NOBODY: readonly never[] = [];
+
+const SENT_TO_NOBODY: Backpressure = { overloaded: undefined, fanOut: 0, payloadFree: true };
 
 export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
 
@@ -113,7 +109,7 @@ export class Publisher implements Pipeline {
     if (channel === undefined && this.#isForNobody(request)) {
       this.countUnmatched();
       this.stored(undefined, request, callback, token, clientId);
-      return NO_BACKPRESSURE;
+      return SENT_TO_NOBODY;
     }
     const message = this.messageOf(request, channel, clientId);
     return this.store(this.accept(message, channel, rights, request), callback, token);
@@ -291,8 +287,8 @@ export class Publisher implements Pipeline {
       if (audience.recipients.length === 0 && order.isIdle(message.clientId)) {
         callback.taken?.(message, 0);
         this.stored(undefined, message, callback, token);
-        broadcast.deliver(ownedMessage(message), subscribers);
-        return { overloaded: undefined, fanOut: subscribers.length };
+        broadcast.deliverBorrowed(message, subscribers);
+        return { overloaded: undefined, fanOut: subscribers.length, payloadFree: true };
       }
     }
     return new BroadcastPublication(this, accepted, callback, token).submit(release);

@@ -1,6 +1,9 @@
 import type { Headers, Message, QoS } from "../../storage/record.ts";
 import type { ReasonCode } from "../refusals/reason.ts";
 
+/** A payload of this size or more goes to the socket without a copy into the output buffer. */
+export const SHARED_PAYLOAD_BYTES = 32 * 1024;
+
 /**
  * An outgoing PUBLISH before a listener encodes it. Subscribers with the same options may share one
  * object.
@@ -43,7 +46,7 @@ export interface ClientLink {
   traffic?(): { seconds: number; publishes: number; bytesReceived: number; bytesSent: number };
   /**
    * `packetId` is 0 at QoS 0. Returns false and sends nothing if the packet exceeds the client's
-   * Maximum Packet Size.
+   * Maximum Packet Size. A payload below `SHARED_PAYLOAD_BYTES` is valid only during the call.
    */
   deliver(delivery: Delivery, packetId: number, dup: boolean): boolean;
   /** Returns true if the delivery fits the client's Maximum Packet Size. */

@@ -1,4 +1,10 @@
-import { type Message, type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
+import {
+  type Message,
+  type Offset,
+  ownedMessage,
+  recordSize,
+  type StoredRecord,
+} from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
 import type { GroupAssignment } from "./log_rows.ts";
 
@@ -21,9 +27,11 @@ export class Outgoing {
   /** The last delivery that was built, for the next subscriber with the same options. */
   built: Delivery | undefined;
   builtLabels: Labels = "none";
+  /** The payload lies in a buffer that will be overwritten. Call `own` before keeping the message. */
+  borrowed = false;
 
   constructor(
-    readonly message: Message,
+    public message: Message,
     /** The number by which the source knows the message when it is acknowledged. */
     readonly offset: Offset = 0,
     readonly bytes = recordSize(message),
@@ -33,6 +41,14 @@ export class Outgoing {
     const outgoing = new Outgoing(message, knownAs, bytes);
     outgoing.channelOffset = offset;
     return outgoing;
+  }
+
+  /** Copies a borrowed payload, once for all sessions. */
+  own(): void {
+    if (!this.borrowed) return;
+    this.borrowed = false;
+    this.message = ownedMessage(this.message);
+    this.built = undefined;
   }
 }
 

@@ -44,6 +44,10 @@ export class Decoder {
   /** The bytes of the last socket read. They are kept while the decoder is paused. */
   #chunk: Uint8Array = NO_BYTES;
   #at = 0;
+  /** How many payloads point into the chunk and have not been released. */
+  #views = 0;
+  /** The payload that is being handled, if it points into the chunk. */
+  #view: Uint8Array | undefined = undefined;
   /** The buffer for an incomplete packet. Its first `#kept` bytes are filled. */
   #carry: Uint8Array = NO_BYTES;
   #kept = 0;
@@ -71,7 +75,14 @@ export class Decoder {
    * decoded payload points into the buffer, or the buffer still has bytes to decode.
    */
   get holdsInput(): boolean {
-    return this.#reader.viewed || this.#at < this.#chunk.length;
+    return this.#views > 0 || this.#at < this.#chunk.length;
+  }
+
+  /** Has an effect only during `onPacket`, and only for the payload of that packet. */
+  release(payload: Uint8Array): void {
+    if (payload !== this.#view) return;
+    this.#view = undefined;
+    this.#views--;
   }
 
   get carryBytes(): number {
@@ -86,7 +97,7 @@ export class Decoder {
   decode(chunk: Uint8Array, onPacket: OnPacket): MalformedPacket | undefined {
     if (this.#paused) throw new Error("bytes were pushed into a paused decoder");
     if (this.#fault !== undefined) return this.#fault;
-    this.#reader.viewed = false;
+    this.#views = 0;
     this.#chunk = chunk;
     this.#at = 0;
     return this.#run(onPacket);
@@ -112,7 +123,9 @@ export class Decoder {
         return fault;
       }
       if (packet === undefined) break;
-      if (onPacket(packet) === false) {
+      const goesOn = onPacket(packet);
+      this.#view = undefined;
+      if (goesOn === false) {
         this.#paused = true;
         if (this.#at === this.#chunk.length) this.#releaseChunk();
         return undefined;
@@ -138,7 +151,12 @@ export class Decoder {
       return undefined;
     }
     this.#at = start + this.#packetSize;
-    return this.#decode(chunk, start);
+    const packet = this.#decode(chunk, start);
+    if (packet.type === PacketType.Publish && packet.payload.length > 0) {
+      this.#view = packet.payload;
+      this.#views++;
+    }
+    return packet;
   }
 
   /** Returns undefined if the packet is still incomplete. */
@@ -154,10 +172,7 @@ export class Decoder {
     const carry = this.#carry;
     this.#carry = NO_BYTES;
     this.#kept = 0;
-    const viewed = this.#reader.viewed;
-    const packet = this.#decode(carry, 0);
-    this.#reader.viewed = viewed; // A payload in the carry buffer does not hold the caller's buffer.
-    return packet;
+    return this.#decode(carry, 0);
   }
 
   #keep(count: number): void {

@@ -3,14 +3,13 @@ import { packetTrace } from "../../broker/diagnostics/trace.ts";
 import type { LogFields } from "../../platform/log/log.ts";
 import { type TracedConnection, traceDelivery, traceSent } from "../tracing.ts";
 import { PacketType } from "../packet.ts";
-import type { Delivery } from "../../broker/session/link.ts";
+import { type Delivery, SHARED_PAYLOAD_BYTES } from "../../broker/session/link.ts";
 import type { Headers } from "../../storage/record.ts";
 import { NO_HEADERS } from "../../storage/record.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
 import { type PagePool, sharedPages, SMALLEST_PAGE_BYTES } from "../../platform/page_pool.ts";
 import {
   binaryFieldSize,
-  SHARED_PAYLOAD_BYTES,
   textFieldSize,
   writeBinary,
   writeString,

@@ -6,9 +6,6 @@ import { LONGEST_FIELD_BYTES } from "./primitives.ts";
 /** The initial size of a buffer that collects a few hundred small packets. */
 export const PAGE_BYTES = 16 * 1024;
 
-/** A payload of this size or more goes to the socket without a copy into the output buffer. */
-export const SHARED_PAYLOAD_BYTES = 32 * 1024;
-
 const encoder = new TextEncoder();
 
 export function writeVariableByteInteger(out: OutputBuffer, value: number): void {

@@ -23,8 +23,6 @@ export class PacketReader {
   /** Every decoding error includes `level` and `inConnect`, because the reply depends on them. */
   level: number | undefined = undefined;
   inConnect = true;
-  /** A returned payload points into the input buffer, which must not be overwritten. */
-  viewed = false;
 
   fail(code: ReasonCode, reason: string, returnCode?: number): never {
     throw new MalformedPacket(code, reason, this.level, this.inConnect, returnCode);
@@ -123,7 +121,6 @@ export class PacketReader {
   rest(): Uint8Array {
     const { bytes, at, end } = this;
     this.at = end;
-    this.viewed = true;
     return bytes.subarray(at, end);
   }
 

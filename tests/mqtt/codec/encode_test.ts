@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { PAGE_BYTES, SHARED_PAYLOAD_BYTES } from "../../../src/mqtt/codec/output.ts";
+import { SHARED_PAYLOAD_BYTES } from "../../../src/broker/session/link.ts";
+import { PAGE_BYTES } from "../../../src/mqtt/codec/output.ts";
 import { PacketWriter } from "../../../src/mqtt/codec/encode.ts";
 import { PagePool } from "../../../src/platform/page_pool.ts";
 import type { Message } from "../../../src/storage/record.ts";
