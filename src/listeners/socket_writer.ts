@@ -2,6 +2,8 @@ import { memory } from "../platform/memory/account.ts";
 import type { OutputBuffer } from "../platform/output_buffer.ts";
 import type { ByteLink } from "./byte_link.ts";
 
+const NOW = Promise.resolve();
+
 export interface WriteEvents {
   /** Larger output is split into several writes. There is no limit if this is unset. */
   readonly maxWriteBytes?: number;
@@ -23,10 +25,12 @@ export interface WriteEvents {
  * Writes the output buffer of one connection to its socket, one write at a time. Writing starts in
  * a microtask, so packets from the same tick are sent together. Output that is added during a write
  * joins the next write. This class has no timeout and no buffer limit; each protocol applies its
- * own.
+ * own. It uses callbacks, because an async function would be allocated for each small packet.
  */
 export class SocketWriter {
   #written = 0;
+  /** The output that was taken last. Its last `#pending` bytes remain to be written. */
+  #piece: Uint8Array | undefined;
   #pending = 0;
   #state: "idle" | "scheduled" | "writing" = "idle";
   #stopped = false;
@@ -65,45 +69,65 @@ export class SocketWriter {
   schedule(): void {
     if (this.#state !== "idle" || this.#stopped) return;
     this.#state = "scheduled";
-    void this.#run();
+    void NOW.then(() => this.#write()); // Packets of the same tick join this write.
   }
 
-  async #run(): Promise<void> {
-    await undefined; // Packets of the same tick join this write.
-    const { output, events } = this;
-    const most = events.maxWriteBytes;
+  /** Starts the next write, or ends the run of writes if nothing is left. */
+  #write(): void {
+    const { events } = this;
     this.#state = "writing";
     try {
-      while (!this.#stopped) {
-        events.beforeTake?.();
-        const piece = output.take();
-        if (piece === undefined) break;
-        this.#pending = piece.length;
-        memory.grew(piece.length);
-        while (this.#pending > 0) {
-          const at = piece.length - this.#pending;
-          const part = most !== undefined && piece.length > most
-            ? piece.subarray(at, at + most)
-            : piece;
-          events.beforeWrite();
-          await this.link.write(part);
-          this.#written += part.length;
-          this.#pending -= part.length;
-          if (this.#pending === 0) {
-            output.release();
-            this.#resolveTaken();
-          }
-          events.afterWrite?.(part.length);
-        }
-      }
+      if (this.#pending === 0 && !this.#take()) return this.#rest();
+      const piece = this.#piece!;
+      const most = events.maxWriteBytes ?? Infinity;
+      const at = piece.length - this.#pending;
+      const part = piece.length > most ? piece.subarray(at, at + most) : piece;
+      events.beforeWrite();
+      this.link.write(part).then(() => this.#wrote(part.length), (error) => this.#fail(error));
     } catch (error) {
-      this.#stopped = true;
-      events.writeFailed(error);
-    } finally {
-      this.#pending = 0;
-      this.#state = "idle";
-      this.#resolveWaiters();
+      this.#fail(error);
     }
+  }
+
+  #take(): boolean {
+    if (this.#stopped) return false;
+    this.events.beforeTake?.();
+    this.#piece = this.output.take();
+    if (this.#piece === undefined) return false;
+    this.#pending = this.#piece.length;
+    memory.grew(this.#pending);
+    return true;
+  }
+
+  #wrote(bytes: number): void {
+    this.#written += bytes;
+    this.#pending -= bytes;
+    try {
+      if (this.#pending === 0) {
+        this.output.release();
+        this.#resolveTaken();
+      }
+      this.events.afterWrite?.(bytes);
+    } catch (error) {
+      return this.#fail(error);
+    }
+    this.#write();
+  }
+
+  #fail(error: unknown): void {
+    this.#stopped = true;
+    try {
+      this.events.writeFailed(error);
+    } finally {
+      this.#rest();
+    }
+  }
+
+  #rest(): void {
+    this.#piece = undefined;
+    this.#pending = 0;
+    this.#state = "idle";
+    this.#resolveWaiters();
   }
 
   /** Resolves when all output has been written, or when the writer has stopped. */

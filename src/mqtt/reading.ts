@@ -136,56 +136,84 @@ export class PacketInput {
     this.handler.readingFailed(error);
   }
 
-  async #handle(count: number | null): Promise<void> {
-    const { handler, context: { clock, counters, limits } } = this;
+  /** A usual read waits for nothing, and is handled without a promise. */
+  #handle(count: number | null): void {
+    const { handler } = this;
     if (count === null || !handler.reading) return this.#ended();
-    const { pacing, keepAlive, output } = handler;
-    const decoder = this.#decoder;
     try {
-      counters.bytesReceived += count;
+      this.context.counters.bytesReceived += count;
       handler.bytesReceived += count;
       // The rest comes before decoding, which is the step that allocates memory.
       const restMs = memory.restAfter(count);
-      if (restMs > 0) {
-        pacing.busy = pacing.rest(restMs);
-        await pacing.untilReady();
-        // Connections that are closed for lack of memory must not enlarge their buffers any more.
-        if (!handler.reading) return this.#ended();
-      }
-      const carried = decoder.carryBytes;
-      let turn = clock.monotonic();
-      keepAlive.heard(turn);
-      let fault = decoder.decode(this.#input.filled(count), this.#onPacket);
-      while (fault === undefined && handler.reading) {
-        if (pacing.mustWait) await pacing.untilReady();
-        if (!decoder.paused && count <= INPUT_BYTES.smallest) break;
-        // Yield, or packets that need no waiting would block the event loop until the buffer is
-        // empty.
-        if (clock.monotonic() - turn >= TURN_MS) {
-          await new Promise((resolve) => setTimeout(resolve, 0));
-          turn = clock.monotonic();
-        }
-        if (!decoder.paused) break;
-        fault = handler.dialect.nested?.pending
-          ? this.#takeNested(handler.dialect.nested)
-          : decoder.resume(this.#onPacket);
-      }
-      if (fault !== undefined) return this.#ended(fault);
-      this.#input.used(count, decoder.holdsInput);
-      if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) {
-        this.#countUnfinished(Math.max(count, decoder.carryBytes - carried));
-      }
-      const mostUnread = limits.maxMessageSize + MOST_ANSWER_BYTES;
-      if (output.unsentReplies > mostUnread) {
-        pacing.busy = untilTaken(handler, mostUnread);
-        await pacing.untilReady();
-      }
-      // The commit and the replies of these packets begin first, and the next read starts meanwhile.
-      await undefined;
-      this.read();
+      const waiting = restMs > 0 ? this.#decodeAfter(restMs, count) : this.#decode(count);
+      waiting?.catch(this.#onError);
     } catch (error) {
       this.#failed(error);
     }
+  }
+
+  async #decodeAfter(restMs: number, count: number): Promise<void> {
+    const { pacing } = this.handler;
+    pacing.busy = pacing.rest(restMs);
+    await pacing.untilReady();
+    // Connections that are closed for lack of memory must not enlarge their buffers any more.
+    return this.handler.reading ? this.#decode(count) : this.#ended();
+  }
+
+  #decode(count: number): Promise<void> | void {
+    const { handler, context: { clock } } = this;
+    const decoder = this.#decoder;
+    const carried = decoder.carryBytes;
+    const turn = clock.monotonic();
+    handler.keepAlive.heard(turn);
+    const fault = decoder.decode(this.#input.filled(count), this.#onPacket);
+    if (fault !== undefined) return this.#ended(fault);
+    const waits = decoder.paused || handler.pacing.mustWait ||
+      count > INPUT_BYTES.smallest && clock.monotonic() - turn >= TURN_MS;
+    return waits ? this.#decodeRest(count, carried, turn) : this.#readOn(count, carried);
+  }
+
+  async #decodeRest(count: number, carried: number, turn: number): Promise<void> {
+    const { handler, handler: { pacing }, context: { clock } } = this;
+    const decoder = this.#decoder;
+    while (handler.reading) {
+      if (pacing.mustWait) await pacing.untilReady();
+      if (!decoder.paused && count <= INPUT_BYTES.smallest) break;
+      // Yield, or packets that need no waiting would block the event loop until the buffer is
+      // empty.
+      if (clock.monotonic() - turn >= TURN_MS) {
+        await new Promise((resolve) => setTimeout(resolve, 0));
+        turn = clock.monotonic();
+      }
+      if (!decoder.paused) break;
+      const fault = handler.dialect.nested?.pending
+        ? this.#takeNested(handler.dialect.nested)
+        : decoder.resume(this.#onPacket);
+      if (fault !== undefined) return this.#ended(fault);
+    }
+    return this.#readOn(count, carried);
+  }
+
+  /** `carried` is the size of the decoder's buffer for an incomplete packet before this read. */
+  #readOn(count: number, carried: number): Promise<void> | void {
+    const { handler, handler: { pacing, output } } = this;
+    const decoder = this.#decoder;
+    this.#input.used(count, decoder.holdsInput);
+    if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) {
+      this.#countUnfinished(Math.max(count, decoder.carryBytes - carried));
+    }
+    const mostUnread = this.context.limits.maxMessageSize + MOST_ANSWER_BYTES;
+    if (output.unsentReplies > mostUnread) {
+      pacing.busy = untilTaken(handler, mostUnread);
+      return this.#readAfter(pacing.untilReady());
+    }
+    // If these packets are being stored, their commit begins first, and the read starts meanwhile.
+    return pacing.idle ? this.read() : this.#readAfter(undefined);
+  }
+
+  async #readAfter(waiting: Promise<void> | undefined): Promise<void> {
+    await waiting;
+    this.read();
   }
 }
 
