@@ -140,7 +140,7 @@ class ChannelRestoration {
   async restore(session: Session, rows: readonly SessionRow[]): Promise<void> {
     const { channel } = this;
     const own = channel.kind === "append" ? rows.filter(({ group }) => group === "") : [];
-    const source = new RestoredRecords(session, channel);
+    const source = new RestoredRecords(session, channel.name);
     for (const row of rows) {
       if (channel.kind === "append" && row.group === "") continue;
       if (!this.#isGone(row)) {
@@ -252,7 +252,7 @@ function adopt({ session, channel, group }: SessionRow, entry: WindowEntry): voi
 function abandon(row: SessionRow, origin: RowOrigin = row): void {
   const { session } = row;
   const channelRows = session.rows!.channels;
-  const entry = released(row, new RestoredRecords(session, { name: row.channel }));
+  const entry = released(row, new RestoredRecords(session, row.channel));
   channelRows.restore(entry, origin);
   if (row.qos === 2) return channelRows.disown(entry);
   session.outbox.window.remove(entry);
@@ -267,10 +267,7 @@ class RestoredRecords implements WindowSource {
   readonly neverSkips = true;
   readonly #rows: ChannelRows;
 
-  constructor(
-    private readonly session: Session,
-    private readonly channel: { readonly name: string },
-  ) {
+  constructor(session: Session, readonly channelName: string) {
     this.#rows = session.rows!.channels;
   }
 
@@ -280,14 +277,5 @@ class RestoredRecords implements WindowSource {
 
   acknowledged(entry: WindowEntry): void {
     this.#rows.remove(entry);
-  }
-
-  /** If the client may no longer read the record, a PUBREL is sent instead of the PUBLISH. */
-  resend(entry: WindowEntry): boolean {
-    const { topic } = entry.delivery.message;
-    if (entry.state === "sent" && !this.session.mayRead(topic, this.channel.name)) {
-      entry.state = "released";
-    }
-    return true;
   }
 }

@@ -38,6 +38,7 @@ import {
 export type { DisconnectCause } from "./disconnects.ts";
 import { sessionRefusal } from "../memory_use.ts";
 import { NEVER_SECONDS } from "../session/lifetime.ts";
+import { resume } from "../session/sending.ts";
 
 /**
  * Gives each CONNECT a new or resumed session, and closes the client's old connection.
@@ -287,7 +288,7 @@ export class Sessions {
         noteConnection(session, request, link);
         openLiveQueue(session, this.context);
         this.#rejoin(session);
-        session.outbox.resume(link);
+        resume(session, link);
         if (!stored) this.#lateWrites.storeResumed(session, link);
         settle({ sessionPresent: true });
       },

@@ -181,12 +181,9 @@ export class LogRows implements WindowSource {
     this.writer.putReceipt(row(entry, group, "received"), entry, proceed);
   }
 
-  /** Returns false if the delivery must be dropped instead. */
+  /** The subscriptions may have changed since the first attempt. */
   resend(entry: WindowEntry): boolean {
     const { message } = entry.delivery;
-    if (entry.state === "sent" && this.session.access?.mayReceive(message.topic) === false) {
-      return this.#withdraw(entry);
-    }
     const group = this.#out.get(entry.packetId)?.group;
     const grant = group === undefined ? this.session.grant(message) : group.options(this.session);
     const asked = grant !== undefined && grant.retainAsPublished && message.retain;
@@ -196,21 +193,6 @@ export class LogRows implements WindowSource {
       identifiers: grant?.identifiers ?? [],
     };
     return true;
-  }
-
-  /**
-   * Cancels an unacknowledged delivery, because the ACL now forbids the client to read it.
-   * - QoS 1: drops the delivery and returns false.
-   * - QoS 2: returns true. The broker then sends a PUBREL instead of the message, so that the
-   *   client frees the packet identifier.
-   */
-  #withdraw(entry: WindowEntry): boolean {
-    if (entry.qos === 2) {
-      entry.state = "released";
-      return true;
-    }
-    this.acknowledged(entry);
-    return false;
   }
 
   /** The read position as it is now, which may be ahead of the stored one. */

@@ -368,14 +368,15 @@ export class Outbox implements BurstReader {
   /**
    * Resends the in-flight messages with their original packet identifiers (MQTT-4.4.0-1), within
    * the client's Receive Maximum (MQTT-3.3.4-9).
+   * @param keeps returns false for an entry that must be dropped, and may change its state
    */
-  resume(link: ClientLink): void {
+  resume(link: ClientLink, keeps: (entry: WindowEntry) => boolean): void {
     this.attach(link);
     this.#resends = [];
     for (const entry of this.window.entries()) {
       if (entry.state === "storing") continue;
       this.window.readmit(entry);
-      if (entry.source.resend?.(entry) === false) this.window.remove(entry);
+      if (!keeps(entry)) this.window.remove(entry);
       else if (entry.state === "sent") this.#resends.push(entry);
       else if (entry.state !== "withheld") {
         this.window.sent(entry);

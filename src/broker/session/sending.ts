@@ -1,7 +1,8 @@
 /**
  * The one step by which a message reaches a session. A source chooses its next message, calls
  * `admit`, and reacts to the answer; on "send" it calls `send`. A group calls `screen` once and
- * `admitReceiver` for each member that it tries.
+ * `admitReceiver` for each member that it tries. What was in flight on an earlier connection goes
+ * through `resume`.
  *
  * A rule about a message belongs in `screen`, and a rule about its receiver in `admitReceiver`.
  * A group waits for a member that passes `fitsPacket`, so a rule that turns a receiver away for good
@@ -20,7 +21,7 @@ import {
   isOnlyForNow,
   remainingExpiry,
 } from "./delivery.ts";
-import type { Delivery } from "./link.ts";
+import type { ClientLink, Delivery } from "./link.ts";
 import type { Labels, Outgoing } from "./outgoing.ts";
 import type { Session, SubscriptionGrant } from "./session.ts";
 import { newEntry, type WindowEntry, type WindowSource } from "./window.ts";
@@ -203,6 +204,23 @@ export function send(
 /** Sends a delivery that a tracker's `put` has kept back until its own write was stored. */
 export function sendReserved({ outbox }: Session, entry: WindowEntry): void {
   outbox.sendStored(entry);
+}
+
+/** Gives a session its new connection, and resends the deliveries that it may still read. */
+export function resume(session: Session, link: ClientLink): void {
+  session.outbox.resume(link, (entry) => staysInFlight(session, entry));
+}
+
+function staysInFlight(session: Session, entry: WindowEntry): boolean {
+  const { source, delivery: { message: { topic } } } = entry;
+  const denied = entry.state === "sent" &&
+    !session.mayRead(topic, source.channelName ?? session.access?.channelOf(topic));
+  if (source.resend?.(entry, denied) === false) return false;
+  if (!denied || entry.state !== "sent") return true;
+  // At QoS 2, a PUBREL goes in place of the PUBLISH, so that the client frees the packet identifier.
+  if (entry.qos === 2) entry.state = "released";
+  else source.acknowledged?.(entry);
+  return entry.qos === 2;
 }
 
 /**

@@ -10,6 +10,8 @@ export interface WindowSource {
    * connection and keeps the message.
    */
   readonly neverSkips?: boolean;
+  /** The channel whose rights apply to a resend, if it is not the one that holds the topic now. */
+  readonly channelName?: string;
   /**
    * Called on PUBACK, on PUBCOMP, and on a PUBREC that has an error code.
    * @param refused true for a PUBACK with an error code
@@ -21,10 +23,12 @@ export interface WindowSource {
    */
   received?(entry: WindowEntry, proceed: () => void): void;
   /**
-   * Called when the session is resumed. Returns true to resend the entry with its packet
-   * identifier, which is the default, or false to drop it.
+   * Called when the session is resumed. Returns true to keep the entry with its packet identifier,
+   * which is the default, or false to drop it.
+   * @param denied true if the client may no longer read the message. A kept entry is then ended as
+   *   if it had been delivered, unless the source withholds it.
    */
-  resend?(entry: WindowEntry): boolean;
+  resend?(entry: WindowEntry, denied: boolean): boolean;
   /**
    * Called when the connection closes. Returns true if the unacknowledged message will go to
    * another client, so that this session must not resend it.

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { AppendChannel } from "../../../src/broker/channels/append/channel.ts";
 import type { AppendStore, Provider } from "../../../src/storage/contract.ts";
 import type { StoredRecord } from "../../../src/storage/record.ts";
+import { resume } from "../../../src/broker/session/sending.ts";
 import { linkOf, quiet, RecordingLink, Rig } from "../rig.ts";
 
 /** A channel of five records, and from where they were read. */
@@ -49,7 +50,7 @@ Deno.test("a session that goes away keeps none of the records read for it", asyn
   assert.equal(linkOf(session).deliveries.length, 1);
   session.detach();
   session.outbox.window.receiveMaximum = 2;
-  session.outbox.resume(new RecordingLink());
+  resume(session, new RecordingLink());
   await quiet();
   assert.deepEqual(reads.from, [1, 2]);
 });
@@ -62,7 +63,7 @@ Deno.test("records that arrive for a session that went away meanwhile are not ke
   assert.deepEqual(reads.from, [1], "the read is under way");
   session.detach();
   await quiet();
-  session.outbox.resume(new RecordingLink());
+  resume(session, new RecordingLink());
   await quiet();
   assert.deepEqual(reads.from, [1, 1]);
   assert.equal(linkOf(session).deliveries.length, 1);

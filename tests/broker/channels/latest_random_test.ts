@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import type { Delivery } from "../../../src/broker/session/link.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
 import type { Offset, QoS } from "../../../src/storage/record.ts";
+import { resume } from "../../../src/broker/session/sending.ts";
 import { type Random, seeded } from "../../support/random.ts";
 import { acknowledgeAll, LatestRig, offsetOf, turn } from "./latest_rig.ts";
 import { RecordingLink } from "../rig.ts";
@@ -115,7 +116,7 @@ async function step(
     if (session.link instanceof RecordingLink) session.link.buffered = 0;
     session.outbox.drained();
   } else if (choice < 97 && disconnects) {
-    if (session.link === undefined) session.outbox.resume(client.link());
+    if (session.link === undefined) resume(session, client.link());
     else session.detach();
   } else await turn();
 }
@@ -137,7 +138,7 @@ for (const disconnects of [false, true]) {
       for (let i = 0; i < STEPS; i++) await step(client, random, reports, disconnects);
       while (reports.length > 0) reports.splice(random.below(reports.length), 1)[0]();
       const { session } = client;
-      if (session.link === undefined) session.outbox.resume(client.link());
+      if (session.link === undefined) resume(session, client.link());
       (session.link as RecordingLink).buffered = 0;
       session.outbox.drained();
       await client.acknowledgeAll();

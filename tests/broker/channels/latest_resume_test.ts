@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { acknowledgeAll, LatestRig, shown, taken } from "./latest_rig.ts";
 import { linkOf, quiet, RecordingLink } from "../rig.ts";
+import { resume } from "../../../src/broker/session/sending.ts";
 
 Deno.test("D13.14 D13.21 a resumed session gets what changed while it was away, both protocols", async () => {
   for (const level of [4, 5] as const) {
@@ -216,7 +217,7 @@ Deno.test("D6.21 a connection that is replaced before it was served loses no mar
   await acknowledgeAll(session);
   session.detach();
   rig.publish("s/a", "1");
-  session.outbox.resume(new RecordingLink());
+  resume(session, new RecordingLink());
   rig.publish("s/b", "1");
   session.detach();
   rig.publish("s/c", "1");

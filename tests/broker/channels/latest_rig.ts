@@ -7,6 +7,7 @@ import { Session } from "../../../src/broker/session/session.ts";
 import type { LatestStore, Scan } from "../../../src/storage/contract.ts";
 import type { Message, Offset, QoS, StoredRecord } from "../../../src/storage/record.ts";
 import type { WindowEntry } from "../../../src/broker/session/window.ts";
+import { resume } from "../../../src/broker/session/sending.ts";
 import { linkOf, quiet, RecordingLink, Rig, text } from "../rig.ts";
 
 export interface Subscribing {
@@ -107,7 +108,7 @@ export class LatestRig extends Rig {
   /** The connection goes and a new one comes. */
   async reconnect(session: Session, link = new RecordingLink()): Promise<RecordingLink> {
     if (session.link !== undefined) session.detach();
-    session.outbox.resume(link);
+    resume(session, link);
     await quiet();
     return link;
   }

@@ -5,6 +5,7 @@ import type { Sent } from "../../support/generate_deliveries.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import type { Message, StoredRecord } from "../../../src/storage/record.ts";
+import { resume } from "../../../src/broker/session/sending.ts";
 import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "../rig.ts";
 
 /** A short time, in which anything that is due at once has happened. */
@@ -268,7 +269,7 @@ Deno.test("D7.3 a worker the job is too large for is disconnected, the attempt u
   assert.deepEqual(offered(small), [], "nothing more on a connection that was told to end");
   assert.equal(rig.queue.inFlight, 1);
   await rig.cut(small);
-  small.outbox.resume(new RecordingLink(5, 50));
+  resume(small, new RecordingLink(5, 50));
   await rig.time.pass(MOMENT);
   assert.deepEqual(offered(small), ["b"], "on its next connection it takes work again");
 });
@@ -277,7 +278,7 @@ Deno.test("06 6 a session resumed by a 3.1.1 connection is offered nothing", asy
   const rig = await QueueRig.open();
   const worker = rig.worker("w");
   await rig.cut(worker);
-  worker.outbox.resume(new RecordingLink(4));
+  resume(worker, new RecordingLink(4));
   rig.publish("a");
   await rig.time.pass(5 * MOMENT);
   assert.deepEqual(offered(worker), []);
@@ -495,7 +496,7 @@ Deno.test("D14.19 a connection's end returns its jobs at once, unspent without P
   await rig.cut(other);
   // Resumed: the unacknowledged packet does not go again, and its answer does nothing.
   const link = new RecordingLink();
-  worker.outbox.resume(link);
+  resume(worker, link);
   await quiet();
   assert.deepEqual(link.deliveries.map(({ dup }) => dup), [false]);
   await rig.answer(worker, offer, "ack");
@@ -851,7 +852,7 @@ Deno.test("a worker that joins before its connection is there is served once it 
   rig.queue.join(session);
   await rig.time.pass(5 * MOMENT);
   const link = new RecordingLink();
-  session.outbox.resume(link);
+  resume(session, link);
   await rig.time.pass(MOMENT);
   assert.deepEqual(offered(session), ["a"]);
 });

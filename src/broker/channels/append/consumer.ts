@@ -425,8 +425,12 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
     this.#open.received(entry, proceed);
   }
 
-  resend(entry: WindowEntry): boolean {
-    const decision = this.#open.resend(entry);
+  get channelName(): string {
+    return this.channel.name;
+  }
+
+  resend(entry: WindowEntry, denied: boolean): boolean {
+    const decision = this.#open.resend(entry, denied);
     if (decision === "reread") {
       this.#next = entry.offset;
       this.#cursor.drop();

@@ -137,14 +137,14 @@ export class OpenDeliveries implements RowOrigin {
    * "reread" means that this and all later deliveries are discarded, and their records must be read
    * from the channel again.
    */
-  resend(entry: WindowEntry): "keep" | "drop" | "reread" {
+  resend(entry: WindowEntry, denied: boolean): "keep" | "drop" | "reread" {
     if (!this.#has(entry)) {
       if (entry.qos === 1) return "drop";
       // The client may hold the identifier until it gets PUBREL.
       if (entry.state === "sent") entry.state = "released";
       return "keep";
     }
-    if (entry.state !== "sent" || (!this.#withholding && this.#mayRead(entry))) return "keep";
+    if (entry.state !== "sent" || (!this.#withholding && !denied)) return "keep";
     if (this.#rows?.has(entry.packetId) !== true) {
       this.forget(entry.offset);
       return "reread";
@@ -172,10 +172,6 @@ export class OpenDeliveries implements RowOrigin {
     }
     this.#withholding = false;
     return undefined;
-  }
-
-  #mayRead({ delivery }: WindowEntry): boolean {
-    return this.consumer.session.mayRead(delivery.message.topic, this.channel);
   }
 
   detached(): void {

@@ -185,13 +185,12 @@ export class GroupHandovers implements Tracker, RowOrigin {
     this.#remove(entry)?.rows?.remove(entry);
   }
 
-  /** If the client may no longer read the record, a PUBREL is sent instead of the PUBLISH. */
-  resend(entry: WindowEntry): boolean {
-    const { session } = this.#handovers.get(entry)!;
-    if (entry.state === "sent" && !session.mayRead(entry.delivery.message.topic, this.channel)) {
-      entry.state = "released";
-      this.context.counters.shareDropped("not_authorized");
-    }
+  get channelName(): string {
+    return this.channel;
+  }
+
+  resend(_entry: WindowEntry, denied: boolean): boolean {
+    if (denied) this.context.counters.shareDropped("not_authorized");
     return true;
   }
 

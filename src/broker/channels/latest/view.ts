@@ -463,6 +463,10 @@ export class LatestView implements DeliverySource, MessageSource {
     else rows.channels.received(entry, proceed);
   }
 
+  get channelName(): string {
+    return this.channel.name;
+  }
+
   /**
    * Returns true if the delivery stays in flight.
    *
@@ -472,15 +476,13 @@ export class LatestView implements DeliverySource, MessageSource {
    * - QoS 2: returns true, and a PUBREL is sent to free the packet identifier. Otherwise the client
    *   could treat the next message with that identifier as a duplicate.
    */
-  resend(entry: WindowEntry): boolean {
+  resend(entry: WindowEntry, denied: boolean): boolean {
     if (entry.state !== "sent") return true;
     if (this.#closed) return this.#resendLeft(entry);
     const { message } = entry.delivery;
     const superseded = this.#inFlight.supersedes(message.topic, entry.offset);
-    const readable = this.session.mayRead(message.topic, this.channel.name);
-    if (!superseded && readable && !this.channel.isPast(message)) return true;
-    if (!readable) this.#mark = Math.min(this.#mark, Math.ceil(entry.offset));
-    if (superseded) this.#mark = Math.min(this.#mark, Math.ceil(entry.offset));
+    if (!superseded && !denied && !this.channel.isPast(message)) return true;
+    if (superseded || denied) this.#mark = Math.min(this.#mark, Math.ceil(entry.offset));
     if (endedByRelease(entry)) return true;
     this.#inFlight.leave(message.topic);
     return false;
