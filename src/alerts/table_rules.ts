@@ -7,7 +7,7 @@ import { errorText } from "../platform/log/log.ts";
 import { memory } from "../platform/memory/account.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
-import type { Message } from "../storage/record.ts";
+import type { BorrowedMessage } from "../storage/record.ts";
 import { documentOf } from "../storage/tables/document.ts";
 import { isAlert, matches } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
@@ -190,7 +190,7 @@ export class TableRules {
   }
 
   /** Takes a new row of `table`. It neither waits nor keeps the payload. */
-  take(table: string, { topic, payload, timestamp, messageId }: Message): void {
+  take(table: string, { topic, payload, timestamp, messageId }: BorrowedMessage): void {
     const rules = this.#byTable.get(table);
     // Alerts about the rows of alerts could cause each other without end.
     if (rules === undefined || isAlert(topic)) return;

@@ -4,7 +4,7 @@
  * client out, because it comes again at every reconnect.
  */
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
-import type { Headers, Message, PublishProperties } from "../storage/record.ts";
+import type { BorrowedMessage, Headers, PublishProperties } from "../storage/record.ts";
 import { Reason, type Refusal } from "./refusals/reason.ts";
 
 export const CONTROL_CHARACTER = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
@@ -33,7 +33,7 @@ export function inProperties(
 /** With `refuse`, the value of such a topic can still be deleted, but no subscriber is told. */
 export function isHiddenDeletion(
   { refusesControlCharacters }: { readonly refusesControlCharacters?: boolean },
-  { topic, payload }: Pick<Message, "topic" | "payload">,
+  { topic, payload }: Pick<BorrowedMessage, "topic" | "payload">,
 ): boolean {
   return payload.length === 0 && refusesControlCharacters === true &&
     CONTROL_CHARACTER.test(topic);

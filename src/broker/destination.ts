@@ -1,5 +1,5 @@
 import type { AppendStore, LatestStore, Provider, QueueStore } from "../storage/contract.ts";
-import type { Message, Offset } from "../storage/record.ts";
+import type { BorrowedMessage, Message, Offset } from "../storage/record.ts";
 
 export type Destination = AppendDestination | LatestDestination | QueueDestination;
 
@@ -8,7 +8,7 @@ interface AnyDestination {
   readonly provider: Provider;
   published: number;
   /** Called when a record has been stored and may be delivered to readers. */
-  recorded(offset: Offset, message: Message, bytes?: number): void;
+  readonly recorded: (offset: Offset, message: BorrowedMessage, bytes?: number) => void;
 }
 
 interface AppendDestination extends AnyDestination {
@@ -33,7 +33,7 @@ export interface LatestDestination extends AnyDestination {
   deliveryCost(topic: string): number;
   isPast(message: Message): boolean;
   /** Called when a publish deleted a topic that had no value. Such a publish gets no offset. */
-  deletedNothing(message: Message): void;
+  readonly deletedNothing: (message: BorrowedMessage) => void;
 }
 
 interface QueueDestination extends AnyDestination {

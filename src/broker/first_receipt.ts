@@ -1,5 +1,5 @@
 import { adjustForClockStep, NANOSECONDS_PER_MS, toMilliseconds } from "../platform/time/clock.ts";
-import type { Headers, Message } from "../storage/record.ts";
+import type { BorrowedMessage, Headers } from "../storage/record.ts";
 
 /** Holds the Unix time in ms at which a bridged message first reached any broker. */
 export const RECEIVED_HEADER = "saguin-received";
@@ -14,7 +14,7 @@ export function timeIn(headers: Headers, name: string): number | undefined {
  * Returns the Unix time in ms at which the first broker received a message. That broker is this
  * one, unless the message came over a bridge from another saguin.
  */
-export function firstReceivedMs(message: Message): number {
+export function firstReceivedMs(message: BorrowedMessage): number {
   return (message.bridge === "" ? undefined : timeIn(message.headers, RECEIVED_HEADER)) ??
     toMilliseconds(adjustForClockStep(message.timestamp));
 }
@@ -24,7 +24,7 @@ export function firstReceivedMs(message: Message): number {
  * broker. The timestamp is never moved forward. A later time would only mean that the other
  * broker's clock is ahead.
  */
-export function atFirstReceipt(message: Message): Message {
+export function atFirstReceipt<M extends BorrowedMessage>(message: M): M {
   const earlierMs = toMilliseconds(message.timestamp) - firstReceivedMs(message);
   if (message.bridge === "" || earlierMs <= 0) return message;
   // The subtraction keeps the digits below a millisecond, which count the steps of the clock.

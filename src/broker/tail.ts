@@ -1,5 +1,5 @@
 import {
-  type Message,
+  type BorrowedMessage,
   type Offset,
   ownedMessage,
   recordSize,
@@ -22,7 +22,7 @@ export class Tail {
   #bytes = 0;
 
   /** A payload in a larger buffer is copied. A gap in the offsets empties the cache first. */
-  push(offset: Offset, message: Message, size = recordSize(message)): StoredRecord {
+  push(offset: Offset, message: BorrowedMessage, size = recordSize(message)): StoredRecord {
     const record = { offset, message: ownedMessage(message) };
     if (offset - 1 !== this.#records.last()?.offset) this.clear();
     this.#records.push(record);

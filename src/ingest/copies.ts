@@ -3,7 +3,7 @@ import { toMilliseconds } from "../platform/time/clock.ts";
 import { memory } from "../platform/memory/account.ts";
 import type { Provider, PublishRow } from "../storage/contract.ts";
 import type { IngestStore } from "../storage/ingest.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../storage/record.ts";
+import { type BorrowedMessage, NO_HEADERS, NO_PROPERTIES, recordSize } from "../storage/record.ts";
 import { binaryDocument } from "../storage/tables/document.ts";
 import {
   type Decoded,
@@ -48,7 +48,7 @@ export class IngestedCopies implements Copies {
   constructor(
     readonly provider: Provider,
     private readonly store: IngestStore,
-    private readonly message: Message,
+    private readonly message: BorrowedMessage,
     private readonly tables: readonly TableCounts[],
   ) {}
 
@@ -60,7 +60,7 @@ export class IngestedCopies implements Copies {
     else this.#addDecoded(table, message, decoder);
   }
 
-  #addDecoded(table: number, message: Message, decoder: PayloadDecoder): void {
+  #addDecoded(table: number, message: BorrowedMessage, decoder: PayloadDecoder): void {
     const { docs, others = [], faults = [] } = decode(decoder, this.message);
     for (const fault of faults) (this.#faults ??= []).push([table, fault]);
     const bare = { ...message, headers: NO_HEADERS, properties: NO_PROPERTIES };
@@ -82,7 +82,7 @@ export class IngestedCopies implements Copies {
     }
   }
 
-  #add(table: number, message: Message, continues: boolean, isReading: boolean): void {
+  #add(table: number, message: BorrowedMessage, continues: boolean, isReading: boolean): void {
     const row = {
       kind: "ingest",
       store: this.store,
@@ -114,7 +114,7 @@ export class IngestedCopies implements Copies {
   }
 }
 
-function decode(decoder: PayloadDecoder, message: Message): Decoded {
+function decode(decoder: PayloadDecoder, message: BorrowedMessage): Decoded {
   const { payload, topic, messageId } = message;
   try {
     const receivedMs = Math.floor(toMilliseconds(atFirstReceipt(message).timestamp));

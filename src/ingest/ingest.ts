@@ -3,7 +3,7 @@ import type { Copies, Copying, Protocol } from "../broker/publishing/copies.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { IngestStore } from "../storage/ingest.ts";
-import type { Message } from "../storage/record.ts";
+import type { BorrowedMessage } from "../storage/record.ts";
 import { matches } from "../topics/filter.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { IngestedCopies, type TableRoute } from "./copies.ts";
@@ -16,8 +16,7 @@ import { IngestMaintenance } from "./maintenance.ts";
 
 /** Is told of each row when its message is accepted, before the row is handed to storage. */
 interface RowWatcher {
-  /** The payload is valid only during the call. */
-  take(table: string, message: Message): void;
+  readonly take: (table: string, message: BorrowedMessage) => void;
 }
 
 interface OrderedRoute extends TableRoute {
@@ -144,7 +143,7 @@ export class Ingest implements Copying {
   }
 
   /** Returns undefined if no filter matches, or if the message only deletes a retained message. */
-  copies(message: Message, origin: Protocol): Copies | undefined {
+  copies(message: BorrowedMessage, origin: Protocol): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
     if (message.retain && message.payload.byteLength === 0) return undefined;
     let routes: OrderedRoute[] | undefined;

@@ -10,7 +10,7 @@ import {
 import { toMilliseconds } from "../platform/time/clock.ts";
 import type { Log } from "../platform/log/log.ts";
 import type { IngestStore } from "../storage/ingest.ts";
-import { type Message, utf8Length } from "../storage/record.ts";
+import { type BorrowedMessage, utf8Length } from "../storage/record.ts";
 import { numberOf, RowValues } from "../storage/tables/column_values.ts";
 import { documentOf } from "../storage/tables/document.ts";
 import { withLatin1 } from "../storage/tables/repair.ts";
@@ -147,7 +147,7 @@ export class TableCounts {
    * @param isReading true if the row should hold a measurement. It is then reported as a problem if
    *   all its columns are empty.
    */
-  accepted({ topic, payload, timestamp }: Message, isReading = true): void {
+  accepted({ topic, payload, timestamp }: BorrowedMessage, isReading = true): void {
     this.rows++;
     if (this.#columns.length === 0) return;
     const at = toMilliseconds(timestamp);
@@ -225,7 +225,10 @@ export class TableCounts {
       : undefined;
   }
 
-  misfit({ example, ...advice }: PayloadFault, { topic, payload, timestamp }: Message): void {
+  misfit(
+    { example, ...advice }: PayloadFault,
+    { topic, payload, timestamp }: BorrowedMessage,
+  ): void {
     this.#count("doc", advice, topic, example ?? exampleOf(payload), toMilliseconds(timestamp));
   }
 

@@ -1,4 +1,4 @@
-import type { CloseReason, Delivery } from "../broker/session/link.ts";
+import type { BorrowedDelivery, CloseReason } from "../broker/session/link.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/refusals/reason.ts";
 import { refusedConnection } from "../broker/refusals/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
@@ -478,11 +478,11 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     return this.#state === "connected" ? this.output.buffered : Infinity;
   }
 
-  deliver(delivery: Delivery, packetId: number, dup: boolean): boolean {
+  deliver(delivery: BorrowedDelivery, packetId: number, dup: boolean): boolean {
     return this.#state !== "connected" || this.dialect.deliver(this, delivery, packetId, dup);
   }
 
-  writePublish(delivery: Delivery, packetId: number, dup: boolean): boolean {
+  writePublish(delivery: BorrowedDelivery, packetId: number, dup: boolean): boolean {
     // Replies to control topics come here too. Beyond the session's limit, they count as replies.
     const withinLimit = this.output.buffered <= this.#broker.context.limits.sessionQueueBytes;
     if (!this.output.packets.publish(delivery, packetId, dup)) return false;
@@ -491,7 +491,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     return true;
   }
 
-  takes(delivery: Delivery): boolean {
+  takes(delivery: BorrowedDelivery): boolean {
     const { packets } = this.output;
     // This is a fast path: most clients set no size limit, and a shared subscription checks every
     // delivery.

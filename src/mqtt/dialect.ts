@@ -1,4 +1,4 @@
-import type { Delivery } from "../broker/session/link.ts";
+import type { BorrowedDelivery } from "../broker/session/link.ts";
 import type { Headers } from "../storage/record.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type { ConnectPacket, InboundPacket } from "./packet.ts";
@@ -9,9 +9,14 @@ export interface Dialect {
   readonly greeting?: Headers;
   readonly nested?: NestedPackets;
   /** Returns false if the PUBLISH exceeds the client's Maximum Packet Size. */
-  deliver(wire: Wire, delivery: Delivery, packetId: number, dup: boolean): boolean;
+  readonly deliver: (
+    wire: Wire,
+    delivery: BorrowedDelivery,
+    packetId: number,
+    dup: boolean,
+  ) => boolean;
   /** Returns the delivery with the properties that `deliver` would give it, for measuring. */
-  asSent(delivery: Delivery): Delivery;
+  readonly asSent: (delivery: BorrowedDelivery) => BorrowedDelivery;
   /** Called for each PUBACK, before the session hears of it. */
   acknowledged(packetId: number): void;
 }
@@ -27,7 +32,7 @@ export interface NestedPackets {
 
 export interface Wire {
   /** Encodes a delivery as one PUBLISH. Returns false if that is too large. */
-  writePublish(delivery: Delivery, packetId: number, dup: boolean): boolean;
+  readonly writePublish: (delivery: BorrowedDelivery, packetId: number, dup: boolean) => boolean;
 }
 
 export type DialectOf = (packet: ConnectPacket, clientId: string, output: OutputQueue) => Dialect;

@@ -2,7 +2,7 @@
  * Both versions use the same types; fields that 3.1.1 lacks are undefined or empty. Section numbers
  * refer to the MQTT 5 standard.
  */
-import type { Headers, QoS } from "../storage/record.ts";
+import type { BorrowedBytes, Headers, QoS } from "../storage/record.ts";
 
 export type ProtocolLevel = 3 | 4 | 5;
 
@@ -80,8 +80,8 @@ export interface PublishPacket {
   readonly topic: string;
   /** 0 for QoS 0. */
   readonly packetId: number;
-  /** The payload as a view into the decoder's input buffer. All other packet fields are copies. */
-  readonly payload: Uint8Array;
+  /** All other fields of a packet are copies. */
+  readonly payload: BorrowedBytes;
   readonly properties: PublishPacketProperties;
 }
 

@@ -2,7 +2,7 @@
  * Formats MQTT packets for the packet trace in the log. It leaves out user names, passwords and
  * payloads.
  */
-import type { Delivery } from "../broker/session/link.ts";
+import type { BorrowedDelivery } from "../broker/session/link.ts";
 import { sharedInner } from "../topics/filter.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import type { LogFields } from "../platform/log/log.ts";
@@ -109,7 +109,7 @@ export function traceReceived(connection: TracedConnection, packet: InboundPacke
 
 export function traceDelivery(
   connection: TracedConnection,
-  { message: { topic, payload }, qos, retain }: Delivery,
+  { message: { topic, payload }, qos, retain }: BorrowedDelivery,
   packetId: number,
   dup: boolean,
 ): void {

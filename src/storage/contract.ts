@@ -13,7 +13,7 @@ import type { AmqpRow, AmqpStore } from "./amqp.ts";
 import type { IngestRow, IngestStore, IngestTable } from "./ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
 import type { Priority } from "./contract/priority.ts";
-import type { Message, Offset, StoredRecord } from "./record.ts";
+import type { BorrowedMessage, Message, Offset, StoredRecord } from "./record.ts";
 import type { AcknowledgedRanges } from "./acknowledged_ranges.ts";
 
 export type * from "./contract/sessions.ts";
@@ -113,13 +113,13 @@ export type RecordRow =
   | {
     readonly kind: "append";
     readonly store: AppendStore;
-    readonly message: Message;
+    readonly message: BorrowedMessage;
     offset: Offset;
   }
   | {
     readonly kind: "set";
     readonly store: LatestStore;
-    readonly message: Message;
+    readonly message: BorrowedMessage;
     /** True in an entry's first row if a full database may use its reserved space for the entry. */
     readonly usesReserve?: boolean;
     offset: Offset;
@@ -127,16 +127,21 @@ export type RecordRow =
   | {
     readonly kind: "retain";
     readonly store: LatestStore;
-    readonly message: Message;
+    readonly message: BorrowedMessage;
     offset: Offset;
   }
   | {
     readonly kind: "enqueue";
     readonly store: QueueStore;
-    readonly message: Message;
+    readonly message: BorrowedMessage;
     offset: Offset;
   }
-  | { readonly kind: "hold"; readonly store: HoldStore; readonly hold: Hold; offset: Offset };
+  | {
+    readonly kind: "hold";
+    readonly store: HoldStore;
+    readonly hold: Hold<BorrowedMessage>;
+    offset: Offset;
+  };
 
 /** All writes that one publish makes to one provider. They are stored atomically. */
 export interface PublishEntry {
@@ -174,11 +179,11 @@ export function sessionReader(clientId: string): string {
   return "mqtt:" + clientId;
 }
 
-export interface Hold {
+export interface Hold<M extends BorrowedMessage = Message> {
   readonly clientId: string;
   readonly packetId: number;
   readonly heldAt: Nanoseconds;
-  readonly message: Message;
+  readonly message: M;
 }
 
 export interface HoldStore {
@@ -390,7 +395,7 @@ export interface QueueStore extends RecordStore {
   /** `listener` is called whenever a job returns to the queue. */
   onAvailable(listener: () => void): void;
   /** Hands over a job that has just been committed, so that `offer` need not read it. */
-  stored(offset: Offset, message: Message): void;
+  readonly stored: (offset: Offset, message: BorrowedMessage) => void;
   /** Counts an attempt when a worker has received the job. Returns false if the lease has ended. */
   lease(lease: Lease, at: Nanoseconds): Promise<boolean>;
   /**

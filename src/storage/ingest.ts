@@ -3,7 +3,7 @@
  * aggregates, and decodes binary payloads.
  */
 import type { Column, IngestTable } from "../config/ingest/table.ts";
-import type { Message } from "./record.ts";
+import type { BorrowedMessage } from "./record.ts";
 import type { Correction, Figures } from "./tables/figures.ts";
 
 export type { ColumnType, IngestTable } from "../config/ingest/table.ts";
@@ -14,7 +14,7 @@ export interface IngestRow {
   readonly store: IngestStore;
   /** An index into the list of configured ingest tables. */
   readonly table: number;
-  readonly message: Message;
+  readonly message: BorrowedMessage;
   /**
    * True if this row comes from the same message as the previous row, and goes to the same table.
    * Rows of one message are never treated as duplicates of each other, even if their `unique`

@@ -28,8 +28,30 @@ export type Headers = readonly (readonly [name: string, value: string])[];
 
 export const NO_HEADERS: Headers = Object.freeze([]);
 
-/** An immutable published message. */
-export interface Message {
+declare const BORROWED: unique symbol;
+
+/**
+ * Bytes that may be a view of a socket's read buffer. Keeping them would keep the whole buffer, and
+ * the next read may overwrite them. The mark exists only for the type checker.
+ */
+export type BorrowedBytes = Uint8Array & { readonly [BORROWED]?: boolean };
+
+/** Bytes that may be kept. Any array passes for them, except `BorrowedBytes`. */
+type OwnedBytes = Uint8Array & { readonly [BORROWED]?: false };
+
+/** An immutable published message that may be kept. */
+export interface Message extends BorrowedMessage {
+  readonly payload: OwnedBytes;
+}
+
+/**
+ * A message that is valid only while its publish is handled. `ownedMessage` makes one that may be
+ * kept. Code that only looks at a message takes this type, which accepts a `Message` too.
+ *
+ * In an interface, declare a function that takes one as a property. The type checker would let a
+ * method be implemented for a `Message`.
+ */
+export interface BorrowedMessage {
   /** The User Property `saguin-id` if the publisher sent it, or else a generated UUIDv7. */
   readonly messageId: string;
   readonly topic: string;
@@ -37,11 +59,7 @@ export interface Message {
   readonly timestamp: Nanoseconds;
   readonly headers: Headers;
   readonly properties: PublishProperties;
-  /**
-   * It may share memory with a socket read buffer. To keep the message after it has been stored,
-   * copy it with `ownedMessage`.
-   */
-  readonly payload: Uint8Array;
+  readonly payload: BorrowedBytes;
   /** Stored only to support Retain As Published. */
   readonly retain: boolean;
   /** The name of the bridge that the message arrived through, or an empty string. */
@@ -61,15 +79,15 @@ export interface Message {
   readonly onlyFor: string;
 }
 
-export interface StoredRecord {
+export interface StoredRecord<M extends BorrowedMessage = Message> {
   readonly offset: Offset;
-  readonly message: Message;
+  readonly message: M;
 }
 
 /** Copies the payload if it shares memory with a larger buffer. */
-export function ownedMessage(message: Message): Message {
+export function ownedMessage(message: BorrowedMessage): Message {
   const { payload } = message;
-  if (payload.byteLength === payload.buffer.byteLength) return message;
+  if (payload.byteLength === payload.buffer.byteLength) return message as Message;
   return { ...message, payload: payload.slice() };
 }
 

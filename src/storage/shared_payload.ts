@@ -15,7 +15,7 @@
  */
 import { BROADCAST_LOG } from "./contract.ts";
 import { IN_BROADCAST_LOG } from "./in_flight.ts";
-import type { Message, Offset } from "./record.ts";
+import type { BorrowedMessage, Message, Offset } from "./record.ts";
 
 export function sharedPayloadOf(message: Message): Message {
   return { ...message, groupCopy: true, onlyFor: "-", qos: 0 };
@@ -30,11 +30,11 @@ export function referenceOf(copy: Message, offset: Offset): Message {
  * Returns true if a record holds a payload that several sessions share, or holds a reference to
  * such a payload.
  */
-export function isPayloadPart({ groupCopy, onlyFor }: Message): boolean {
+export function isPayloadPart({ groupCopy, onlyFor }: BorrowedMessage): boolean {
   return groupCopy && onlyFor !== "";
 }
 
-export function isSharedPayload(message: Message): boolean {
+export function isSharedPayload(message: BorrowedMessage): boolean {
   return isPayloadPart(message) && message.qos === 0;
 }
 

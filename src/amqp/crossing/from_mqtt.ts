@@ -8,7 +8,7 @@ import type {
 import type { Publisher } from "../../broker/publishing/publish.ts";
 import { InOrder } from "../../platform/async/in_order.ts";
 import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
-import { type Message, NO_HEADERS, utf8Length } from "../../storage/record.ts";
+import { type BorrowedMessage, NO_HEADERS, utf8Length } from "../../storage/record.ts";
 import { isSystem } from "../../topics/filter.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
 import { deadLettersNeedTopic, route } from "../exchanges/router.ts";
@@ -91,7 +91,11 @@ export class FromMqtt implements Copying {
     return new Set(full.filter((queue) => isReadersBoundedQueue(this.host, routing, queue)));
   }
 
-  copies(published: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined {
+  copies(
+    published: BorrowedMessage,
+    origin: Protocol,
+    rights: Rights | undefined,
+  ): Copies | undefined {
     const { host } = this;
     const { topic, qos, properties: { responseTopic } } = published;
     if (origin === "amqp" || this.#topics.bindingCount === 0 && !topic.startsWith("amq/")) {
@@ -144,7 +148,7 @@ export class FromMqtt implements Copying {
   }
 
   #guard(
-    { topic, payload, clientId }: Pick<Message, "topic" | "payload"> & {
+    { topic, payload, clientId }: Pick<BorrowedMessage, "topic" | "payload"> & {
       readonly clientId?: string;
     },
     rights: Rights | undefined,

@@ -4,7 +4,7 @@ import type { OptionalSpace } from "../../broker/publishing/optional_space.ts";
 import { DEFAULT_KEEP_MS } from "../../config/resolve/bridges.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/time/clock.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
-import { type Message, type Offset, recordSize } from "../../storage/record.ts";
+import { type BorrowedMessage, type Offset, recordSize } from "../../storage/record.ts";
 import type { BridgeLane } from "./lane.ts";
 import { LogSource } from "./log_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
@@ -108,7 +108,7 @@ export class KeptSource implements BridgeSource {
     return this.reader.since;
   }
 
-  copies(message: Message): Copies {
+  copies(message: BorrowedMessage): Copies {
     const row = { kind: "append" as const, store: this.store, message, offset: 0 };
     return {
       provider: this.provider,
@@ -126,7 +126,7 @@ export class KeptSource implements BridgeSource {
   }
 
   /** If the write fails, the publish still succeeds, and `instead` queues the message in memory. */
-  optionalCopies(message: Message, instead: () => Copies | undefined): Copies {
+  optionalCopies(message: BorrowedMessage, instead: () => Copies | undefined): Copies {
     const stored = this.copies(message);
     let copies: Copies | undefined = stored;
     this.writing++;

@@ -2,7 +2,12 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { LatestChannel } from "../../broker/channels/latest/channel.ts";
 import { StoredPosition } from "../../broker/channels/append/stored_position.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import { type Message, type Offset, ownedMessage } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  type Offset,
+  ownedMessage,
+} from "../../storage/record.ts";
 import { Note } from "../notes.ts";
 import type { BridgeLane } from "./lane.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
@@ -73,7 +78,7 @@ export class LatestSource implements BridgeSource {
     const source = new LatestSource(rule, channel, lane, note, stored ?? 0, waits);
     // After a reload, values may change during the scan. These changes are queued after the scan.
     let early: [Offset, Message][] | undefined = [];
-    const watcher = (offset: Offset, message: Message) => {
+    const watcher = (offset: Offset, message: BorrowedMessage) => {
       if (early === undefined) source.changed(offset, message);
       else early.push([offset, ownedMessage(message)]);
     };
@@ -133,7 +138,7 @@ export class LatestSource implements BridgeSource {
    * @param offset the storage offset of the change. It is 0 if the change deletes a topic that had
    *   no local value. Such a deletion is still sent, because the remote broker may have a value.
    */
-  changed(offset: Offset, message: Message): void {
+  changed(offset: Offset, message: BorrowedMessage): void {
     const { topic, timestamp, payload } = message;
     if (this.#waiting.delete(topic)) this.rule.deps.unsent.superseded++;
     if (!this.rule.takes(message)) return;

@@ -3,7 +3,12 @@ import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  ownedMessage,
+  recordSize,
+} from "../../storage/record.ts";
 import type { BridgeLane } from "./lane.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
@@ -53,7 +58,7 @@ export class LiveSource implements BridgeSource {
     return this.#waiting.values().next().value?.message.timestamp;
   }
 
-  copies(published: Message): Copies | undefined {
+  copies(published: BorrowedMessage): Copies | undefined {
     const { deps } = this.rule;
     // One failed request takes a webhook down, so its messages wait here for the next try.
     if (deps.whyDown !== undefined && (deps.settings.webhook === undefined || deps.stopped)) {

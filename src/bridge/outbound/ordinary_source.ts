@@ -1,7 +1,7 @@
 import type { Copies } from "../../broker/publishing/copies.ts";
 import type { OptionalSpace } from "../../broker/publishing/optional_space.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import { type Message, recordSize } from "../../storage/record.ts";
+import { type BorrowedMessage, recordSize } from "../../storage/record.ts";
 import { isAlert } from "../../topics/filter.ts";
 import type { KeptSource } from "./kept_source.ts";
 import type { BridgeLane } from "./lane.ts";
@@ -76,7 +76,7 @@ export class OrdinarySource implements BridgeSource {
     for (const buffer of this.buffers) buffer.tick();
   }
 
-  copies(message: Message): Copies | undefined {
+  copies(message: BorrowedMessage): Copies | undefined {
     const { own, live, rule: { settings, deps } } = this;
     if (own === undefined) return live.copies(message);
     // An alert waits and is published again if it cannot be stored, so it need never be optional.

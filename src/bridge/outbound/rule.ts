@@ -4,7 +4,7 @@ import type { BridgeRule } from "../../config/resolve/bridges.ts";
 import { LONGEST_FIELD_BYTES } from "../../mqtt/codec/primitives.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { type Message, utf8Length } from "../../storage/record.ts";
+import { type BorrowedMessage, type Message, utf8Length } from "../../storage/record.ts";
 import { intersects } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
@@ -37,7 +37,7 @@ export function readerOf(bridge: string, { filter, topic }: Pick<BridgeRule, "fi
 }
 
 /** Returns true if the bridge named `bridge` has received `message` from its peer. */
-export function cameOver(bridge: string, { bridge: mark }: Message): boolean {
+export function cameOver(bridge: string, { bridge: mark }: BorrowedMessage): boolean {
   return mark.startsWith(bridge) && (mark.length === bridge.length || mark[bridge.length] === "@");
 }
 
@@ -75,7 +75,7 @@ export class OutboundRule {
       .filter((other) => intersects(other.filter, filter));
   }
 
-  takes(message: Message): boolean {
+  takes(message: BorrowedMessage): boolean {
     if (!this.carries(message.topic)) return false;
     this.onTake?.(message.topic);
     if (this.mayLeave(message)) return true;
@@ -88,7 +88,7 @@ export class OutboundRule {
    * bridge is forwarded only if the rule has `relay` set and the message has not passed through
    * this broker before. Nothing comes back over a webhook, so it forwards every message.
    */
-  mayLeave(message: Message): boolean {
+  mayLeave(message: BorrowedMessage): boolean {
     if (this.deps.settings.webhook !== undefined || this.relays.mayLeave(message)) return true;
     return this.settings.relay && !cameOver(this.deps.settings.name, message) &&
       !this.relays.returned(message.bridge);

@@ -1,4 +1,4 @@
-import type { Message } from "../../storage/record.ts";
+import type { BorrowedMessage, Message } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Recipient } from "./log.ts";
 import type { Session, SubscriptionGrant } from "../session/session.ts";
@@ -6,7 +6,6 @@ import { logReaders } from "./log_reader.ts";
 import { liveQueues } from "./live_queue.ts";
 import { PublishOrder } from "./publish_order.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { SHARED_PAYLOAD_BYTES } from "../session/link.ts";
 import { Outgoing } from "../session/outgoing.ts";
 
 const CACHED_TOPICS = 8_192;
@@ -105,7 +104,7 @@ export class Broadcast {
   }
 
   /** `subscribers` is either all of the topic's, or empty for a message that none of them gets. */
-  audience(message: Message, subscribers: readonly Session[]): Audience {
+  audience(message: BorrowedMessage, subscribers: readonly Session[]): Audience {
     if (message.qos === 0 || subscribers.length === 0) {
       return { recipients: NO_RECIPIENTS, live: subscribers };
     }
@@ -134,21 +133,17 @@ export class Broadcast {
     this.#audiences.set(topic, audience);
   }
 
-  /** Delivers a message from memory. It must own its payload. */
+  /** Delivers a message from memory. */
   deliver(message: Message, live: readonly Session[], bytes?: number): void {
     if (live.length > 0) this.#offer(new Outgoing(message, 0, bytes), live);
   }
 
-  /** Like `deliver`, for a payload that is valid only during the call. Whoever keeps it gets a copy. */
-  deliverBorrowed(message: Message, live: readonly Session[]): void {
-    const outgoing = new Outgoing(message);
-    outgoing.borrowed = true;
-    // A window keeps a delivery until it is acknowledged, and a link keeps a large payload.
-    if (message.qos > 0 || message.payload.length >= SHARED_PAYLOAD_BYTES) outgoing.own();
-    this.#offer(outgoing, live);
+  /** Like `deliver`, but the payload is copied only if a session has to keep it. */
+  deliverBorrowed(message: BorrowedMessage, live: readonly Session[]): void {
+    this.#offer(Outgoing.ofBorrowed(message), live);
   }
 
-  #offer(outgoing: Outgoing, live: readonly Session[]): void {
+  #offer(outgoing: Outgoing<BorrowedMessage>, live: readonly Session[]): void {
     outgoing.atOnce = true;
     for (const session of live) {
       if (session.link === undefined) continue;

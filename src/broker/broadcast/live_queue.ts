@@ -1,4 +1,4 @@
-import type { Message, Offset, QoS } from "../../storage/record.ts";
+import type { BorrowedMessage, Message, Offset, QoS } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { shedAtOnce, shedForRoom } from "../session/shed.ts";
@@ -141,24 +141,23 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
   }
 
   /** Returns true if the order allows the message at the head of the queue to go. */
-  #isDue(message: Message, logEnd: Offset): boolean {
+  #isDue(message: BorrowedMessage, logEnd: Offset): boolean {
     if (this.#held !== undefined && this.#taken >= this.#held.queued) return false;
     return !message.retain || this.#logHasSent(logEnd);
   }
 
-  offer(outgoing: Outgoing, grant: SubscriptionGrant): void {
+  offer(outgoing: Outgoing<BorrowedMessage>, grant: SubscriptionGrant): void {
     if (this.session.link === undefined) return;
     if (this.length === 0 && this.#isDue(outgoing.message, Infinity)) {
       const verdict = admit(this, this.session, outgoing, grant);
       if (verdict === "send") send(this, this.session, outgoing, grant);
       if (verdict !== "full" && verdict !== "undecided") return;
     }
-    this.#queue(outgoing, grant);
+    this.#queue(outgoing.owned(), grant);
   }
 
   #queue(outgoing: Outgoing, grant: SubscriptionGrant): void {
     const { session, context } = this;
-    outgoing.own();
     const { message, bytes } = outgoing;
     const right = askRight(this, session, message.topic, this.length > 0);
     if (right === "denied" || right === "skip") return;

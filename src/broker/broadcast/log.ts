@@ -1,6 +1,12 @@
 import { errorText } from "../../platform/log/log.ts";
 import type { AppendStore, Priority, SessionStore } from "../../storage/contract.ts";
-import { type Message, type Offset, recordSize } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  type Offset,
+  ownedMessage,
+  recordSize,
+} from "../../storage/record.ts";
 import { isSharedPayload } from "../../storage/shared_payload.ts";
 import { Tail } from "../tail.ts";
 import type { Context } from "../context.ts";
@@ -83,24 +89,23 @@ export class BroadcastLog implements Flushable {
 
   /**
    * Called when a message has been committed to the log.
-   * @param message must own its payload if there are recipients
    * @param bytes the size of the message that the recipients get
    */
   recorded(
     offset: Offset,
-    message: Message,
+    message: BorrowedMessage,
     recipients: readonly Recipient[],
     bytes = recordSize(message),
   ): void {
     this.#committed(offset, message, bytes);
     if (recipients.length === 0) return this.#release(offset);
     const owed = { offset, bytes };
-    const onlyForNow = isOnlyForNow(message) ? message : undefined;
+    const onlyForNow = isOnlyForNow(message) ? ownedMessage(message) : undefined;
     this.#owers.set(offset, recipients.length);
     for (const recipient of recipients) recipient.owe(owed, onlyForNow);
   }
 
-  #committed(offset: Offset, message: Message, bytes = recordSize(message)): void {
+  #committed(offset: Offset, message: BorrowedMessage, bytes = recordSize(message)): void {
     const isShared = isSharedPayload(message);
     this.#bytesSinceDeletion += isShared ? recordSize(message) : bytes;
     // No recipient looks for a shared payload in the cache.

@@ -1,6 +1,6 @@
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { InOrder, type OrderPlace, type OrderSlot } from "../../platform/async/in_order.ts";
-import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
+import type { BorrowedMessage, Offset, StoredRecord } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
 
@@ -68,7 +68,7 @@ export class PublishOrder {
     this.#lingering = providers.filter(({ hurry }) => hurry !== undefined);
   }
 
-  goesAhead({ qos }: Message): boolean {
+  goesAhead({ qos }: BorrowedMessage): boolean {
     return qos === 0 && this.#lingering.length > 0;
   }
 
@@ -133,7 +133,7 @@ export class PublishOrder {
    * Returns undefined if the message may be delivered at once. `stores` is true if the message must
    * first be written to storage.
    */
-  publish({ clientId, retain }: Message, stores: boolean): OrderSlot | undefined {
+  publish({ clientId, retain }: BorrowedMessage, stores: boolean): OrderSlot | undefined {
     if (retain) return this.#order.enter(clientId, RETAINED);
     return stores || !this.#order.idle(clientId) ? this.#order.enter(clientId) : undefined;
   }

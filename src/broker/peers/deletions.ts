@@ -3,7 +3,12 @@ import { Fifo } from "../../platform/collections/fifo.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 import { retainedText, storeRows } from "../../storage/notes.ts";
-import { type Message, NO_PROPERTIES, recordSize } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  NO_PROPERTIES,
+  recordSize,
+} from "../../storage/record.ts";
 import { isSystem } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
 import { type Destination, setsValue } from "../destination.ts";
@@ -82,7 +87,7 @@ export class RecordedDeletions {
     }
   }
 
-  copies(published: Message, channel: Destination | undefined): Copies | undefined {
+  copies(published: BorrowedMessage, channel: Destination | undefined): Copies | undefined {
     const { store, room } = this;
     if (!setsValue(channel, published.retain)) return undefined;
     // The many removed presence states would push the deletions of clients out of the record.

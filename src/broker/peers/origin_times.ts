@@ -1,6 +1,6 @@
 /** Passes a message's original receive time and expiry time over bridges, as User Properties. */
 import { adjustForClockStep, toMilliseconds } from "../../platform/time/clock.ts";
-import { type Headers, type Message, NO_HEADERS } from "../../storage/record.ts";
+import { type BorrowedMessage, type Headers, NO_HEADERS } from "../../storage/record.ts";
 import { EXPIRES_HEADER } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import { RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
@@ -16,7 +16,10 @@ import { RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
  *   Interval of an expired message. If true, the interval is 0, which older saguin versions need.
  *   If false, the interval is left out, because mosquitto reads 0 as "never expires".
  */
-export function forAnotherBroker(delivery: Delivery, saguin: boolean): Delivery {
+export function forAnotherBroker<M extends BorrowedMessage>(
+  delivery: Delivery<M>,
+  saguin: boolean,
+): Delivery<M> {
   const { message, message: { properties: { messageExpiry } } } = delivery;
   if (messageExpiry === undefined || delivery.expiry !== undefined) {
     return delivery.labels.length === 0 ? delivery : { ...delivery, labels: NO_HEADERS };
@@ -36,10 +39,10 @@ export function forAnotherBroker(delivery: Delivery, saguin: boolean): Delivery 
  *   Interval is set to 0.
  */
 export function withOriginTimes(
-  message: Message,
+  message: BorrowedMessage,
   receivedMs: number | undefined,
   expiredMs: number | undefined,
-): Message {
+): BorrowedMessage {
   if (receivedMs === undefined && expiredMs === undefined) return message;
   const headers = [...message.headers];
   if (receivedMs !== undefined) headers.push([RECEIVED_HEADER, String(receivedMs)]);

@@ -6,7 +6,7 @@
  * notes each time that its clock falls behind the newest time in its storage.
  */
 import { adjustForClockStep, systemClock, toMilliseconds } from "../../platform/time/clock.ts";
-import type { Message } from "../../storage/record.ts";
+import type { BorrowedMessage } from "../../storage/record.ts";
 
 /** The Unix times in ms from which and to which the clock went back. */
 export type Setback = readonly [from: number, to: number];
@@ -38,7 +38,7 @@ export class OwnTimes {
   }
 
   /** Returns the time up to which everything that this broker has stamped is older than `value`. */
-  after({ timestamp, payload }: Message): number {
+  after({ timestamp, payload }: BorrowedMessage): number {
     // A recorded deletion may be older than a value that has expired since.
     if (payload.length > 0 && systemClock.hasStamped(timestamp)) return Number.MAX_SAFE_INTEGER;
     return this.#reached(toMilliseconds(adjustForClockStep(timestamp)));

@@ -6,7 +6,7 @@
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { Routes } from "../routes.ts";
-import type { Delivery } from "../session/link.ts";
+import type { BorrowedDelivery } from "../session/link.ts";
 
 const PLACE_HEADER = "saguin-place";
 const LATEST = "latest";
@@ -25,7 +25,7 @@ export interface LogPlace {
 /** Returns undefined unless the message is in an `append` or `latest` channel. */
 export function placeLabel(
   routes: Routes,
-  { message, labels }: Delivery,
+  { message, labels }: BorrowedDelivery,
 ): Headers[number] | undefined {
   const offset = labels.find(([name]) => name === "saguin-offset")?.[1];
   const channel = offset === undefined ? undefined : routes.holder(message.topic);

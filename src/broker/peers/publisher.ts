@@ -11,7 +11,7 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
 import type { StorageFailure } from "../../storage/contract.ts";
-import type { Headers, Message } from "../../storage/record.ts";
+import type { BorrowedBytes, BorrowedMessage, Headers } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { type Destination, setsValue } from "../destination.ts";
 import type { Copies, Copying, Rights } from "../publishing/copies.ts";
@@ -66,7 +66,7 @@ export class PeerPublisher extends Publisher {
 
   /** Publishes a relayed message in the order in which the bridge sent it, unless it is a repeat. */
   #publishInOrder(
-    relayed: PublishRequest & { payload: Uint8Array; readonly arrival: Arrival },
+    relayed: PublishRequest & { payload: BorrowedBytes; readonly arrival: Arrival },
     clientId: string,
     callback: PublishCallback,
     token: number,
@@ -105,7 +105,7 @@ export class PeerPublisher extends Publisher {
 
   /** Calls `store`, unless the message is a copy of an outdated value. A topic keeps its order. */
   #unlessOutdated(
-    request: PublishRequest & { payload: Uint8Array; readonly arrival: Arrival },
+    request: PublishRequest & { payload: BorrowedBytes; readonly arrival: Arrival },
     answer: (refusal: undefined) => void,
     store: () => void,
   ): void {
@@ -144,7 +144,7 @@ export class PeerPublisher extends Publisher {
     request: RelayedRequest,
     channel: Destination | undefined,
     clientId: string,
-  ): Message {
+  ): BorrowedMessage {
     let message = super.messageOf(request, channel, clientId);
     if (message.messageId === "" && this.peers.relays.active) {
       message = { ...message, messageId: this.context.ids.messageId() };
@@ -160,7 +160,7 @@ export class PeerPublisher extends Publisher {
 
   /** Adds what bridges must remember about a publish that sets or deletes a value. */
   protected override copiesOf(
-    message: Message,
+    message: BorrowedMessage,
     channel: Destination | undefined,
     rights: Rights | undefined,
     request: RelayedRequest | undefined,
@@ -184,7 +184,7 @@ export class PeerPublisher extends Publisher {
 
   /** Adds the receipts by which a resend is recognized, and leaves out what an earlier attempt did. */
   override accept(
-    message: Message,
+    message: BorrowedMessage,
     channel: Destination | undefined,
     rights: Rights | undefined,
     request?: RelayedRequest,

@@ -9,7 +9,7 @@ import { errorText } from "../../platform/log/log.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
 import { newestRecords } from "../../storage/newest_records.ts";
 import { retainedText } from "../../storage/notes.ts";
-import { type Message, recordSize } from "../../storage/record.ts";
+import { type BorrowedMessage, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
 import type { Copies } from "../publishing/copies.ts";
@@ -93,7 +93,7 @@ export class Receipts {
    */
   around(
     key: string,
-    message: Message,
+    message: BorrowedMessage,
     channel: Destination | undefined,
     copies: readonly Copies[],
     others: readonly Provider[] = [],
@@ -129,7 +129,7 @@ export class Receipts {
   }
 
   /** @param lasts true if what the provider has stored stays there when the publish is refused */
-  #copiesOf(log: ReceiptLog, message: Message, lasts: boolean): Copies {
+  #copiesOf(log: ReceiptLog, message: BorrowedMessage, lasts: boolean): Copies {
     const { store, room: { provider } } = log;
     const key = message.messageId;
     const row = { kind: "append", store, message, offset: 0 } as const;

@@ -19,7 +19,7 @@ import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { AppendStore } from "../../storage/contract.ts";
-import type { Headers, Message, QoS } from "../../storage/record.ts";
+import type { BorrowedMessage, Headers, QoS } from "../../storage/record.ts";
 import { newestRecords } from "../../storage/newest_records.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { EXPIRES_HEADER, ID_HEADER, publishedHeaders } from "../session/delivery.ts";
@@ -60,7 +60,7 @@ const UUID_V7 = /^([0-9a-f]{8})-([0-9a-f]{4})-7/;
 /** The characters of a UUIDv7 that hold its time, with the hyphen after them. */
 const TIME_LENGTH = 14;
 
-type TopicAndPayload = Pick<Message, "topic" | "payload">;
+type TopicAndPayload = Pick<BorrowedMessage, "topic" | "payload">;
 type Published = TopicAndPayload & {
   readonly properties: { readonly userProperties?: Headers; readonly messageExpiry?: number };
 };
@@ -110,7 +110,10 @@ export function headersOf(labels: RelayLabels, content: TopicAndPayload): Header
   return headers;
 }
 
-export function labelled(delivery: Delivery, labels: RelayLabels): Delivery {
+export function labelled<M extends BorrowedMessage>(
+  delivery: Delivery<M>,
+  labels: RelayLabels,
+): Delivery<M> {
   return { ...delivery, labels: [...headersOf(labels, delivery.message), ...delivery.labels] };
 }
 
@@ -161,7 +164,7 @@ export class Relays {
   }
 
   /** The labels replace the usual `saguin-*` User Properties. */
-  labels(message: Message, features: BridgeFeatures, turn?: SequenceNumbers): RelayLabels {
+  labels(message: BorrowedMessage, features: BridgeFeatures, turn?: SequenceNumbers): RelayLabels {
     const { messageId, headers, timestamp, qos } = message;
     const before = trailOf(message.bridge);
     const trail = before === "" ? this.#name : `${before},${this.#name}`.slice(-LONGEST_TRAIL);
@@ -182,7 +185,7 @@ export class Relays {
    * - The message has passed through this broker before.
    * - The message arrived over a bridge that is configured on this broker.
    */
-  mayLeave({ bridge: mark }: Message): boolean {
+  mayLeave({ bridge: mark }: BorrowedMessage): boolean {
     return mark === "" || (mark.startsWith("@") && !this.returned(mark));
   }
 
@@ -233,7 +236,7 @@ export class Relays {
   }
 
   /** Adds a stored bridged message to the duplicate detection after a restart. */
-  recall(message: Message): void {
+  recall(message: BorrowedMessage): void {
     const { bridge: mark, messageId } = message;
     if (mark === "" || messageId.length > LONGEST_ID) return;
     const key = keyOf(message, messageId);

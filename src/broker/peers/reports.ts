@@ -14,7 +14,12 @@ import { adjustForClockStep, fromMilliseconds, toMilliseconds } from "../../plat
 import { errorText } from "../../platform/log/log.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 import { type MessageRecordRow, noted, noteRow, storeRows } from "../../storage/notes.ts";
-import { type Message, recordSize, utf8Length } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  recordSize,
+  utf8Length,
+} from "../../storage/record.ts";
 import { isSystem } from "../../topics/filter.ts";
 import { eraseValues } from "../channels/erasing.ts";
 import type { Context } from "../context.ts";
@@ -120,7 +125,7 @@ export class KnownReports {
     this.#write([this.#clockRow(store)]);
   }
 
-  copies(message: Message, hasRows: boolean, current: boolean): Copies | undefined {
+  copies(message: BorrowedMessage, hasRows: boolean, current: boolean): Copies | undefined {
     const store = this.#store;
     if (store === undefined || isSystem(message.topic)) return undefined;
     this.watchClock();
@@ -144,7 +149,7 @@ export class KnownReports {
     return this.#times.setbacks;
   }
 
-  versionOf(value: Message, bridged: boolean): ValueVersion {
+  versionOf(value: BorrowedMessage, bridged: boolean): ValueVersion {
     const { hash, ms, id } = entryOf(value);
     return {
       hash,
@@ -322,7 +327,7 @@ function keyOf(slot: Slot, topic: string): string {
   return `${slot} ${createHash("sha256").update(topic).digest("base64url").slice(0, 22)}`;
 }
 
-function entryOf(value: Message): ReportEntry {
+function entryOf(value: BorrowedMessage): ReportEntry {
   const { payload, messageId, bridge: mark, clientId } = value;
   return {
     hash: payloadHash(payload),
@@ -332,6 +337,6 @@ function entryOf(value: Message): ReportEntry {
   };
 }
 
-function entryRow(store: LatestStore, slot: Slot, value: Message): MessageRecordRow {
+function entryRow(store: LatestStore, slot: Slot, value: BorrowedMessage): MessageRecordRow {
   return noteRow(store, keyOf(slot, value.topic), [entryOf(value)], value.timestamp);
 }

@@ -10,7 +10,7 @@
  * always counts as newer than A. So a wrong clock cannot cause a reaction to A to be dropped.
  */
 import type { Provider } from "../../storage/contract.ts";
-import type { Message } from "../../storage/record.ts";
+import type { BorrowedMessage } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Copies } from "../publishing/copies.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
@@ -111,7 +111,7 @@ export class TwoWayLink {
    * Returns true if a newer value of the topic has meanwhile come from the bridge, which must then
    * drop `message`. `packetId` is 0 if the bridge will not acknowledge it.
    */
-  sending(message: Message, packetId: number): boolean {
+  sending(message: BorrowedMessage, packetId: number): boolean {
     const change = this.#unseen.get(message.topic);
     if (change === undefined) return false;
     if (message.messageId === change.messageId) {
@@ -168,7 +168,7 @@ export class TwoWayLinks {
    * Called when a publish sets or deletes a topic's value. Returns undefined if no two-way bridge
    * will receive the publish.
    */
-  changed(message: Message, provider: Provider): Copies | undefined {
+  changed(message: BorrowedMessage, provider: Provider): Copies | undefined {
     const changes: [TwoWayLink, UnseenChange][] = [];
     this.#byFilter.match(message.topic, (link) => {
       if (link.session.grant(message) === undefined) return;

@@ -1,6 +1,6 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Provider, PublishRow, ReleaseRow } from "../../storage/contract.ts";
-import type { Message } from "../../storage/record.ts";
+import type { BorrowedMessage, Headers, PublishProperties } from "../../storage/record.ts";
 import type { Refusal } from "../refusals/reason.ts";
 
 /**
@@ -53,8 +53,8 @@ export const NO_COPIES: readonly Copies[] = Object.freeze([]);
 
 export type Protocol = "mqtt" | "amqp";
 
-export interface OfferedMessage extends Pick<Message, "topic" | "payload" | "retain"> {
-  readonly properties: Message["properties"] & { readonly userProperties?: Message["headers"] };
+export interface OfferedMessage extends Pick<BorrowedMessage, "topic" | "payload" | "retain"> {
+  readonly properties: PublishProperties & { readonly userProperties?: Headers };
 }
 
 export interface Rights {
@@ -68,12 +68,16 @@ export interface Rights {
  */
 export interface Copying {
   /** Returns a refusal if the destination has no space for a copy of an MQTT publish. */
-  noRoom?(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined;
+  readonly noRoom?: (publish: OfferedMessage, rights: Rights | undefined) => Refusal | undefined;
   takes?(topic: string, origin: Protocol): boolean;
   /**
    * Returns undefined if the message does not go to this destination. Called only for messages that
    * have passed all checks, and not for jobs in a `queue` channel, because a job goes to exactly
    * one worker.
    */
-  copies(message: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined;
+  readonly copies: (
+    message: BorrowedMessage,
+    origin: Protocol,
+    rights: Rights | undefined,
+  ) => Copies | undefined;
 }

@@ -1,7 +1,12 @@
 import { type Nanoseconds, NANOSECONDS_PER_MS } from "../../platform/time/clock.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import { type HoldStore, type Provider, StorageFailure } from "../../storage/contract.ts";
-import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  ownedMessage,
+  recordSize,
+} from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Rights } from "./copies.ts";
 import {
@@ -48,7 +53,11 @@ class Qos2Exchange {
   readonly #digest: string | undefined;
 
   /** `message` is undefined if a start could not read the stored message. */
-  constructor(readonly packetId: number, readonly place: HoldPlace, message: Message | undefined) {
+  constructor(
+    readonly packetId: number,
+    readonly place: HoldPlace,
+    message: BorrowedMessage | undefined,
+  ) {
     this.bytes = EXCHANGE_BYTES + (message === undefined ? 0 : recordSize(message));
     this.topic = message?.topic;
     this.#digest = message && digest(message);
@@ -229,7 +238,7 @@ export class ExactlyOnce {
   #store(
     session: Session,
     exchange: Qos2Exchange,
-    message: Message,
+    message: BorrowedMessage,
     answer: (failure: StorageFailure | undefined) => void,
   ): Provider | undefined {
     const { packetId, place, bytes } = exchange;

@@ -1,4 +1,8 @@
-import { type Message, NO_PROPERTIES, type PublishProperties } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  NO_PROPERTIES,
+  type PublishProperties,
+} from "../../storage/record.ts";
 import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
@@ -19,7 +23,7 @@ export function messageOf(
   request: PublishRequest,
   channel: Destination | undefined,
   clientId: string,
-): Message {
+): BorrowedMessage {
   const { properties, properties: { userProperties }, amqpProperties } = request;
   const published = publishedHeaders(userProperties);
   const { messageId } = published;
@@ -65,7 +69,7 @@ function storedProperties(properties: PublishProperties): PublishProperties {
  * Returns a short hash of the topic and payload, which distinguishes messages with the same id. The
  * hash is not cryptographic.
  */
-export function digest({ topic, payload }: Pick<Message, "topic" | "payload">): string {
+export function digest({ topic, payload }: Pick<BorrowedMessage, "topic" | "payload">): string {
   let hash = crc32c(payload);
   for (let at = 0; at < topic.length; at++) {
     hash = Math.imul(hash ^ topic.charCodeAt(at), 0x01000193);

@@ -8,7 +8,13 @@ import {
   type PublishRow,
   type StorageFailure,
 } from "../../storage/contract.ts";
-import { type Message, type Offset, ownedMessage, recordSize } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  type Offset,
+  ownedMessage,
+  recordSize,
+} from "../../storage/record.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
 import { type Destination, SENT_AT_ONCE } from "../destination.ts";
 import { type Backpressure, type Pipeline, type PublishCallback, submitTo } from "./pipeline.ts";
@@ -26,7 +32,7 @@ export class ChannelRowPublication implements PublishEntry, Backpressure {
   constructor(
     private readonly publisher: Pipeline,
     private readonly channel: Destination,
-    message: Message,
+    message: BorrowedMessage,
     private readonly callback: PublishCallback,
     private readonly token: number,
   ) {
@@ -67,11 +73,12 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   readonly rows: readonly [LogRow];
   readonly bytes: number;
   readonly #place: OrderPlace<string | symbol>;
-  #failure: StorageFailure | undefined;
+  /** The message to deliver. It is set once the publish is accepted. */
+  #accepted: Message | undefined;
 
   constructor(
     private readonly publisher: Pipeline,
-    private message: Message,
+    private readonly message: BorrowedMessage,
     private readonly audience: Audience,
     private readonly callback: PublishCallback,
     private readonly token: number,
@@ -99,14 +106,12 @@ export class LogRowPublication implements PublishEntry, Backpressure {
     const { publisher, message, callback, token } = this;
     const { broadcast, broadcastLog } = publisher.destinations;
     if (isAtBound(failure)) broadcastLog.noRoom(this.audience.recipients);
-    else this.#failure = failure;
-    if (this.#failure === undefined) {
+    if (failure === undefined || isAtBound(failure)) {
       callback.taken?.(message, 0);
       publisher.stored(undefined, message, callback, token);
-      // The read buffer may be reused while the message waits for an earlier publish.
-      this.message = ownedMessage(message);
+      this.#accepted = ownedMessage(message);
     } else {
-      publisher.failed(message.topic, message.clientId, callback, token, this.#failure);
+      publisher.failed(message.topic, message.clientId, callback, token, failure);
       const { offset } = this.rows[0];
       if (offset > 0) broadcastLog.recorded(offset, message, []);
     }
@@ -115,8 +120,9 @@ export class LogRowPublication implements PublishEntry, Backpressure {
 
   /** Delivers the message, once the client's earlier publishes have been delivered. */
   run(): void {
-    if (this.#failure !== undefined) return;
-    const { message, bytes, audience } = this;
+    const message = this.#accepted;
+    if (message === undefined) return;
+    const { bytes, audience } = this;
     const { broadcast, broadcastLog } = this.publisher.destinations;
     const { offset } = this.rows[0];
     if (offset > 0) broadcastLog.recorded(offset, message, audience.recipients, bytes);
@@ -124,7 +130,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   }
 }
 
-export function channelRow(channel: Destination, message: Message): ChannelRow {
+export function channelRow(channel: Destination, message: BorrowedMessage): ChannelRow {
   switch (channel.kind) {
     case "append":
       return { kind: "append", store: channel.store, message, offset: 0 };
@@ -142,7 +148,7 @@ export function channelRow(channel: Destination, message: Message): ChannelRow {
 export function reportRecord(
   channel: Destination,
   offset: Offset,
-  message: Message,
+  message: BorrowedMessage,
   bytes: number,
 ): void {
   if (offset > 0) channel.recorded(offset, message, bytes);
@@ -158,17 +164,17 @@ export function reportRecord(
  */
 export function passesUnstored(
   channel: Destination,
-  { qos }: Message,
+  { qos }: BorrowedMessage,
   { retrying }: PublishCallback,
   failure: StorageFailure,
 ): boolean {
   return failure instanceof DiskFull && qos === 0 && channel.kind !== "queue" && !retrying;
 }
 
-export function passOn(channel: Destination, message: Message): void {
+export function passOn(channel: Destination, message: BorrowedMessage): void {
   if (channel.kind !== "queue") channel.passOn(ownedMessage(message));
 }
 
-export function deliveryCostIn(channel: Destination, { topic }: Message): number {
+export function deliveryCostIn(channel: Destination, { topic }: BorrowedMessage): number {
   return channel.kind === "queue" ? 0 : channel.deliveryCost(topic);
 }

@@ -5,7 +5,14 @@ import type {
   PublishEntry,
   StorageFailure,
 } from "../../storage/contract.ts";
-import type { Headers, Message, Offset, PublishProperties, QoS } from "../../storage/record.ts";
+import type {
+  BorrowedBytes,
+  BorrowedMessage,
+  Headers,
+  Offset,
+  PublishProperties,
+  QoS,
+} from "../../storage/record.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import type { Refusal } from "../refusals/reason.ts";
@@ -20,11 +27,7 @@ import type { ShareGroup } from "../share/group.ts";
 /** A publish that a listener has decoded, or that the broker makes itself, such as a Will. */
 export interface PublishRequest {
   readonly topic: string;
-  /**
-   * The payload may point into a socket buffer that is reused soon after the publish is
-   * acknowledged. Copy the payload to keep it beyond that event-loop turn.
-   */
-  readonly payload: Uint8Array;
+  readonly payload: BorrowedBytes;
   readonly qos: QoS;
   readonly retain: boolean;
   /** `NO_PROPERTIES` if there are none. User Properties keep their order and duplicates. */
@@ -55,7 +58,7 @@ export interface PublishCallback {
    * destination took the message.
    * @param offset the message's offset in its channel, or 0 if it has none
    */
-  taken?(message: Message, offset: Offset): void;
+  readonly taken?: (message: BorrowedMessage, offset: Offset) => void;
   /**
    * Called once for each publish, when it is stored or refused. The call may happen synchronously.
    * @param token the number that the caller passed with the publish to identify it
@@ -83,7 +86,7 @@ export function submitTo(provider: Provider, entry: PublishEntry): Provider | un
 
 /** A publish that has passed its checks, with everything that it goes to. */
 export interface Accepted {
-  readonly message: Message;
+  readonly message: BorrowedMessage;
   readonly channel: Destination | undefined;
   /** Empty for a channel, which has its own readers. */
   readonly subscribers: readonly Session[];

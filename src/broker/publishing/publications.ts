@@ -8,7 +8,13 @@ import {
   type PublishRow,
   type StorageFailure,
 } from "../../storage/contract.ts";
-import { type Message, type Offset, ownedMessage, recordSize } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  type Offset,
+  ownedMessage,
+  recordSize,
+} from "../../storage/record.ts";
 import { isSystem } from "../../topics/filter.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
 import type { Release } from "./copies.ts";
@@ -38,7 +44,7 @@ import {
  * Shared subscriptions read their queued messages from the broadcast log. Ordinary subscribers read
  * that log too, and `groupCopy` tells them to skip the copy.
  */
-function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
+function copyRow(broadcastLog: BroadcastLog, message: BorrowedMessage): LogRow {
   return {
     kind: "append",
     store: broadcastLog.store,
@@ -68,7 +74,7 @@ interface ProviderRows {
  */
 abstract class GeneralPublication implements Backpressure {
   overloaded: Provider | undefined;
-  protected readonly message: Message;
+  protected readonly message: BorrowedMessage;
   protected readonly bytes: number;
   #pending = 0;
   #failure: StorageFailure | undefined;
@@ -359,7 +365,6 @@ export class BroadcastPublication extends GeneralPublication {
   protected answered(logged: boolean): void {
     if (this.unmatched && !isSystem(this.message.topic)) this.publisher.countUnmatched();
     if (this.#ahead) return this.#valueWritten?.(this.required!.offset);
-    // The read buffer may be reused while the message waits.
     const owned = ownedMessage(this.message);
     if (this.#place === undefined) this.#deliver(owned, logged);
     else this.#place(() => this.#deliver(owned, logged));
@@ -461,7 +466,7 @@ export class ChannelPublication extends GeneralPublication {
   }
 }
 
-function retainRow(retained: LatestStore, message: Message): ChannelRow {
+function retainRow(retained: LatestStore, message: BorrowedMessage): ChannelRow {
   return { kind: "retain", store: retained, message, offset: 0 };
 }
 

@@ -1,7 +1,12 @@
 import { isUtf8 } from "node:buffer";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { isOutage, type Provider, StorageFailure } from "../../storage/contract.ts";
-import { type Headers, type Message, NO_PROPERTIES, utf8Length } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Headers,
+  NO_PROPERTIES,
+  utf8Length,
+} from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import {
   inProperties,
@@ -53,9 +58,9 @@ const SENT_TO_NOBODY: Backpressure = { overloaded: undefined, fanOut: 0, payload
 
 export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
 
-/** Is told of each accepted publish. The payload is valid only during the call. */
+/** Is told of each accepted publish. */
 interface PublishObserver {
-  published(message: AcceptedMessage, clientId: string): void;
+  readonly published: (message: AcceptedMessage, clientId: string) => void;
 }
 
 /**
@@ -216,13 +221,17 @@ export class Publisher implements Pipeline {
       broadcast.subscribers(topic).length === 0 && shares.matching(topic).length === 0;
   }
 
-  messageOf(request: PublishRequest, channel: Destination | undefined, clientId: string): Message {
+  messageOf(
+    request: PublishRequest,
+    channel: Destination | undefined,
+    clientId: string,
+  ): BorrowedMessage {
     return messageOf(this.context, request, channel, clientId);
   }
 
   /** `request` is undefined if the message was held until its PUBREL. */
   accept(
-    message: Message,
+    message: BorrowedMessage,
     channel: Destination | undefined,
     rights: Rights | undefined,
     request?: PublishRequest,
@@ -241,7 +250,7 @@ export class Publisher implements Pipeline {
   }
 
   protected copiesOf(
-    message: Message,
+    message: BorrowedMessage,
     channel: Destination | undefined,
     rights: Rights | undefined,
     request: PublishRequest | undefined,

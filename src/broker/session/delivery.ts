@@ -6,7 +6,12 @@ import {
   NANOSECONDS_PER_MS,
   toMilliseconds,
 } from "../../platform/time/clock.ts";
-import { type Headers, type Message, NO_HEADERS, type StoredRecord } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Headers,
+  NO_HEADERS,
+  type StoredRecord,
+} from "../../storage/record.ts";
 
 export const RESERVED_PREFIX = "saguin-";
 export const ID_HEADER = "saguin-id";
@@ -20,7 +25,7 @@ export const EXPIRES_HEADER = "saguin-expires";
 const NANOSECONDS_PER_SECOND = 1_000n * NANOSECONDS_PER_MS;
 
 /** Returns seconds: 0 if the interval has run out, and undefined if the message has none. */
-export function remainingExpiry(message: Message, now: Nanoseconds): number | undefined {
+export function remainingExpiry(message: BorrowedMessage, now: Nanoseconds): number | undefined {
   const interval = message.properties.messageExpiry;
   if (interval === undefined) return undefined;
   if (message.timestamp === 0n) return interval;
@@ -39,7 +44,7 @@ const AT_ONCE = 5n * NANOSECONDS_PER_SECOND;
  * who can take it when it arrives. A message that expired before it crossed a bridge has that interval
  * too, and is told apart by its header.
  */
-export function isOnlyForNow({ properties, headers }: Message): boolean {
+export function isOnlyForNow({ properties, headers }: BorrowedMessage): boolean {
   return properties.messageExpiry === 0 && !headers.some(([name]) => name === EXPIRES_HEADER);
 }
 
@@ -47,7 +52,7 @@ export function isOnlyForNow({ properties, headers }: Message): boolean {
  * True once the publisher's Message Expiry Interval has run out (MQTT 5 3.3.2.3.3).
  * @param atOnce true if the receiver could take the message when it arrived
  */
-export function isExpired(message: Message, now: Nanoseconds, atOnce = false): boolean {
+export function isExpired(message: BorrowedMessage, now: Nanoseconds, atOnce = false): boolean {
   if (atOnce && isOnlyForNow(message)) return ageOf(message.timestamp, now) >= AT_ONCE;
   return message.properties.messageExpiry !== undefined && remainingExpiry(message, now) === 0;
 }
@@ -56,14 +61,14 @@ export function isExpired(message: Message, now: Nanoseconds, atOnce = false): b
  * Returns undefined if the message has no interval or has expired. Channels still deliver expired
  * messages, but without this property.
  */
-export function channelExpiry(message: Message, clock: Clock): number | undefined {
+export function channelExpiry(message: BorrowedMessage, clock: Clock): number | undefined {
   if (message.properties.messageExpiry === undefined) return undefined;
   return remainingExpiry(message, clock.wall()) || undefined;
 }
 
 /** `channel` is given if the subscriber's filter spans several channels. */
 export function channelLabels(
-  record: StoredRecord,
+  record: StoredRecord<BorrowedMessage>,
   channel: string | undefined,
   attempt: number | undefined,
 ): Headers {

@@ -1,4 +1,4 @@
-import type { Headers, Message, QoS } from "../../storage/record.ts";
+import type { BorrowedMessage, Headers, Message, QoS } from "../../storage/record.ts";
 import type { ReasonCode } from "../refusals/reason.ts";
 
 /** A payload of this size or more goes to the socket without a copy into the output buffer. */
@@ -8,8 +8,8 @@ export const SHARED_PAYLOAD_BYTES = 32 * 1024;
  * An outgoing PUBLISH before a listener encodes it. Subscribers with the same options may share one
  * object.
  */
-export interface Delivery {
-  readonly message: Message;
+export interface Delivery<M extends BorrowedMessage = Message> {
+  readonly message: M;
   readonly qos: QoS;
   readonly retain: boolean;
   readonly identifiers: readonly number[];
@@ -23,6 +23,8 @@ export interface Delivery {
   /** In seconds. If it is undefined, the property is not sent. */
   readonly expiry: number | undefined;
 }
+
+export type BorrowedDelivery = Delivery<BorrowedMessage>;
 
 /** An MQTT 5 client gets the code and the text in a DISCONNECT. */
 export interface CloseReason {
@@ -46,11 +48,11 @@ export interface ClientLink {
   traffic?(): { seconds: number; publishes: number; bytesReceived: number; bytesSent: number };
   /**
    * `packetId` is 0 at QoS 0. Returns false and sends nothing if the packet exceeds the client's
-   * Maximum Packet Size. A payload below `SHARED_PAYLOAD_BYTES` is valid only during the call.
+   * Maximum Packet Size. The link may keep only a payload of `SHARED_PAYLOAD_BYTES` or more.
    */
-  deliver(delivery: Delivery, packetId: number, dup: boolean): boolean;
+  readonly deliver: (delivery: BorrowedDelivery, packetId: number, dup: boolean) => boolean;
   /** Returns true if the delivery fits the client's Maximum Packet Size. */
-  takes(delivery: Delivery): boolean;
+  readonly takes: (delivery: BorrowedDelivery) => boolean;
   /** Sends a PUBREL. `code` is given only to answer a PUBREC with an unknown packet identifier. */
   release(packetId: number, code?: ReasonCode): void;
   end(closeReason: CloseReason): void;

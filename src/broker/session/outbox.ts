@@ -1,6 +1,6 @@
 import type { QoS } from "../../storage/record.ts";
 import { Reason } from "../refusals/reason.ts";
-import type { ClientLink, CloseReason, Delivery } from "./link.ts";
+import type { BorrowedDelivery, ClientLink, CloseReason } from "./link.ts";
 import { pumpQueue } from "./pump_queue.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
 import type { BurstReader } from "../bursts.ts";
@@ -238,7 +238,7 @@ export class Outbox implements BurstReader {
   }
 
   /** Sends at QoS 0. Returns false if the packet exceeds the client's Maximum Packet Size. */
-  sendUnacknowledged(delivery: Delivery): boolean {
+  sendUnacknowledged(delivery: BorrowedDelivery): boolean {
     this.#sent++;
     return this.#link === undefined || this.#link.deliver(delivery, 0, false);
   }

@@ -1,15 +1,16 @@
 import {
+  type BorrowedMessage,
   type Message,
   type Offset,
   ownedMessage,
   recordSize,
   type StoredRecord,
 } from "../../storage/record.ts";
-import type { Delivery } from "./link.ts";
+import { type Delivery, SHARED_PAYLOAD_BYTES } from "./link.ts";
 import type { GroupAssignment } from "./log_rows.ts";
 
 /** A message that a source offers to a session. Several sessions may be offered one object. */
-export class Outgoing {
+export class Outgoing<M extends BorrowedMessage = Message> {
   /** The receiver could take the message when it arrived, so an expiry of 0 does not drop it. */
   atOnce = false;
   /** It is a topic's current value for a new subscription, and so has the RETAIN flag. */
@@ -25,17 +26,26 @@ export class Outgoing {
   /** Set if a shared subscription gives the message to a member whose deliveries are stored. */
   assignment: GroupAssignment | undefined;
   /** The last delivery that was built, for the next subscriber with the same options. */
-  built: Delivery | undefined;
+  built: Delivery<M> | undefined;
   builtLabels: Labels = "none";
-  /** The payload lies in a buffer that will be overwritten. Call `own` before keeping the message. */
-  borrowed = false;
+  #borrowed = false;
+  message: M;
 
   constructor(
-    public message: Message,
+    message: M & Message,
     /** The number by which the source knows the message when it is acknowledged. */
     readonly offset: Offset = 0,
     readonly bytes = recordSize(message),
-  ) {}
+  ) {
+    this.message = message;
+  }
+
+  static ofBorrowed(message: BorrowedMessage): Outgoing<BorrowedMessage> {
+    const outgoing = new Outgoing(message as Message);
+    outgoing.#borrowed = true;
+    // A link keeps a large payload until the socket has taken it.
+    return message.payload.length >= SHARED_PAYLOAD_BYTES ? outgoing.owned() : outgoing;
+  }
 
   static ofChannel({ message, offset }: StoredRecord, knownAs = offset, bytes?: number): Outgoing {
     const outgoing = new Outgoing(message, knownAs, bytes);
@@ -44,11 +54,13 @@ export class Outgoing {
   }
 
   /** Copies a borrowed payload, once for all sessions. */
-  own(): void {
-    if (!this.borrowed) return;
-    this.borrowed = false;
-    this.message = ownedMessage(this.message);
-    this.built = undefined;
+  owned(this: Outgoing<BorrowedMessage>): Outgoing {
+    if (this.#borrowed) {
+      this.#borrowed = false;
+      this.message = ownedMessage(this.message);
+      this.built = undefined;
+    }
+    return this as Outgoing;
   }
 }
 

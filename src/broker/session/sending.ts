@@ -9,7 +9,7 @@
  * must fail there too.
  */
 import type { WaitingReader } from "../../auth/acl/asked_rights.ts";
-import { type Message, NO_HEADERS, type QoS } from "../../storage/record.ts";
+import { type BorrowedMessage, type Message, NO_HEADERS, type QoS } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { isHiddenDeletion } from "../control_characters.ts";
 import { reportControlCharacters } from "../refusals/refusing.ts";
@@ -38,9 +38,9 @@ export interface MessageSource extends Tracker {
   readonly context: Context;
   readonly channel?: { readonly name: string; readonly upgradesQos?: boolean };
   /** Takes the place of the Message Expiry Interval, where settings change its meaning. */
-  readonly expiry?: { isExpired(message: Message, atOnce: boolean): boolean };
+  readonly expiry?: { readonly isExpired: (message: BorrowedMessage, atOnce: boolean) => boolean };
   /** Yields what is due after `message`, for a login back end to decide meanwhile. */
-  upcoming(message: Message): Iterable<Message>;
+  readonly upcoming: (message: BorrowedMessage) => Iterable<Message>;
 }
 
 /** What keeps a delivery at QoS 1 or 2 until it is acknowledged. It is usually the source. */
@@ -65,7 +65,7 @@ export type SendVerdict = "send" | "skip" | "denied" | "undecided" | "full";
 export function admit(
   source: MessageSource,
   session: Session,
-  outgoing: Outgoing,
+  outgoing: Outgoing<BorrowedMessage>,
   grant: SubscriptionGrant,
 ): SendVerdict {
   const verdict = screen(source, outgoing);
@@ -77,13 +77,19 @@ export function admit(
 }
 
 /** Applies the rules that do not depend on the receiver. */
-export function screen(source: MessageSource, outgoing: Outgoing): "send" | "skip" | "expired" {
+export function screen(
+  source: MessageSource,
+  outgoing: Outgoing<BorrowedMessage>,
+): "send" | "skip" | "expired" {
   const { message } = outgoing;
   if (source.kind === "latest" && isHiddenDeletion(source.context, message)) return "skip";
   return hasExpired(source, outgoing) ? "expired" : "send";
 }
 
-function hasExpired(source: MessageSource, { message, atOnce }: Outgoing): boolean {
+function hasExpired(
+  source: MessageSource,
+  { message, atOnce }: Outgoing<BorrowedMessage>,
+): boolean {
   if (source.expiry !== undefined) return source.expiry.isExpired(message, atOnce);
   // A channel still delivers a record that has expired.
   if (message.properties.messageExpiry === undefined || source.channel !== undefined) return false;
@@ -94,7 +100,7 @@ function hasExpired(source: MessageSource, { message, atOnce }: Outgoing): boole
 export function admitReceiver(
   source: MessageSource,
   session: Session,
-  outgoing: Outgoing,
+  outgoing: Outgoing<BorrowedMessage>,
   grant: SubscriptionGrant,
 ): SendVerdict {
   const { message } = outgoing;
@@ -136,7 +142,7 @@ export function askRight(
   return rules.asked === undefined ? "denied" : "skip";
 }
 
-function askAhead(source: MessageSource, session: Session, due: Message): void {
+function askAhead(source: MessageSource, session: Session, due: BorrowedMessage): void {
   const access = session.access!;
   const allMatch = source.kind === "share" || source.kind === "group";
   const topics = Iterator.from(source.upcoming(due))
@@ -145,7 +151,11 @@ function askAhead(source: MessageSource, session: Session, due: Message): void {
   access.rules.asked!.askAhead(topics, (topic) => access.channelOf(topic));
 }
 
-export function qosOf(source: MessageSource, message: Message, grant: { readonly qos: QoS }): QoS {
+export function qosOf(
+  source: MessageSource,
+  message: BorrowedMessage,
+  grant: { readonly qos: QoS },
+): QoS {
   return grant.qos <= message.qos || source.channel?.upgradesQos ? grant.qos : message.qos;
 }
 
@@ -187,15 +197,15 @@ export function fitsPacket(
 export function send(
   source: MessageSource,
   session: Session,
-  outgoing: Outgoing,
+  outgoing: Outgoing<BorrowedMessage>,
   grant: SubscriptionGrant,
   tracker: Tracker = source,
 ): WindowEntry | "sent" | "too large" {
-  const delivery = build(source, session, outgoing, grant);
   const { counters } = source.context;
-  const sent = delivery.qos > 0
-    ? putInFlight(tracker, session, outgoing, delivery)
-    : session.outbox.sendUnacknowledged(delivery) && "sent";
+  const kept = qosOf(source, outgoing.message, grant) > 0 && outgoing.owned();
+  const sent = kept
+    ? putInFlight(tracker, session, kept, build(source, session, kept, grant))
+    : session.outbox.sendUnacknowledged(build(source, session, outgoing, grant)) && "sent";
   if (sent) counters.delivered++;
   else if (!source.neverSkips) counters.sessionDeliveriesDropped.add("too_large");
   return sent || "too large";
@@ -256,12 +266,12 @@ function putInFlight(
   return outbox.send(entry) ? entry : undefined;
 }
 
-function build(
+function build<M extends BorrowedMessage>(
   source: MessageSource,
   session: Session,
-  outgoing: Outgoing,
+  outgoing: Outgoing<M>,
   grant: SubscriptionGrant,
-): Delivery {
+): Delivery<M> {
   const { message, built } = outgoing;
   const { identifiers } = grant;
   const qos = qosOf(source, message, grant);
@@ -294,7 +304,7 @@ function build(
 function labelsOf(
   { kind }: MessageSource,
   { outbox }: Session,
-  { channelOffset }: Outgoing,
+  { channelOffset }: Outgoing<BorrowedMessage>,
   { several }: SubscriptionGrant,
 ): Labels {
   // MQTT 3.1.1 has no properties, but a shared subscription may pass a delivery to another member.
@@ -302,7 +312,11 @@ function labelsOf(
   return several ? "with channel" : "plain";
 }
 
-function expiryOf({ clock }: Context, { message, channelOffset }: Outgoing, labels: Labels) {
+function expiryOf(
+  { clock }: Context,
+  { message, channelOffset }: Outgoing<BorrowedMessage>,
+  labels: Labels,
+) {
   if (channelOffset !== undefined) {
     return labels === "none" ? undefined : channelExpiry(message, clock);
   }

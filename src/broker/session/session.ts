@@ -1,5 +1,5 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
-import type { Message } from "../../storage/record.ts";
+import type { BorrowedMessage } from "../../storage/record.ts";
 import type { SessionAccess } from "./access.ts";
 import { SessionFilters, type SubscriptionGrant, type TopicGrants } from "./filters.ts";
 import { Lifetime, SessionWill } from "./lifetime.ts";
@@ -118,7 +118,7 @@ export class Session {
   }
 
   /** Returns undefined if no subscription matches. */
-  grant(message: Message): SubscriptionGrant | undefined {
+  grant(message: BorrowedMessage): SubscriptionGrant | undefined {
     const own = message.clientId === this.clientId && this.clientId !== "";
     const grants = this.grants(message.topic);
     return own ? grants.own : grants.others;

@@ -1,5 +1,5 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
-import type { Message, Offset } from "../../storage/record.ts";
+import type { BorrowedMessage, Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { BroadcastLog, Recipient } from "../broadcast/log.ts";
 import type { Owed } from "../broadcast/owed.ts";
@@ -181,7 +181,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
       ?.session.clientId;
   }
 
-  keeps(message: Message): boolean {
+  keeps(message: BorrowedMessage): boolean {
     return this.kept && message.qos > 0 && this.members.all.some(({ qos }) => qos > 0);
   }
 

@@ -3,7 +3,7 @@ import { packetTrace } from "../../broker/diagnostics/trace.ts";
 import type { LogFields } from "../../platform/log/log.ts";
 import { type TracedConnection, traceDelivery, traceSent } from "../tracing.ts";
 import { PacketType } from "../packet.ts";
-import { type Delivery, SHARED_PAYLOAD_BYTES } from "../../broker/session/link.ts";
+import { type BorrowedDelivery, SHARED_PAYLOAD_BYTES } from "../../broker/session/link.ts";
 import type { Headers } from "../../storage/record.ts";
 import { NO_HEADERS } from "../../storage/record.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
@@ -110,7 +110,7 @@ export class PacketWriter {
     return true;
   }
 
-  publishSize(delivery: Delivery): number {
+  publishSize(delivery: BorrowedDelivery): number {
     const remaining = this.#publishRemaining(delivery);
     return 1 + variableByteIntegerSize(remaining) + remaining;
   }
@@ -121,7 +121,7 @@ export class PacketWriter {
    * publisher's Response Topic and Correlation Data.
    * @param alias the Topic Alias, or 0 for none
    */
-  publish(delivery: Delivery, packetId: number, dup: boolean, alias = 0): boolean {
+  publish(delivery: BorrowedDelivery, packetId: number, dup: boolean, alias = 0): boolean {
     const remaining = this.#publishRemaining(delivery, alias);
     const out = this.output;
     const { payload, topic } = delivery.message;
@@ -330,7 +330,7 @@ export class PacketWriter {
   /** Saved when a PUBLISH is measured, to avoid computing it twice. */
   #propertiesSize = 0;
 
-  #publishRemaining(delivery: Delivery, alias = 0): number {
+  #publishRemaining(delivery: BorrowedDelivery, alias = 0): number {
     const { message } = delivery;
     const size = textFieldSize(message.topic) + (delivery.qos === 0 ? 0 : 2) +
       message.payload.length;
@@ -365,7 +365,7 @@ function writeHeaders(out: OutputBuffer, headers: Headers): void {
 // --------------------------------------------------------------------------- PUBLISH (3.3.2.3)
 
 /** The size excludes the properties' length prefix. */
-export function publishPropertiesSize(delivery: Delivery): number {
+export function publishPropertiesSize(delivery: BorrowedDelivery): number {
   const { message, identifiers } = delivery;
   const { properties } = message;
   const { responseTopic, correlationData } = delivery.reply ?? properties;
@@ -380,7 +380,7 @@ export function publishPropertiesSize(delivery: Delivery): number {
 }
 
 /** Writes into reserved space, without the length prefix. */
-export function writePublishProperties(out: OutputBuffer, delivery: Delivery): void {
+export function writePublishProperties(out: OutputBuffer, delivery: BorrowedDelivery): void {
   const { message, identifiers } = delivery;
   const { properties } = message;
   const { responseTopic, correlationData } = delivery.reply ?? properties;

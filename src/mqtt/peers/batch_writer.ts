@@ -1,6 +1,6 @@
 import { deflateRawSync } from "node:zlib";
 import type { RelayLabels } from "../../broker/peers/relays.ts";
-import type { Delivery } from "../../broker/session/link.ts";
+import type { BorrowedDelivery } from "../../broker/session/link.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
 import { sharedPages } from "../../platform/page_pool.ts";
 import { PacketType } from "../packet.ts";
@@ -57,7 +57,7 @@ export class BatchWriter {
   constructor(private readonly packets: PacketWriter, private readonly written: () => void) {}
 
   /** Returns false if the message is too large for a batch. */
-  add(delivery: Delivery, labels: RelayLabels, packetId: number, dup: boolean): boolean {
+  add(delivery: BorrowedDelivery, labels: RelayLabels, packetId: number, dup: boolean): boolean {
     const { message: { topic, payload }, qos } = delivery;
     const out = this.#records;
     const propertyBytes = publishPropertiesSize(delivery);

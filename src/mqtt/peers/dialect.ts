@@ -5,7 +5,7 @@ import type { Peers } from "../../broker/peers/peers.ts";
 import { placeLabel, REPLACED_LABEL } from "../../broker/peers/places.ts";
 import { greets, labelled } from "../../broker/peers/relays.ts";
 import { isExpired, isOnlyForNow } from "../../broker/session/delivery.ts";
-import type { Delivery } from "../../broker/session/link.ts";
+import type { BorrowedDelivery } from "../../broker/session/link.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Headers } from "../../storage/record.ts";
 import { type Dialect, type DialectOf, PLAIN_MQTT, type Wire } from "../dialect.ts";
@@ -42,7 +42,7 @@ class PeerDialect implements Dialect {
     this.#batch = new BatchWriter(output.packets, () => output.schedule());
   }
 
-  deliver(wire: Wire, delivery: Delivery, packetId: number, dup: boolean): boolean {
+  deliver(wire: Wire, delivery: BorrowedDelivery, packetId: number, dup: boolean): boolean {
     const { message } = delivery;
     const labels = this.peers.relays.labels(message, this.features);
     const place = this.features.has("values") && this.#placeLabel(delivery, packetId);
@@ -51,13 +51,16 @@ class PeerDialect implements Dialect {
     return wire.writePublish(labelled(delivery, labels), packetId, dup);
   }
 
-  asSent(delivery: Delivery): Delivery {
+  asSent(delivery: BorrowedDelivery): BorrowedDelivery {
     const labels = this.peers.relays.labels(delivery.message, this.features);
     const place = this.features.has("values") && placeLabel(this.peers.routes, delivery);
     return labelled(this.#forPeer(delivery, place), labels);
   }
 
-  #forPeer(delivery: Delivery, place: Headers[number] | undefined | false): Delivery {
+  #forPeer(
+    delivery: BorrowedDelivery,
+    place: Headers[number] | undefined | false,
+  ): BorrowedDelivery {
     const { message } = delivery;
     if (isOnlyForNow(message)) {
       const now = this.peers.context.clock.wall();
@@ -79,7 +82,7 @@ class PeerDialect implements Dialect {
    * But the bridge may have published a newer value on the same topic in the meantime. In that case
    * the property says "replaced", so that the bridge drops the outdated message.
    */
-  #placeLabel(delivery: Delivery, packetId: number) {
+  #placeLabel(delivery: BorrowedDelivery, packetId: number) {
     const { routes } = this.peers;
     const { message } = delivery;
     const twoWay = this.peers.twoWay.of(this.clientId);

@@ -1,5 +1,5 @@
 import { adjustForClockStep } from "../../platform/time/clock.ts";
-import type { Message, Offset, QoS, StoredRecord } from "../record.ts";
+import type { BorrowedMessage, Message, Offset, QoS, StoredRecord } from "../record.ts";
 import { headersText, parseHeaders, parseProperties, propertiesText } from "./message_text.ts";
 
 /**
@@ -38,14 +38,14 @@ const USER_FLAGS_SHIFT = 4;
 export const FLAGS_SQL = "retain | (qos << 1)";
 export const RECORD_FLAGS_SQL = "retain | (qos << 1) | (group_copy << 3)";
 
-function flagsOf(message: Message): number {
+function flagsOf(message: BorrowedMessage): number {
   return (message.retain ? RETAIN : 0) | message.qos << QOS_SHIFT |
     (message.groupCopy ? GROUP_COPY : 0);
 }
 
 /** Serializes messages into one batch for another thread. It can be reused for the next batch. */
 export class Packer {
-  #messages: Message[] = [];
+  #messages: BorrowedMessage[] = [];
   /** Four numbers for each message, in the order `kind`, `tag`, `extra`, `size`. */
   readonly #numbers: number[] = [];
   readonly #heldAt: bigint[] = [];
@@ -60,7 +60,7 @@ export class Packer {
 
   /** `kind` (up to 27 bits), `tag` and `extra` (32 bits each) are the caller's to define. */
   add(
-    message: Message,
+    message: BorrowedMessage,
     kind: number,
     tag: number,
     extra: number,

@@ -1,5 +1,5 @@
 import type { Job } from "../contract.ts";
-import { type Message, type Offset, ownedMessage, recordSize } from "../record.ts";
+import { type BorrowedMessage, type Offset, ownedMessage, recordSize } from "../record.ts";
 
 const MOST_JOBS = 64;
 const MOST_BYTES = 64 * 1024;
@@ -18,7 +18,7 @@ export class FreshJobs {
    */
   #touched: Offset = 0;
 
-  add(offset: Offset, message: Message): void {
+  add(offset: Offset, message: BorrowedMessage): void {
     if (offset <= this.#touched) return;
     if (this.#jobs.at(-1)?.offset !== offset - 1) this.#clear();
     const bytes = this.#bytes + recordSize(message);

@@ -9,7 +9,7 @@ import type {
   Priority,
   QueueStore,
 } from "../contract.ts";
-import type { Message, Offset, StoredRecord } from "../record.ts";
+import type { BorrowedMessage, Message, Offset, StoredRecord } from "../record.ts";
 import { ReturnedJobs } from "./returned_jobs.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import type { JobRows } from "./rows.ts";
@@ -144,7 +144,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   onAvailable(listener: () => void): void {
     this.#available = listener;
   }
-  stored(offset: Offset, message: Message): void {
+  stored(offset: Offset, message: BorrowedMessage): void {
     this.#reads.fresh.add(offset, message);
   }
   held(clientId: string, packetId: number): Promise<Message | undefined> {

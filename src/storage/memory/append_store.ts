@@ -19,7 +19,7 @@ import { ByteWriter } from "../snapshot/byte_writer.ts";
 import { encodeRecord } from "../snapshot/encode.ts";
 import { PackedRecords } from "../snapshot/packed_records.ts";
 import {
-  type Message,
+  type BorrowedMessage,
   type Offset,
   ownedMessage,
   recordSize,
@@ -65,11 +65,11 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return overBound(this.channel, this.#maxBytes);
   }
 
-  growth(_message: Message, bytes: number): number {
+  growth(_message: BorrowedMessage, bytes: number): number {
     return bytes;
   }
 
-  put(message: Message, bytes: number): StoredRecord {
+  put<M extends BorrowedMessage>(message: M, bytes: number): StoredRecord<M> {
     const record = { offset: this.nextOffset++, message };
     this.#keep(record, bytes);
     if (this.nextOffset % SEGMENT_RECORDS === 0 && !this.#isLog) {
@@ -78,7 +78,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return record;
   }
 
-  #keep(record: StoredRecord, bytes: number): void {
+  #keep(record: StoredRecord<BorrowedMessage>, bytes: number): void {
     if (this.#isLog) this.count.track(record.message);
     if (this.#isLog || this.#records.length > 0) {
       this.#records.push({ offset: record.offset, message: ownedMessage(record.message) });

@@ -1,4 +1,4 @@
-import type { Message } from "../record.ts";
+import type { BorrowedMessage } from "../record.ts";
 
 /**
  * Counts the bytes of all channels and sessions in in-memory storage against the limit `max_bytes`.
@@ -27,7 +27,7 @@ export class ByteCount {
     return this.#used + this.#overhead;
   }
 
-  track(added: Message | undefined, removed?: Message): void {
+  track(added: BorrowedMessage | undefined, removed?: BorrowedMessage): void {
     if (added !== undefined) this.#overhead += messageOverhead(added);
     if (removed !== undefined) this.#overhead -= messageOverhead(removed);
   }
@@ -62,6 +62,6 @@ const HEADER_BYTES = 120;
  * The memory of a message object beyond its data. Records of `append` channels have no such
  * overhead, because they are stored encoded.
  */
-function messageOverhead(message: Message): number {
+function messageOverhead(message: BorrowedMessage): number {
   return MESSAGE_BYTES + HEADER_BYTES * message.headers.length;
 }

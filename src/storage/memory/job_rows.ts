@@ -5,6 +5,7 @@ import { JobAges, type JobSummary, SUMMARY_JOBS } from "../index/job_ages.ts";
 import { NEVER } from "../index/value_summary.ts";
 import type { JobRows } from "../jobs/leases.ts";
 import {
+  type BorrowedMessage,
   type Message,
   type Offset,
   ownedMessage,
@@ -45,11 +46,11 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return overBound(this.channel, this.#maxBytes);
   }
 
-  growth(_message: Message, bytes: number): number {
+  growth(_message: BorrowedMessage, bytes: number): number {
     return bytes;
   }
 
-  put(message: Message, bytes: number): StoredRecord {
+  put(message: BorrowedMessage, bytes: number): StoredRecord {
     const job = {
       offset: this.nextOffset++,
       message: ownedMessage(message),

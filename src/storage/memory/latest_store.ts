@@ -4,6 +4,7 @@ import type { LatestStore, Removed, Scan, StorageFailure, TopicScan } from "../c
 import { literalsOf } from "../index/levels.ts";
 import { expiryOf, type RemovalCutoffs } from "../index/value_summary.ts";
 import {
+  type BorrowedMessage,
   type Message,
   type Offset,
   ownedMessage,
@@ -32,13 +33,13 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return undefined;
   }
 
-  growth(message: Message, bytes: number): number {
+  growth(message: BorrowedMessage, bytes: number): number {
     const held = this.#values.get(message.topic);
     if (message.payload.byteLength === 0 && (held === undefined || isDeletion(held))) return 0;
     return bytes - (held === undefined ? 0 : recordSize(held.message));
   }
 
-  put(message: Message): StoredRecord | undefined {
+  put(message: BorrowedMessage): StoredRecord | undefined {
     const held = this.#values.get(message.topic);
     if (message.payload.byteLength === 0 && (held === undefined || isDeletion(held))) {
       return undefined;
@@ -53,7 +54,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return this.#bytes;
   }
 
-  #track(added: Message | undefined, removed: Message | undefined): void {
+  #track(added: BorrowedMessage | undefined, removed: Message | undefined): void {
     this.count.track(added, removed);
     this.#bytes += (added ? recordSize(added) : 0) - (removed ? recordSize(removed) : 0);
   }

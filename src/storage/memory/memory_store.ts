@@ -1,5 +1,6 @@
 import { type Hold, type Priority, type RecordStore, StorageFailure } from "../contract.ts";
 import {
+  type BorrowedMessage,
   type Message,
   type Offset,
   ownedMessage,
@@ -31,13 +32,13 @@ export abstract class MemoryStore implements RecordStore {
   /** Checks the store's own limit. `pending` is what earlier rows of the same publish add. */
   abstract refusal(bytes: number, pending: number): StorageFailure | undefined;
 
-  abstract growth(message: Message, bytes: number): number;
+  abstract growth(message: BorrowedMessage, bytes: number): number;
 
   /**
    * The caller has already counted the message's bytes against the memory limit. Returns undefined
    * if nothing was stored, which happens when an empty message deletes a topic that has no value.
    */
-  abstract put(message: Message, bytes: number): StoredRecord | undefined;
+  abstract put(message: BorrowedMessage, bytes: number): StoredRecord<BorrowedMessage> | undefined;
 
   /** Returns undefined if there is no such hold. */
   heldBytes(clientId: string, packetId: number): number | undefined {
@@ -45,7 +46,7 @@ export abstract class MemoryStore implements RecordStore {
     return hold && recordSize(hold.message);
   }
 
-  putHold(hold: Hold): void {
+  putHold(hold: Hold<BorrowedMessage>): void {
     this.count.track(hold.message);
     this.#holds.set(holdKey(hold.clientId, hold.packetId), {
       ...hold,

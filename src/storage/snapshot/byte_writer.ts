@@ -1,5 +1,5 @@
 import { adjustForClockStep, type Nanoseconds } from "../../platform/time/clock.ts";
-import type { Message, Offset } from "../record.ts";
+import type { BorrowedMessage, Offset } from "../record.ts";
 
 /** Small, because a broker with many channels writes many small files. */
 const FIRST_BYTES = 4 * 1024;
@@ -115,7 +115,7 @@ export class ByteWriter {
    * Writes a message that has no User Properties and no publish properties, which is the common
    * case. It checks the buffer's capacity once instead of once per field, which halves the cost.
    */
-  plainMessage(message: Message): void {
+  plainMessage(message: BorrowedMessage): void {
     const { messageId, topic, payload, bridge, clientId, onlyFor } = message;
     const units = messageId.length + topic.length + bridge.length + clientId.length +
       onlyFor.length;

@@ -12,8 +12,8 @@ import type {
 import { originText } from "../in_flight.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
 import {
+  type BorrowedMessage,
   type Headers,
-  type Message,
   NO_PROPERTIES,
   type PublishProperties,
   type StoredRecord,
@@ -103,12 +103,15 @@ export function* encodeSessions(
   }
 }
 
-export function encodeRecord(out: ByteWriter, { offset, message }: StoredRecord): void {
+export function encodeRecord(
+  out: ByteWriter,
+  { offset, message }: StoredRecord<BorrowedMessage>,
+): void {
   out.offset(offset);
   encodeMessage(out, message);
 }
 
-function encodeMessage(out: ByteWriter, message: Message): void {
+function encodeMessage(out: ByteWriter, message: BorrowedMessage): void {
   if (message.headers.length === 0 && message.properties === NO_PROPERTIES) {
     return out.plainMessage(message);
   }

@@ -1,5 +1,6 @@
 import { type AppendStore, type Provider, sessionReader } from "../../../storage/contract.ts";
 import {
+  type BorrowedMessage,
   type Message,
   type Offset,
   recordSize,
@@ -103,7 +104,7 @@ export class AppendChannel {
    * records from storage, which keeps them in order. The late call for the skipped offset is then
    * ignored.
    */
-  recorded(offset: Offset, message: Message, bytes = recordSize(message)): void {
+  recorded(offset: Offset, message: BorrowedMessage, bytes = recordSize(message)): void {
     if (offset < this.#end) return;
     if (offset > this.#end) {
       for (const consumer of this.#consumers.values()) consumer.sendBack();

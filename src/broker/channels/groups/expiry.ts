@@ -1,7 +1,7 @@
 import type { ShareConfiguration } from "../../../config/configuration.ts";
 import { ageOf, toMilliseconds } from "../../../platform/time/clock.ts";
 import type { Timer } from "../../../platform/time/timers.ts";
-import type { Message } from "../../../storage/record.ts";
+import type { BorrowedMessage } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import { isExpired } from "../../session/delivery.ts";
 
@@ -25,13 +25,13 @@ export class GroupExpiry {
   ) {}
 
   /** @param atOnce true if the record is only for now, and a member could take it when it arrived */
-  isExpired(message: Message, atOnce: boolean): boolean {
+  isExpired(message: BorrowedMessage, atOnce: boolean): boolean {
     return this.#leftMs(message) <= 0 &&
       (!atOnce || isExpired(message, this.context.clock.wall(), true));
   }
 
   /** Sets a timer for the expiry of a record that no group member can receive. */
-  watch(message: Message): void {
+  watch(message: BorrowedMessage): void {
     const { clock, timers } = this.context;
     const leftMs = this.#leftMs(message);
     const due = clock.monotonic() + leftMs;
@@ -52,7 +52,7 @@ export class GroupExpiry {
    * Returns Infinity if the record never expires. Most records never expire, and the clock is not
    * read for them.
    */
-  #leftMs({ properties: { messageExpiry = Infinity }, timestamp }: Message): number {
+  #leftMs({ properties: { messageExpiry = Infinity }, timestamp }: BorrowedMessage): number {
     const { deliverExpired, expiresAfterMs = Infinity } = this.configuration;
     const lifeMs = Math.min(messageExpiry * 1_000, expiresAfterMs);
     if (lifeMs === Infinity || deliverExpired || timestamp === 0n) return Infinity;

@@ -3,6 +3,7 @@ import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { groupReader } from "../../../storage/readers.ts";
 import {
+  type BorrowedMessage,
   type Message,
   type Offset,
   recordSize,
@@ -364,7 +365,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     return this.options.several ? { ...grant, several: true } : grant;
   }
 
-  upcoming({ topic }: Message): Iterable<Message> {
+  upcoming({ topic }: BorrowedMessage): Iterable<Message> {
     return this.#lanes.of(this.group.members.sliceOf(topic)).upcoming();
   }
 

@@ -1,6 +1,7 @@
 import { ageOf, fromMilliseconds, type Nanoseconds } from "../../../platform/time/clock.ts";
 import type { LatestStore, Provider } from "../../../storage/contract.ts";
 import {
+  type BorrowedMessage,
   type Message,
   type Offset,
   ownedMessage,
@@ -51,7 +52,7 @@ export class LatestChannel {
    * `offset` is the storage offset of the change. It is 0 if the deleted topic had no value,
    * because nothing is stored then.
    */
-  readonly watchers: ((offset: Offset, message: Message) => void)[] = [];
+  readonly watchers: ((offset: Offset, message: BorrowedMessage) => void)[] = [];
   readonly arrivals: CommitOrder;
   readonly #sentBeforeStart = new WeakMap<Session, Set<Offset>>();
   readonly #views = new Map<Session, LatestView>();
@@ -72,7 +73,7 @@ export class LatestChannel {
   // -------------------------------------------------------------------------------------- changes
 
   /** Calls can arrive out of order, so a value is ignored if a newer one was already reported. */
-  recorded(offset: Offset, message: Message): void {
+  recorded(offset: Offset, message: BorrowedMessage): void {
     const { log } = this.context;
     if (message.payload.byteLength === 0 && log.enabled("debug")) {
       log.debug("deleted a value", { channel: this.name, topic: message.topic, offset });
@@ -81,11 +82,11 @@ export class LatestChannel {
   }
 
   /** Delivers the deletion of a topic that had no value. Such a deletion is not stored. */
-  deletedNothing(message: Message): void {
+  deletedNothing(message: BorrowedMessage): void {
     this.#changed(0, message, this.arrivals.end - 1 + BETWEEN_OFFSETS);
   }
 
-  #changed(offset: Offset, message: Message, order: number): void {
+  #changed(offset: Offset, message: BorrowedMessage, order: number): void {
     for (const watcher of this.watchers) watcher(offset, message);
     if (this.#views.size === 0) return;
     const viewers = this.#viewersOf(message.topic);

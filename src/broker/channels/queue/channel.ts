@@ -1,6 +1,6 @@
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import type { Backoff, Offer, Provider, QueueStore } from "../../../storage/contract.ts";
-import type { Message, Offset } from "../../../storage/record.ts";
+import type { BorrowedMessage, Offset } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { Session } from "../../session/session.ts";
 import type { AppendChannel } from "../append/channel.ts";
@@ -128,7 +128,7 @@ export class QueueChannel implements WorkerEvents {
 
   // -------------------------------------------------------------------------------------- workers
 
-  recorded(offset: Offset, message: Message): void {
+  recorded(offset: Offset, message: BorrowedMessage): void {
     if (!this.#workers.someIdle) return;
     if (this.provider.kind !== "memory") this.store.stored(offset, message);
     this.#dispatch.wake();

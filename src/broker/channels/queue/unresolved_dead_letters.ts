@@ -9,7 +9,7 @@ import {
   OPERATIONS_NOTES,
   storeRows,
 } from "../../../storage/notes.ts";
-import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";
+import type { BorrowedMessage, Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import { jobTopic } from "../../../topics/dead_letter.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { ERASED_TOPIC } from "../../../storage/erased.ts";
@@ -26,7 +26,7 @@ type OffsetRange = readonly [from: Offset, end: Offset];
 
 interface DeadLetterSource {
   readonly store: QueueStore;
-  recorded(offset: Offset, message: Message): void;
+  recorded(offset: Offset, message: BorrowedMessage): void;
 }
 
 /**

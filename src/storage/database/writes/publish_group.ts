@@ -6,7 +6,7 @@ import {
   StorageFailure,
 } from "../../contract.ts";
 import { QueueLeases } from "../../jobs/leases.ts";
-import { type Message, recordSize } from "../../record.ts";
+import { type BorrowedMessage, recordSize } from "../../record.ts";
 import type { ChannelState } from "../channel_state.ts";
 import { carrier, packExtensionRow } from "../extension_packing.ts";
 import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "../messages.ts";
@@ -125,7 +125,7 @@ export class PublishGroup implements PendingOutcome {
   #pack(
     row: RecordRow,
     state: ChannelState,
-    message: Message,
+    message: BorrowedMessage,
     size: number,
     first: number,
   ): void {
@@ -207,7 +207,7 @@ function isRecord(row: PublishRow): row is RecordRow {
     row.kind !== "release";
 }
 
-function messageOf(row: RecordRow): Message {
+function messageOf(row: RecordRow): BorrowedMessage {
   if (row.kind !== "hold") return row.message;
   const { message, clientId } = row.hold;
   return message.clientId === clientId ? message : { ...message, clientId };
