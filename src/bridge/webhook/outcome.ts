@@ -14,7 +14,6 @@ const OF_THE_RECEIVER: Readonly<Record<number, string>> = {
   405: CHECK_URL,
   406: "",
   407: "check proxy_user and proxy_password_file",
-  408: "",
   414: CHECK_URL,
   421: CHECK_URL,
   423: "",
@@ -39,6 +38,8 @@ export interface WebhookOutcome {
   readonly pauseMs: number;
   /** True if `publish_timeout` has passed, which a slow link can cause. */
   readonly isLate?: boolean;
+  /** True for a status that some receivers give when a time limit of their own has passed. */
+  readonly mayHaveGivenUp?: boolean;
 }
 
 export function outcomeOf(answer: HttpAnswer, isBatch: boolean, nowMs: number): WebhookOutcome {
@@ -58,6 +59,7 @@ export function outcomeOf(answer: HttpAnswer, isBatch: boolean, nowMs: number): 
   if (status === 500 || status === 502) return outcome("crashed");
   // A proxy has given up waiting. Cloudflare says so with 524.
   if (status === 504 || status === 524) return outcome("timed out");
+  if (status === 503 || status === 408) return { ...outcome("failed"), mayHaveGivenUp: true };
   if (status in OF_THE_RECEIVER) return outcome("failed", OF_THE_RECEIVER[status]);
   // All batches have the same headers, so only a bare message can be blamed for these.
   if (isBatch && (status === 415 || status === 431)) return outcome("failed", "check the headers");

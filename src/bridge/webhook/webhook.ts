@@ -21,6 +21,10 @@ const MOST_REASONS = 8;
 const INTERRUPTED = "the receiver had not answered when an operator skipped the record";
 /** After so many crashes or time-outs in a row, the webhook looks for a record that causes them. */
 const SUSPECT_AFTER = 5;
+/** A 503 that comes sooner is no time limit of the receiver's. */
+const SLOW_503_MS = 200;
+/** The batch shrinks when slow answers of 503 in a row have taken this long together. */
+const GIVEN_UP_MS = 1_000;
 
 /**
  * A bridge that posts its records to an HTTP receiver, one request at a time. HTTP has no lasting
@@ -43,6 +47,7 @@ export class Webhook extends BridgeBase {
   #request: { readonly end: AbortController; readonly ended: Promise<void> } | undefined;
   #hasPosted = false;
   #timedOut = false;
+  #slow503Ms = 0;
   /** The number of requests that have crashed or timed out since the last clear answer. */
   #crashes = 0;
   /** The ACL under which the topics that wait for it were last tried. */
@@ -166,6 +171,9 @@ export class Webhook extends BridgeBase {
       this.outbox.refused({ kind: "timed out", reason: INTERRUPTED, pauseMs });
       return this.#plan();
     }
+    const isSlow503 = outcome.mayHaveGivenUp && tookMs >= SLOW_503_MS;
+    this.#slow503Ms = isSlow503 ? this.#slow503Ms + tookMs : 0;
+    if (this.#slow503Ms >= GIVEN_UP_MS) this.outbox.timedOut(tookMs);
     if (kind === "failed" || kind === "gone") return this.#failed(outcome);
     if (kind === "timed out") this.outbox.timedOut(Math.min(tookMs, publishTimeoutMs));
     if (kind === "crashed" || kind === "timed out") return this.#crashed(outcome);
