@@ -23,11 +23,14 @@ import {
   type PublishCallback,
   type PublishRequest,
 } from "../publishing/pipeline.ts";
+import { NOT_TRIED } from "../publishing/joint_write.ts";
 import { Publisher } from "../publishing/publish.ts";
+import type { Refusal } from "../refusals/reason.ts";
 import { channelOf, type Route } from "../routes.ts";
 import { withOriginTimes } from "./origin_times.ts";
 import type { Peers } from "./peers.ts";
 import { type Arrival, arrivalOf, isRenamed, receiptKey, type RelayedRequest } from "./relays.ts";
+import { OUT_OF_TURN } from "./topic_order.ts";
 
 export class PeerPublisher extends Publisher {
   /** The member of `copying` that stores messages as rows of SQL tables, if there are tables. */
@@ -76,20 +79,25 @@ export class PeerPublisher extends Publisher {
     // The rules are checked again when the message's turn comes, and cannot wait for a back end then.
     const release = rules?.asked?.keep("write", relayed.topic);
     let backpressure = NO_BACKPRESSURE;
+    const { topic, qos, retain, payload, arrival } = relayed;
+    const isPlain = arrival.turn !== undefined && qos > 0 && newerAtArrival === undefined &&
+      !this.#isCopy(relayed);
     this.peers.relays.take(
       callback,
       relayed,
-      relayed.arrival,
+      arrival,
+      isPlain ? `${qos} ${retain} ${payload.length === 0} ${topic}` : undefined,
       (refusal) => {
         release?.();
         callback.answered(token, refusal);
       },
-      (answer) =>
+      (answer, joint) =>
         this.#unlessOutdated(relayed, answer, () => {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
           const { user, address } = callback;
-          const answering: PublishCallback = { user, address, answered: (_, why) => answer(why) };
+          const answered = (_: number, why: Refusal | undefined) => answer(why);
+          const answering: PublishCallback = { user, address, joint, answered };
           if (newer === undefined) {
             backpressure = super.publish(relayed, clientId, answering, 0, rules);
           }
@@ -109,12 +117,10 @@ export class PeerPublisher extends Publisher {
     answer: (refusal: undefined) => void,
     store: () => void,
   ): void {
-    const { peers: { reports }, destinations: { routes } } = this;
-    const { topic, retain, arrival } = request;
+    const { reports } = this.peers;
+    const { topic, arrival } = request;
     const before = this.#lookingUp.size === 0 ? undefined : this.#lookingUp.get(topic);
-    // A fetched copy has no id, and a sent one has a new id.
-    const isCopy = arrival.receivedMs !== undefined &&
-      setsValue(routes.holder(topic), retain) && (arrival.id === undefined || isRenamed(arrival));
+    const isCopy = this.#isCopy(request);
     if (!isCopy && before === undefined) return store();
     request.payload = request.payload.slice();
     const turn = Promise.all([isCopy ? reports.novelty(request) : "new", before]).then(
@@ -126,6 +132,26 @@ export class PeerPublisher extends Publisher {
       },
     );
     this.#lookingUp.set(topic, turn);
+  }
+
+  /** A fetched copy of a value has no id, and a sent one has a new id. */
+  #isCopy({ topic, retain, arrival }: PublishRequest & { readonly arrival: Arrival }): boolean {
+    return arrival.receivedMs !== undefined &&
+      setsValue(this.destinations.routes.holder(topic), retain) &&
+      (arrival.id === undefined || isRenamed(arrival));
+  }
+
+  /** The bridge sends a message of a failed joint write again, so that is not counted as a refusal. */
+  override failed(
+    topic: string,
+    clientId: string,
+    callback: PublishCallback,
+    token: number,
+    failure: StorageFailure,
+    passedOn?: boolean,
+  ): void {
+    if (failure === NOT_TRIED) callback.answered(token, OUT_OF_TURN);
+    else super.failed(topic, clientId, callback, token, failure, passedOn);
   }
 
   /** Returns this broker's newer update of the topic, if the bridge has not yet acknowledged it. */

@@ -28,6 +28,7 @@ import type { BridgeFeatures } from "./features.ts";
 import type { Receipts } from "./receipts.ts";
 import { type SequenceNumbers, TopicOrder } from "./topic_order.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
+import type { JointWrite } from "../publishing/joint_write.ts";
 import { digest } from "../publishing/messages.ts";
 import type { PublishRequest } from "../publishing/pipeline.ts";
 import { firstReceivedMs, RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
@@ -193,6 +194,7 @@ export class Relays {
    * Stores a message from another broker, unless it is a duplicate or is looping. If the message
    * has sequence numbers, it first waits for the previous message of its topic.
    * @param link the connection on which the message arrived
+   * @param route see `TopicOrder.take`
    * @param answer always called with the result
    * @param store writes the message
    */
@@ -200,16 +202,18 @@ export class Relays {
     link: object,
     content: TopicAndPayload,
     arrival: Arrival,
+    route: string | undefined,
     answer: Answer,
-    store: (answer: Answer) => void,
+    store: (answer: Answer, joint?: JointWrite) => void,
   ): void {
     if (arrival.turn === undefined) return this.#once(content, arrival, answer, store);
     let topicOrder = this.#topicOrders.get(link);
     if (topicOrder === undefined) this.#topicOrders.set(link, topicOrder = new TopicOrder());
     topicOrder.take(
       arrival.turn,
+      route,
       answer,
-      (decided) => this.#once(content, arrival, decided, store),
+      (decided, joint) => this.#once(content, arrival, decided, (told) => store(told, joint)),
     );
   }
 

@@ -1,4 +1,5 @@
 import { Reason, type Refusal } from "../refusals/reason.ts";
+import { JointWrite } from "../publishing/joint_write.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
 
 export interface SequenceNumbers {
@@ -18,44 +19,91 @@ type RefusalCallback = (refusal: Refusal | undefined) => void;
  */
 const KNOWN = 1_024;
 
-const OUT_OF_TURN: Refusal = {
+export const OUT_OF_TURN: Refusal = {
   code: Reason.ImplementationSpecificError,
   reason: "the record before it on its topic was not stored",
 };
 
+/** A message that is not yet stored or refused. */
+interface OpenTurn extends SequenceNumbers {
+  readonly route: string | undefined;
+  readonly answer: RefusalCallback;
+  readonly store: (answer: RefusalCallback, joint?: JointWrite) => void;
+  readonly followers: OpenTurn[];
+  /** The message before it in the same joint write, until that one is decided. */
+  joinedTo?: OpenTurn | undefined;
+  /** Its own result, if that came before the result of `joinedTo`. */
+  early?: { readonly refusal: Refusal | undefined };
+}
+
 /**
  * Keeps the messages that arrive over one bridge connection in order for each topic. The bridge
  * sends them without waiting for acknowledgements, and each one names its predecessor. A message is
- * stored only after its predecessor. If the predecessor is refused, the message is refused too.
+ * never stored without its predecessor. If the predecessor is refused, the message is refused too.
+ *
+ * The messages that have waited for one commit are stored in the next, as one joint write.
  */
 export class TopicOrder {
   readonly #stored = new Float64Array(KNOWN);
-  /**
-   * The messages that are not yet stored or refused, by sequence number, with the later ones that
-   * wait for them. The connection's in-flight limit bounds the size of the map.
-   */
-  readonly #open = new TurnoverMap<number, (() => void)[]>();
+  /** By sequence number. The connection's in-flight limit bounds the size of the map. */
+  readonly #open = new TurnoverMap<number, OpenTurn>();
+  /** How many more messages are stored singly. Those of a failed joint write must be sent again. */
+  #singly = 0;
 
+  /** @param route equal for messages that take the same way through the broker, if that is known */
   take(
     { own, after }: SequenceNumbers,
+    route: string | undefined,
     answer: RefusalCallback,
-    store: (answer: RefusalCallback) => void,
+    store: OpenTurn["store"],
   ): void {
-    const followers: (() => void)[] = [];
-    const decided: RefusalCallback = (refusal) => {
-      this.#open.delete(own);
-      if (refusal === undefined) this.#stored[own % KNOWN] = own;
-      answer(refusal);
-      // The record is delivered right after its answer, so the next record waits for a microtask.
-      for (const follower of followers) queueMicrotask(follower);
-    };
-    const proceed = () => {
-      if (after === 0 || this.#stored[after % KNOWN] === after) store(decided);
-      else decided(OUT_OF_TURN);
-    };
-    const waiting = this.#open.get(after);
-    this.#open.set(own, followers);
-    if (waiting === undefined) proceed();
-    else waiting.push(proceed);
+    const turn = { own, after, route, answer, store, followers: [] };
+    const before = this.#open.get(after);
+    this.#open.set(own, turn);
+    if (before === undefined) this.#proceed(turn);
+    else before.followers.push(turn);
   }
+
+  #proceed(first: OpenTurn): void {
+    const { after } = first;
+    if (after !== 0 && this.#stored[after % KNOWN] !== after) {
+      return this.#decided(first, OUT_OF_TURN);
+    }
+    if (this.#singly > 0) this.#singly--;
+    if (this.#singly > 0 || joinable(first) === undefined) return this.#store(first);
+    const joint = new JointWrite(() => this.#singly = KNOWN);
+    let turn = first;
+    for (let next; joint.add(() => this.#store(turn, joint)) && (next = joinable(turn));) {
+      next.joinedTo = turn;
+      turn = next;
+    }
+    joint.submit();
+  }
+
+  #store(turn: OpenTurn, joint?: JointWrite): void {
+    turn.store((refusal) => {
+      if (turn.joinedTo === undefined) this.#decided(turn, refusal);
+      else turn.early = { refusal };
+    }, joint);
+  }
+
+  #decided(turn: OpenTurn, refusal: Refusal | undefined): void {
+    this.#open.delete(turn.own);
+    if (refusal === undefined) this.#stored[turn.own % KNOWN] = turn.own;
+    turn.answer(refusal);
+    for (const follower of turn.followers) {
+      const { joinedTo, early } = follower;
+      follower.joinedTo = undefined;
+      // The record is delivered right after its answer, so the next record waits for a microtask.
+      if (joinedTo === undefined) queueMicrotask(() => this.#proceed(follower));
+      else if (early !== undefined) {
+        queueMicrotask(() => this.#decided(follower, refusal ? OUT_OF_TURN : early.refusal));
+      }
+    }
+  }
+}
+
+/** Returns the message that waits behind `turn`, if the two can share a write. */
+function joinable({ route, followers: [next] }: OpenTurn): OpenTurn | undefined {
+  return route !== undefined && next?.route === route ? next : undefined;
 }

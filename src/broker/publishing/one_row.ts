@@ -45,7 +45,7 @@ export class ChannelRowPublication implements PublishEntry, Backpressure {
   }
 
   submit(): this {
-    this.overloaded = submitTo(this.channel.provider, this);
+    this.overloaded = submitTo(this.channel.provider, this, this.callback.joint);
     return this;
   }
 
@@ -98,7 +98,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   }
 
   submit(home: Provider): this {
-    this.overloaded = submitTo(home, this);
+    this.overloaded = submitTo(home, this, this.callback.joint);
     return this;
   }
 

@@ -21,6 +21,7 @@ import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";
 import type { ValueWrites } from "./value_writes.ts";
 import type { Copies } from "./copies.ts";
+import type { JointWrite } from "./joint_write.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
 
@@ -53,6 +54,8 @@ export interface PublishCallback {
   /** The user and the address are recorded if the publish is refused. */
   readonly user?: string;
   readonly address?: string;
+  /** Set if the publish is stored together with its neighbours, or not at all. */
+  readonly joint?: JointWrite | undefined;
   /**
    * Called before `answered` for an accepted publish, unless no store, subscriber or other
    * destination took the message.
@@ -79,8 +82,12 @@ export interface Backpressure {
 export const NO_BACKPRESSURE: Backpressure = { overloaded: undefined, fanOut: 0 };
 
 /** Returns the provider if it is overloaded now. */
-export function submitTo(provider: Provider, entry: PublishEntry): Provider | undefined {
-  provider.submit(entry);
+export function submitTo(
+  provider: Provider,
+  entry: PublishEntry,
+  joint?: JointWrite,
+): Provider | undefined {
+  if (!joint?.takes(provider, entry)) provider.submit(entry);
   return provider.accepting ? undefined : provider;
 }
 

@@ -242,8 +242,8 @@ abstract class GeneralPublication implements Backpressure {
     settled: (failure: StorageFailure | undefined) => void,
   ): void {
     this.#pending++;
-    this.overloaded = submitTo(home, { rows, bytes, reach: this.reach, settled }) ??
-      this.overloaded;
+    const entry = { rows, bytes, reach: this.reach, settled };
+    this.overloaded = submitTo(home, entry, this.callback.joint) ?? this.overloaded;
   }
 
   #done(failure: StorageFailure | undefined): void {
