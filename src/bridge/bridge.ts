@@ -203,6 +203,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
       return this.#connect(5, false);
     }
     deps.whyDown = reason;
+    this.outbox.dropUnkept();
     this.retry.failed();
     if (this.#said.has(reason) || this.#said.size >= MOST_REASONS) return;
     this.#said.add(reason);

@@ -76,7 +76,7 @@ export class BridgeRoutes {
       queues.map(({ name }) => `; crosses ${name} (queue), never served`).join("");
   }
 
-  #places(filter: string, way: Way, { keep }: BridgeRule, isWebhook = false): string {
+  #places(filter: string, way: Way, { keep, maxQos }: BridgeRule, isWebhook = false): string {
     const places = this.#holders.touched(filter)
       .filter((each) =>
         way === "out" ? each.type !== "queue" : each.type !== "append" || !each.deadLetterOf
@@ -85,7 +85,7 @@ export class BridgeRoutes {
     if (this.#holders.inside(filter) === undefined) {
       const fate = keep === undefined
         ? "lost"
-        : keep.written || isWebhook
+        : keep.written && maxQos === undefined || isWebhook
         ? "kept"
         : "QoS 1 and 2 kept";
       places.push(way === "in" ? "broadcast" : `broadcast (${fate} while the link is down)`);

@@ -28,6 +28,7 @@ const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "bridges.*.topics.topic": { direction: "in", filter: "sample" },
   "bridges.*.proxy_user": { proxy: "http://proxy.example:3128" },
   "bridges.*.proxy_password_file": { proxy: "http://proxy.example:3128", proxy_user: "u" },
+  "bridges.*.verify_host_name": { ca_file: "/x" },
   "bridges.*.cert_file": { key_file: "/x" },
   "bridges.*.key_file": { cert_file: "/x" },
 };

@@ -6,6 +6,7 @@ import { BRIDGE_MARK } from "../../mqtt/codec/decode.ts";
 import { PropertyId } from "../../mqtt/codec/properties.ts";
 import { PacketType } from "../../mqtt/packet.ts";
 
+const CLEAN_START = 0x02;
 const RETAINED_WILL_AT_QOS_1 = 0x2c;
 const HAS_PASSWORD = 0x40;
 const HAS_USER = 0x80;
@@ -30,13 +31,13 @@ export function connectPacket(
   greeting = true,
   asBridge = false,
 ): Uint8Array {
-  const { statusTopic, user } = bridge;
-  const expiry = bridge.sessionExpiryMs / 1_000;
+  const { statusTopic, user, cleanSession } = bridge;
+  const expiry = cleanSession ? 0 : bridge.sessionExpiryMs / 1_000;
   return packet(PacketType.Connect << 4, [
     ...field("MQTT"),
     asBridge ? level | BRIDGE_MARK : level,
     (statusTopic ? RETAINED_WILL_AT_QOS_1 : 0) | (user ? HAS_USER : 0) |
-    (password ? HAS_PASSWORD : 0),
+    (password ? HAS_PASSWORD : 0) | (cleanSession ? CLEAN_START : 0),
     ...twoBytes(bridge.keepAliveMs / 1_000),
     ...properties(level, [
       ...[PropertyId.SessionExpiry, ...twoBytes(expiry >>> 16), ...twoBytes(expiry)],
@@ -64,15 +65,15 @@ export function subscribePacket(
   level: 4 | 5,
   id: number,
   filters: readonly string[],
-  qos: number,
+  qosOf: (filter: string) => number,
   again?: "values" | "with deletions",
 ): Uint8Array {
   const handling = again === undefined ? RETAINED_IF_NEW : 0;
-  const options = qos | (level === 5 ? NO_LOCAL | RETAIN_AS_PUBLISHED | handling : 0);
+  const options = level === 5 ? NO_LOCAL | RETAIN_AS_PUBLISHED | handling : 0;
   const asks = again === "with deletions"
     ? [PropertyId.UserProperty, ...["saguin-deletions", "true"].flatMap(field)]
     : [];
-  const subscriptions = filters.flatMap((filter) => [...field(filter), options]);
+  const subscriptions = filters.flatMap((filter) => [...field(filter), options | qosOf(filter)]);
   const body = [...twoBytes(id), ...properties(level, asks), ...subscriptions];
   return packet(PacketType.Subscribe << 4 | 2, body);
 }

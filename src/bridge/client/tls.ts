@@ -22,8 +22,9 @@ export async function openSocketLink(
   const tls = { ca, cert, key, allowUnprovedServer, alpn };
   const tunnel = () => openTunnel(bridge, secrets, signal);
   const connect = proxy === undefined ? undefined : tunnel;
+  const verify = bridge.verifyHostName ? "host" : "chain";
   const socket = encrypted
-    ? await connectTls({ host, port, verify: "host", ...tls, connect, signal, log })
+    ? await connectTls({ host, port, verify, ...tls, connect, signal, log })
     : await tunnel();
   return new SocketLink(socket.on("error", failed));
 }

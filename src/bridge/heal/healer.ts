@@ -1,4 +1,5 @@
 import { errorText } from "../../platform/log/log.ts";
+import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
 import type { PeerConnection, Terms } from "../client/connection.ts";
@@ -33,6 +34,8 @@ interface HealedLink {
   readonly peer: PeerQueries | undefined;
   /** Tests whether a value was still waiting to be sent when the bridge connected. */
   readonly wasPending: IsPending;
+  /** Set while the values are still to be sent again, which waits for the backlog up to this time. */
+  resendsAfter: Nanoseconds | undefined;
   again: boolean;
   againMs: number;
   running: boolean;
@@ -63,6 +66,7 @@ export class Healer {
    * True if the bridge has yet to ask a peer that cannot compare to resend its retained messages.
    */
   #refreshes = true;
+  #downSince: Nanoseconds;
   #drops = 0;
   #endedAt = 0;
   /** The next synchronization waits for this, so that two never read values at the same time. */
@@ -79,6 +83,7 @@ export class Healer {
       readonly inbox: { readonly lag: number };
     },
   ) {
+    this.#downSince = deps.context.clock.wall();
     this.memory = new HealingMemory(deps, home);
     this.copier = new ValueCopier(deps, broker);
     this.conflicts = new Conflicts(
@@ -111,19 +116,28 @@ export class Healer {
   opened(connection: PeerConnection, terms: Terms): void {
     const { deps } = this;
     const peer = terms.features.has("values") ? new PeerQueries(deps, connection) : undefined;
-    if (this.memory.connected(terms.sessionPresent)) this.#forget();
+    const { cleanSession, rules } = deps.settings;
+    if (this.memory.connected(terms.sessionPresent || cleanSession) || cleanSession) this.#forget();
+    // A clean session cannot show a loss, and nothing shows that of a value at QoS 0.
+    const resends = cleanSession ||
+      rules.some(({ direction, maxQos }) => direction !== "in" && maxQos !== undefined);
+    const resendsAfter = resends ? deps.context.clock.wall() : undefined;
     // A new session gets the peer's retained messages with its subscriptions. So does a new filter
     // over MQTT 3.1.1, which cannot tell a repeated job from a new job.
     if (!terms.sessionPresent || connection.level === 4) this.#refreshes = false;
     const wasPending = this.#pendingNow();
-    const link = { terms, peer, wasPending, again: true, againMs: 0, running: false };
+    const link = { terms, peer, wasPending, resendsAfter, again: true, againMs: 0, running: false };
     this.#link = link;
-    this.conflicts.opened(peer, wasPending);
+    // A value that was dropped during the outage has not reached the peer either.
+    const wasUnsent: IsPending = (value) =>
+      wasPending(value) || resends && value.timestamp >= this.#downSince;
+    this.conflicts.opened(peer, wasUnsent);
     if (peer !== undefined) void this.#findConflicts(link, peer);
     this.#run(link);
   }
 
   lost(): void {
+    this.#downSince = this.deps.context.clock.wall();
     this.#link?.peer?.close();
     this.#link = undefined;
     this.deps.holding = false;
@@ -202,9 +216,15 @@ export class Healer {
       this.#valueSources.every((source) => (source.unheld ?? source).lag === 0) && !copier.sending;
     if (link.againMs > 0) await this.#until(link, () => sent() || clock.monotonic() >= deadline);
     if (sent()) this.conflicts.delivered();
+    const { resendsAfter } = link;
+    if (resendsAfter !== undefined) {
+      await this.#until(link, () => this.#hasSentUpTo(resendsAfter));
+      link.resendsAfter = undefined;
+      memory.owesValues = true;
+    }
     link.again = false;
     const round: HealingRound = {
-      isPending: link.peer === undefined && link.againMs === 0
+      isPending: link.peer === undefined && link.againMs === 0 && resendsAfter === undefined
         ? link.wasPending
         : this.#pendingNow(),
       room: () => this.#until(link, () => copier.hasRoom),
@@ -258,6 +278,11 @@ export class Healer {
 
   get #valueSources() {
     return this.rules.flatMap((rule) => rule.valueSources);
+  }
+
+  #hasSentUpTo(time: Nanoseconds): boolean {
+    return this.#valueSources.map((source) => source.unheld ?? source)
+      .every(({ lag, since = 0n }) => lag === 0 || since > time);
   }
 
   #pendingNow(): IsPending {

@@ -5,6 +5,7 @@ import type { Refusal } from "../../broker/refusals/reason.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Message } from "../../storage/record.ts";
+import { matches } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import type { PeerConnection } from "../client/connection.ts";
 import type { Incoming } from "../client/server_packets.ts";
@@ -209,6 +210,12 @@ export class Inbox {
     return this.#rules.find((rule) => rule.matches(topic));
   }
 
+  #allowsQos2(topic: string): boolean {
+    return this.deps.settings.rules.some(({ direction, filter, maxQos = 2 }) =>
+      direction !== "out" && maxQos === 2 && matches(filter, topic)
+    );
+  }
+
   /** Returns undefined if the message is dropped. */
   #request(packet: Incoming): RelayedRequest | undefined {
     const { deps, broker: { publisher, routes } } = this;
@@ -230,6 +237,8 @@ export class Inbox {
     const topic = rule.map(packet.topic);
     if (topic === undefined) return drop("unmappable", NO_TOPIC);
     const { payload, qos, retain, properties } = packet;
+    // A saguin sends QoS 2 as QoS 1 with a mark.
+    if (arrival.qos === 2 && !this.#allowsQos2(packet.topic)) arrival = { ...arrival, qos: 1 };
     const request = { topic, payload, qos, retain, properties, arrival };
     if (this.screening.dropsReplaced(packet, request)) return undefined;
     if (packet.oversized) return void deps.discardedOversized(packet.topic, packet.fault!);

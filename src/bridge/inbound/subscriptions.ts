@@ -29,20 +29,23 @@ export class PeerSubscriptions {
   /** The reason for each filter that the peer has refused. */
   readonly refused = new Map<string, string>();
   readonly #filters: readonly string[];
+  /** The highest QoS of each filter whose rules all have one. */
+  readonly #limits = new Map<string, number>();
   readonly #note: Note<string[]>;
   #held = new Set<string>();
   /** The filters that were subscribed to with mosquitto's `try_private`. */
   #heldAsBridge = new Set<string>();
   readonly #asBridgeNote: Note<string[]>;
+  /** The filters that were subscribed to under a rule's `max_qos`. */
+  #heldLimited = new Set<string>();
+  readonly #limitedNote: Note<string[]>;
   /** The JSON text last stored for each list, so that an unchanged list is not written again. */
   readonly #noted = new Map<Note<string[]>, string>();
   /** The filters for which a SUBSCRIBE has already been sent. */
   #settled = new Set<string>();
   /** The filters of unanswered SUBSCRIBE and UNSUBSCRIBE packets, by packet identifier. */
   readonly #asked = new Map<number, readonly string[]>();
-  #link:
-    | { readonly connection: PeerConnection; readonly qos: number; readonly relays: boolean }
-    | undefined;
+  #link: { readonly connection: PeerConnection; readonly terms: Terms } | undefined;
 
   /** True if the peer had a session for this bridge, although no subscription is stored here. */
   #foundSession = false;
@@ -60,6 +63,11 @@ export class PeerSubscriptions {
     const { name, peer, clientId, rules } = deps.settings;
     const inbound = rules.filter(({ direction }) => direction !== "out");
     this.#filters = [...new Set(inbound.map(({ filter }) => filter))];
+    for (const [filter, same] of Map.groupBy(inbound, ({ filter }) => filter)) {
+      const most = Math.max(...same.map(({ maxQos }) => maxQos ?? Infinity));
+      if (most < Infinity) this.#limits.set(filter, most);
+    }
+    this.#limitedNote = new Note(home, name, `max_qos ${peer.text}`, clientId);
     this.#note = new Note(home, name, peer.text, clientId);
     this.#asBridgeNote = new Note(home, name, `try_private ${peer.text}`, clientId);
     this.retry = new Retry(deps.settings, deps.context.timers, () => {
@@ -72,6 +80,8 @@ export class PeerSubscriptions {
   async load(): Promise<void> {
     this.#held = new Set(await this.#note.read());
     this.#heldAsBridge = new Set(await this.#asBridgeNote.read());
+    this.#heldLimited = new Set(await this.#limitedNote.read());
+    this.#noted.set(this.#limitedNote, JSON.stringify([...this.#heldLimited]));
     this.#noted.set(this.#note, JSON.stringify([...this.#held]));
     this.#noted.set(this.#asBridgeNote, JSON.stringify([...this.#heldAsBridge]));
   }
@@ -80,18 +90,28 @@ export class PeerSubscriptions {
     return this.#asked.size > 0;
   }
 
-  opened(connection: PeerConnection, { sessionPresent, maxQos, relays }: Terms): void {
+  opened(connection: PeerConnection, terms: Terms): void {
+    const { sessionPresent } = terms;
     if (!sessionPresent && this.#held.size > 0) {
-      this.deps.warn("the peer of a bridge has lost its session, and what waited in it");
       this.#held.clear();
-      this.#save();
+      if (!this.deps.settings.cleanSession) {
+        this.deps.warn("the peer of a bridge has lost its session, and what waited in it");
+        this.#save();
+      }
     }
     this.#foundSession = sessionPresent && (this.#foundSession || this.#held.size === 0);
-    this.#link = { connection, qos: relays ? 1 : maxQos, relays };
+    this.#link = { connection, terms };
     const held = connection.level === 4 ? [...this.#held] : [];
-    this.#settled = new Set(held.filter((filter) => !this.#needsReplacing(filter)));
+    const isCurrent = (filter: string) =>
+      !this.#needsReplacing(filter) && !this.#limits.has(filter) && !this.#heldLimited.has(filter);
+    this.#settled = new Set(held.filter(isCurrent));
     this.#ask();
   }
+
+  readonly #qosOf = (filter: string): number => {
+    const { relays, maxQos } = this.#link!.terms;
+    return Math.min(relays ? 1 : maxQos, this.#limits.get(filter) ?? Infinity);
+  };
 
   /** mosquitto keeps the old options of a subscription until the client unsubscribes. */
   #needsReplacing(filter: string): boolean {
@@ -118,14 +138,14 @@ export class PeerSubscriptions {
       this.#filters.includes(filter) && (this.#foundSession || !this.feedsLog(filter))
     );
     if (this.#link === undefined || this.asking || filters.length === 0) return false;
-    const { connection, qos, relays } = this.#link;
+    const { connection, terms: { relays } } = this.#link;
     this.#refreshing = true;
     let packetId = LAST_PUBLISH_ID;
     for (const filter of filters.slice(0, 0xffff - packetId)) {
       this.#asked.set(++packetId, [filter]);
       this.#await(filter);
       const again = relays ? "with deletions" : "values";
-      connection.send(subscribePacket(connection.level, packetId, [filter], qos, again));
+      connection.send(subscribePacket(connection.level, packetId, [filter], this.#qosOf, again));
     }
     return true;
   }
@@ -185,6 +205,8 @@ export class PeerSubscriptions {
       this.#held.add(filter);
       if (this.#link!.connection.asBridge) this.#heldAsBridge.add(filter);
       else this.#heldAsBridge.delete(filter);
+      if (this.#limits.has(filter)) this.#heldLimited.add(filter);
+      else this.#heldLimited.delete(filter);
       if (this.refused.delete(filter)) this.deps.warn("a bridge rule goes on", { filter });
       if (this.refused.size === 0) this.retry.reset();
     } else {
@@ -200,12 +222,13 @@ export class PeerSubscriptions {
   /** Unsubscribing waits until new subscriptions are acknowledged, so that no message is missed. */
   #ask(): void {
     if (this.#link === undefined || this.asking) return;
-    const { connection, connection: { level }, qos, relays } = this.#link;
+    const { connection, connection: { level }, terms: { relays, features } } = this.#link;
     // Skip filters that a wider one covers, because some brokers deliver a message once for each
     // matching subscription.
     const wanted = this.#filters.filter((filter) =>
       !this.#filters.some((wider) =>
-        covers(wider, filter) && !covers(filter, wider) && !this.refused.has(wider)
+        covers(wider, filter) && !covers(filter, wider) && !this.refused.has(wider) &&
+        this.#qosOf(wider) >= this.#qosOf(filter)
       )
     );
     for (const filter of this.refused.keys()) {
@@ -234,16 +257,23 @@ export class PeerSubscriptions {
         connection.send(unsubscribePacket(level, packetId, filters[0]));
         continue;
       }
+      // Values that changed at QoS 0 during an outage arrive only as retained messages, unless the
+      // two brokers compare them.
+      const again = !features.has("values") && filters.some((filter) => this.#limits.has(filter));
       for (const filter of filters) {
+        const isRepeated = again || level === 4 || !this.#held.has(filter);
+        if (isRepeated) this.#await(filter);
         this.#settled.add(filter);
-        if (replaces || !this.#held.has(filter)) this.#await(filter);
       }
-      connection.send(subscribePacket(level, packetId, filters, qos));
+      const handling = again ? "values" : undefined;
+      connection.send(subscribePacket(level, packetId, filters, this.#qosOf, handling));
     }
   }
 
   #save(): void {
     this.#heldAsBridge = this.#heldAsBridge.intersection(this.#held);
+    this.#heldLimited = this.#heldLimited.intersection(this.#held);
+    this.#store(this.#limitedNote, [...this.#heldLimited]);
     this.#store(this.#note, [...this.#held]);
     this.#store(this.#asBridgeNote, [...this.#heldAsBridge]);
   }

@@ -1,6 +1,6 @@
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
-import { type Message, recordSize } from "../../storage/record.ts";
+import { type Message, type QoS, recordSize } from "../../storage/record.ts";
 import { PRESENCE_EVENTS } from "../../topics/filter.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { BridgeContext } from "../context.ts";
@@ -101,6 +101,8 @@ export class BridgeLane implements HoldOwner {
    * remote broker refuses.
    */
   wholeWindow = false;
+  /** The rule's `max_qos`, if it has one. */
+  maxQos: QoS | undefined;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
 
   /**
@@ -122,7 +124,7 @@ export class BridgeLane implements HoldOwner {
   }
 
   get chained(): boolean {
-    return this.stored && this.deps.chained;
+    return this.stored && this.deps.chained && this.maxQos !== 0;
   }
 
   bytes(): number {
@@ -180,6 +182,19 @@ export class BridgeLane implements HoldOwner {
     for (const hold of this.holds) this.parking.forget(hold);
     this.#lines.clear();
     this.ready.clear();
+  }
+
+  /** Like `clear`, but counts the messages as dropped and tells their source. */
+  dropAll(reason: string): void {
+    const parcels = [...this.#lines.values()].flatMap(({ out, waiting }) =>
+      [out, waiting].flatMap((queue) =>
+        Array.from({ length: queue?.length ?? 0 }, (_, at) => queue!.at(at)!)
+      )
+    ).filter(({ finished }) => !finished);
+    this.clear();
+    for (const parcel of parcels) parcel.done();
+    const count = parcels.filter(({ message }) => message.messageId !== "").length;
+    if (count > 0) this.deps.notSent("broadcast_refused", this.filter, reason, count);
   }
 
   /** Call it when a message was accepted or dropped. The caller must count a dropped message. */

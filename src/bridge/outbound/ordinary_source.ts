@@ -17,6 +17,8 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
  *   A webhook stores all QoS 0 messages too.
  * - `keep` is a size: every message waits in storage. If storing fails, the publish is refused.
  * - `keep: none`: messages wait only in memory.
+ *
+ * Under a rule's `max_qos`, QoS 0 messages wait only in memory, whatever `keep` says.
  */
 export class OrdinarySource implements BridgeSource {
   readonly lane: BridgeLane;
@@ -79,6 +81,11 @@ export class OrdinarySource implements BridgeSource {
   copies(message: BorrowedMessage): Copies | undefined {
     const { own, live, rule: { settings, deps } } = this;
     if (own === undefined) return live.copies(message);
+    // A retained message still must not overtake the older values of its topic in the buffer.
+    const staysBehind = message.retain && deps.connected && this.#buffered;
+    if (settings.maxQos !== undefined && message.qos === 0 && !staysBehind) {
+      return live.copies(message);
+    }
     // An alert waits and is published again if it cannot be stored, so it need never be optional.
     if (settings.keep!.written || isAlert(message.topic)) return own.copies(message);
     // A retained QoS 0 message must not overtake the older values of its topic in the buffer.

@@ -218,6 +218,23 @@ export class BridgeOutbox {
     return true;
   }
 
+  /**
+   * Drops what waits only in memory, sent or not, under `clean_session` or a rule's `max_qos`.
+   * Otherwise a command that went into a dead link would be carried out after the outage.
+   */
+  dropUnkept(): void {
+    const { cleanSession } = this.deps.settings;
+    for (const lane of this.#lanes) {
+      if (lane.stored || !cleanSession && lane.maxQos === undefined) continue;
+      lane.dropAll("the link ended, and the message was only in memory");
+      for (const { lane: own, packetId, qos, received } of [...this.#flights.values()]) {
+        if (own !== lane || received) continue;
+        this.#flights.delete(packetId);
+        if (qos === 2) this.#ids.abandoned(packetId);
+      }
+    }
+  }
+
   #strike({ parcel }: Flight): number {
     const strikes = (this.#strikes.get(parcel) ?? 0) + 1;
     this.#strikes.set(parcel, strikes);
@@ -374,7 +391,7 @@ export class BridgeOutbox {
     // Stored messages need at least QoS 1, because only acknowledgements advance the position. A
     // peer that detects duplicates by id does not need QoS 2.
     const wanted = Math.max(parcel.message.qos, lane.stored ? 1 : 0);
-    const qos = Math.min(wanted, maxQos, relays ? 1 : 2) as QoS;
+    const qos = Math.min(wanted, maxQos, lane.maxQos ?? 2, relays ? 1 : 2) as QoS;
     const packetId = qos === 0 ? 0 : qos === 1 ? this.#ids.forQos1() : this.#ids.forQos2();
     if (packetId === undefined) return false;
     lane.ready.shift();

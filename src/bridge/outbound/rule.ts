@@ -125,6 +125,8 @@ export class OutboundRule {
 
   /** If the new topic is invalid, counts the message as dropped and returns undefined. */
   addressed(message: Message): AddressedMessage | undefined {
+    const { maxQos = 2 } = this.settings;
+    if (message.qos > maxQos) message = { ...message, qos: maxQos };
     // A receiver over HTTP reserves no topics, so even those below `$SYS` stay as they are.
     if (this.deps.settings.webhook && this.settings.topic === undefined) return message;
     const topic = this.#mapping.map(message.topic);

@@ -6,6 +6,7 @@ import { covers } from "../../topics/filter.ts";
 import { ChannelSource } from "./channel_source.ts";
 import type { RuleHistory } from "./history.ts";
 import { KeptSource } from "./kept_source.ts";
+import type { BridgeLane } from "./lane.ts";
 import { LatestSource } from "./latest_source.ts";
 import { LiveSource } from "./live_source.ts";
 import { LogSource, type Readable } from "./log_source.ts";
@@ -34,7 +35,12 @@ export async function openSources(
 ): Promise<void> {
   const { routes } = broker;
   const { filter } = rule;
-  const source = rule.ordinary = await openOrdinary(rule, broker, history, outbox);
+  const newLane = (stored: boolean) => {
+    const lane = outbox.lane(filter, stored);
+    lane.maxQos = rule.settings.maxQos;
+    return lane;
+  };
+  const source = rule.ordinary = await openOrdinary(rule, broker, history, newLane);
   for (const channel of routes.touched(filter)) {
     if (channel.kind === "queue") continue;
     const waits = await source.precedes(routes.placement(channel.name)!.filters);
@@ -42,14 +48,14 @@ export async function openSources(
       const start = await history.startIn(channel.store, rule) ??
         Math.min(channel.start, addedAt(channel) ?? Infinity);
       const log = { ...readable(rule, channel, start), waits };
-      const reader = await LogSource.open(rule, log, outbox.lane(filter, true));
+      const reader = await LogSource.open(rule, log, newLane(true));
       rule.sources.push(new ChannelSource(rule, channel, reader, takesAll(rule, broker, channel)));
     } else {
       const start = await history.startInLatest(channel, rule) ?? addedAt(channel);
       const values = await LatestSource.open(
         rule,
         channel,
-        outbox.lane(filter, true),
+        newLane(true),
         start,
         waits,
       );
@@ -78,10 +84,10 @@ async function openOrdinary(
   rule: OutboundRule,
   { optionalSpace: room }: BridgeCore,
   history: RuleHistory,
-  outbox: Pick<BridgeOutbox, "lane">,
+  newLane: (stored: boolean) => BridgeLane,
 ): Promise<OrdinarySource> {
-  const { filter, keep } = rule.settings;
-  const lane = outbox.lane(filter, true);
+  const { keep } = rule.settings;
+  const lane = newLane(true);
   // Without a written `keep`, ordinary topics must be as fast as they are without a buffer.
   lane.wholeWindow = keep?.written !== true;
   const buffers: KeptSource[] = [];
@@ -95,7 +101,7 @@ async function openOrdinary(
     const waits = () => older.some(({ drained }) => !drained);
     buffers.push(await KeptSource.open(rule, { store, room, start, readers, waits }, lane));
   }
-  const live = new LiveSource(rule, history.home, outbox.lane(filter, false));
+  const live = new LiveSource(rule, history.home, newLane(false));
   return new OrdinarySource(rule, room, live, buffers, keep && buffers.at(-1));
 }
 

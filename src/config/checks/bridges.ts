@@ -53,6 +53,10 @@ class BridgeChecks {
     for (const key of encrypted ? [] : ["ca_file", "cert_file", "key_file", "alpn"]) {
       this.#refuse(bridge, key, "does nothing for a peer without TLS; write tls:// or wss://");
     }
+    if (bridge.flag("verify_host_name") === false && !bridge.settings.has("ca_file")) {
+      const says = "would let every public certificate pose as the peer; write ca_file too";
+      if (!bridge.refused("ca_file")) this.#refuse(bridge, "verify_host_name", says);
+    }
     const session = JSON.stringify([host, port, path, bridge.text("client_id")]);
     const other = this.#sessions.get(session);
     if (other === undefined) return void this.#sessions.set(session, bridge);
@@ -68,6 +72,8 @@ class BridgeChecks {
       .find((each) => each.name === name);
     if (block.text("direction") === "in") {
       this.#refuse(block, "keep", "is for what goes out, and the peer keeps the rest; remove it");
+    } else if (block.text("direction") !== undefined && block.number("max_qos") === 0) {
+      this.#refuse(block, "keep", "would stay empty, because QoS 0 does not wait; remove it");
     } else if (provider?.text("type") === "memory") {
       const says =
         "needs a disk; name a provider of type sqlite or postgresql in broker.session.storage";

@@ -13,6 +13,8 @@ const FOR_MQTT = "is for an MQTT peer, and this bridge is a webhook";
 const MQTT_KEYS: Readonly<Record<string, string>> = {
   client_id: "remove it",
   alpn: "remove it",
+  verify_host_name: "remove it",
+  clean_session: "remove it",
   connect_user_properties: "remove it",
   send_retain: "remove it",
   protocol_version: "remove it",
@@ -57,6 +59,7 @@ export function checkKindOfPeer(bridge: Block, findings: Findings): void {
   }
   for (const row of bridge.list("topics")) {
     exclude(row, "relay", `${FOR_MQTT}; remove it, because a webhook always relays`);
+    exclude(row, "max_qos", `${FOR_MQTT}; remove it`);
     if (row.text("direction") === "out") continue;
     refuse(row, "direction", "is not out, and a webhook only sends; write out");
   }

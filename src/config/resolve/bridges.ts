@@ -1,5 +1,6 @@
 /** The validated configuration of bridges. */
 import { createHash } from "node:crypto";
+import type { QoS } from "../../storage/record.ts";
 import { expandBraces } from "../../topics/braces.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { parsePeer, type PeerAddress } from "../values/peer.ts";
@@ -57,6 +58,11 @@ export interface BridgeRule {
   /** True if the rule also forwards the messages that other bridges of this broker received. */
   readonly relay: boolean;
   /**
+   * If set, the rule works like a subscription at this QoS: messages at QoS 0 never wait for the
+   * link, and the retained values are exchanged at each connect instead.
+   */
+  readonly maxQos?: QoS;
+  /**
    * Undefined if the rule has no buffer. The buffer uses the same storage as the sessions. A
    * message is not buffered if it is already stored in a channel.
    */
@@ -105,12 +111,14 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
   const direction = row.text("direction") as BridgeRule["direction"];
   const block = [row, bridge].find(({ settings }) => settings.has("keep"));
   const bytes = block === undefined ? DEFAULT_KEEP_BYTES : block.number("keep");
+  const maxQos = row.number("max_qos") as QoS | undefined;
   return (expandBraces(row.text("filter")!) as string[]).map((filter) => ({
     direction,
     filter,
     topic: row.text("topic"),
     relay: row.flag("relay") === true,
-    keep: direction === "in" || bytes === undefined
+    ...maxQos !== undefined && { maxQos },
+    keep: direction === "in" || bytes === undefined || maxQos === 0
       ? undefined
       : { store: keptStore(bridge.name, filter), bytes, written: block !== undefined },
   }));

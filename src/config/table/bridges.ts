@@ -61,6 +61,12 @@ export const BRIDGE_KEYS = [
   },
   ...clientTlsKeys("bridges.*"),
   {
+    path: "bridges.*.verify_host_name",
+    kind: flag,
+    default: "true",
+    doc: "If false, any certificate that `ca_file` verifies may be the peer's.",
+  },
+  {
     path: "bridges.*.alpn",
     kind: { of: "text", fault: alpnFault },
     doc: "The ALPN protocol name. AWS IoT Core needs `x-amzn-mqtt-ca` on port 443.",
@@ -168,6 +174,12 @@ export const BRIDGE_KEYS = [
     doc: "The default of each rule's `keep`.",
   },
   {
+    path: "bridges.*.clean_session",
+    kind: flag,
+    default: "false",
+    doc: "Whether the peer forgets the session when the link ends, so that nothing waits there.",
+  },
+  {
     path: "bridges.*.session_expiry",
     kind: seconds("1s", "4294967294s"),
     default: "30d",
@@ -187,8 +199,8 @@ export const BRIDGE_KEYS = [
     kind: count(1, 65_535),
     default: "1",
     doc: "The most messages of one topic in flight. Above 1, later messages can overtake one " +
-      "that the peer refuses. It does not apply if the peer is saguin, which keeps the order " +
-      "itself, or to a topic with neither a channel nor a size in `keep`.",
+      "that the peer refuses, also at a saguin, which needs no such setting. It does not apply " +
+      "to a topic with neither a channel nor a size in `keep`.",
   },
   {
     path: "bridges.*.whole_window",
@@ -298,6 +310,11 @@ export const BRIDGE_KEYS = [
     default: { says: "the bridge's keep" },
     doc: "The disk buffer for outgoing messages while the peer is unreachable. When it is full, " +
       "the oldest are dropped. Topics of a channel need none.",
+  },
+  {
+    path: "bridges.*.topics.max_qos",
+    kind: count(0, 2),
+    doc: "The rule's highest QoS. With it, messages at QoS 0 never wait for the link.",
   },
   {
     path: "bridges.*.topics.relay",
