@@ -17,6 +17,9 @@ export const SESSION_EXPIRY = "365d";
 /** mosquitto's default for `max_inflight_messages`. */
 const INFLIGHT = 20;
 
+/** mosquitto raises a shorter `keepalive_interval` to this. */
+const SHORTEST_KEEP_ALIVE = 5;
+
 const DAY_SECONDS = 86_400;
 
 export function translateBridges(
@@ -90,9 +93,18 @@ function translate(section: Section, broker: Section, name: string, move: Mosqui
       "is at least 3.1.1 here; check that the peer speaks it",
     );
   }
-  // Azure IoT Hub speaks only MQTT 3.1.1, which is also mosquitto's default.
-  const isIotHub = /\.azure-devices\./.test(link.peer) ||
-    topics.some(({ filter, topic }) => (topic ?? filter).startsWith("$iothub/"));
+  const isFive = version === "mqttv50";
+  const expiry = isFive ? section.bound("bridge_session_expiry_interval") : undefined;
+  // Over MQTT 5, a session without an expiry ends with its connection.
+  const forgets = clean || isFive && expiry === undefined;
+  const keepAlive = section.bound("keepalive_interval", 65_535);
+  const sendRetain = section.flag("bridge_outgoing_retain");
+  if (sendRetain === false) {
+    section.note(
+      "bridge_outgoing_retain",
+      "also keeps stored values from being sent at each connect; publish again what the peer needs",
+    );
+  }
   const tryPrivate = section.flag("try_private") ?? true;
   const retry = section.bound("restart_timeout", DAY_SECONDS);
   const longest = parseInt(section.get("restart_timeout")?.value.split(/\s+/)[1] ?? "") || 0;
@@ -102,18 +114,18 @@ function translate(section: Section, broker: Section, name: string, move: Mosqui
     client_id: section.get("remote_clientid")?.value ?? `${Deno.hostname()}.${section.head.value}`,
     user,
     password_file: user && password && move.write(`bridge-${name}.password`, password),
-    protocol_version: version === "mqttv50" ? "5" : version || isIotHub ? "3.1.1" : undefined,
-    try_private: tryPrivate && version !== "mqttv50" ? true : undefined,
+    protocol_version: isFive ? "5" : "3.1.1",
+    try_private: tryPrivate && !isFive ? true : undefined,
     max_qos: exactlyOnce ? 2 : 1,
-    keep_alive: seconds(section.bound("keepalive_interval", 65_535)),
+    keep_alive: seconds(keepAlive && Math.max(keepAlive, SHORTEST_KEEP_ALIVE)),
     retry_min: seconds(retry),
     retry_max: seconds(retry && Math.min(Math.max(retry, longest), DAY_SECONDS)),
-    session_expiry: seconds(clean ? 1 : section.bound("bridge_session_expiry_interval")) ??
-      SESSION_EXPIRY,
+    clean_session: forgets || undefined,
+    session_expiry: forgets ? undefined : seconds(expiry) ?? SESSION_EXPIRY,
     receive_maximum: section.bound("bridge_receive_maximum", 65_535),
-    inflight_per_topic: inflight(broker),
+    inflight_per_topic: inflightMessages(broker) ?? 65_535,
     send_existing_values: true,
-    send_retain: section.flag("bridge_outgoing_retain"),
+    send_retain: sendRetain,
     ...notifications(section, move),
     topics,
   };
@@ -154,9 +166,14 @@ function linkOf(section: Section, name: string, move: MosquittoImport) {
   if ((cert || key) && !(certFile && keyFile)) {
     return move.note(section.head, `lacks a certificate or its key: ${LEFT_OUT}; name both`);
   }
+  const skipsHostName = encrypted && section.flag("bridge_insecure");
+  if (skipsHostName && ca === undefined) {
+    section.note("bridge_insecure", "needs the peer's own authority; write bridge_cafile too");
+  }
   return {
     peer,
     ca_file: ca,
+    verify_host_name: skipsHostName && ca !== undefined ? false : undefined,
     cert_file: certFile,
     key_file: keyFile,
     alpn: alpnOf(section, !!encrypted),
@@ -169,10 +186,10 @@ function alpnOf(section: Section, encrypted: boolean): string | undefined {
   return section.note("bridge_alpn", "is passed over; write one name, and bridge_cafile too");
 }
 
-/** mosquitto's value 0 (unlimited) becomes 65,535. */
-function inflight(broker: Section): number {
+/** Returns undefined for mosquitto's value 0, which means unlimited. */
+export function inflightMessages(broker: Section): number | undefined {
   const count = broker.number("max_inflight_messages") ?? INFLIGHT;
-  return count > 0 ? Math.min(count, 65_535) : 65_535;
+  return count > 0 ? Math.min(count, 65_535) : undefined;
 }
 
 function notifications(section: Section, move: MosquittoImport) {
@@ -203,6 +220,7 @@ interface BridgeTopicRule {
   readonly direction: string;
   readonly filter: string;
   readonly topic?: string;
+  readonly max_qos: number;
   readonly keep?: string;
   relay?: true;
 }
@@ -235,11 +253,14 @@ function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): BridgeTo
       "topics with braces and a broker's own $ topics do not cross; write another rule under bridges:",
     );
   }
-  const keep = queues && qos !== "0" ? KEEP : "none";
-  if (way === "both" && local === remote) return [{ direction: way, filter: local, keep }];
+  const limit = { max_qos: Number(qos) };
+  const keep = qos === "0" ? undefined : queues ? KEEP : "none";
+  if (way === "both" && local === remote) {
+    return [{ direction: way, filter: local, ...limit, keep }];
+  }
   return [
-    { direction: "out", filter: local, topic: templateOf(remote), keep },
-    { direction: "in", filter: remote, topic: templateOf(local) },
+    { direction: "out", filter: local, topic: templateOf(remote), ...limit, keep },
+    { direction: "in", filter: remote, topic: templateOf(local), ...limit },
   ].filter(({ direction }) => way === "both" || way === direction).flatMap((rule) => {
     const fault = templateFault(rule.filter, rule.topic);
     return fault === undefined ? [rule] : leftOut(`the topic on arrival ${fault}`);

@@ -23,8 +23,14 @@ const ADVICE: readonly (readonly [names: string, advice: string, unless?: string
     "0",
   ],
   [
-    "max_inflight_messages max_inflight_bytes",
-    "is the client's Receive Maximum here, and order is kept with any; nothing is needed",
+    "max_inflight_messages",
+    "holds for MQTT 3.1.1 clients, and for each topic of a bridge; let MQTT 5 clients send a Receive Maximum",
+    "0",
+  ],
+  [
+    "max_inflight_bytes",
+    "has no counterpart; lower limits.max_inflight_messages, or the client's Receive Maximum",
+    "0",
   ],
   ["autosave_interval autosave_on_changes", "is not needed: what is acknowledged is stored"],
   [
@@ -54,7 +60,7 @@ const ADVICE: readonly (readonly [names: string, advice: string, unless?: string
   ["user", "is the service manager's matter; write User= in the unit"],
   [
     "queue_qos0_messages",
-    "is always false; give the topics an append channel to keep them for who is away",
+    "is always false; give the topics an append channel to keep them for who is away, or for a bridge",
     "false",
   ],
   ["upgrade_outgoing_qos", "is always false; let the publishers use the higher QoS", "false"],
@@ -137,11 +143,6 @@ const ADVICE: readonly (readonly [names: string, advice: string, unless?: string
     "bridge_max_packet_size",
     "has no counterpart; a peer that speaks MQTT 5 announces its own bound",
     "0",
-  ],
-  [
-    "bridge_insecure",
-    "is always false; write the peer by a name that its certificate has",
-    "false",
   ],
   ["bridge_require_ocsp", "has no counterpart; name a narrow authority in ca_file", "false"],
   [

@@ -3,7 +3,7 @@ import { join } from "node:path/posix";
 import { Document, isScalar, visit } from "yaml";
 import { visible } from "../platform/text/visible.ts";
 import { writeSize } from "../config/values/units.ts";
-import { seconds, SESSION_EXPIRY, translateBridges } from "./bridges.ts";
+import { inflightMessages, seconds, SESSION_EXPIRY, translateBridges } from "./bridges.ts";
 import type { ImportedState } from "./carry_over.ts";
 import type { Installation, Section } from "./installation.ts";
 import { Listeners, type MosquittoListener } from "./listeners.ts";
@@ -155,6 +155,7 @@ function limits(
     session_queue_bytes: writeSize(Math.ceil(queue / MIB) * MIB),
     max_session_expiry: sessionExpiry(broker) ?? SESSION_EXPIRY,
     max_keepalive: seconds(keepAlive(broker)),
+    max_inflight_messages: inflightMessages(broker),
     max_connections: connections(broker, listeners),
   };
 }

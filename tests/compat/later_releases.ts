@@ -18,6 +18,16 @@ export const LATER_EXCEPTIONS: readonly Exception[] = [
     ]],
   },
   {
+    file: "mosquitto/command_test.ts",
+    reason: "a corrected wrong result",
+    detail: "A converted rule keeps its QoS, so that no command arrives which mosquitto dropped.",
+    replace: [
+      ['shadow/$#", keep: "64MiB" }', 'shadow/$#", keep: "64MiB", max_qos: 1 }'],
+      ['topic: "aws/shadow/$#" }', 'topic: "aws/shadow/$#", max_qos: 1 }'],
+      ['keep: "none", relay: true }', "max_qos: 0, relay: true }"],
+    ],
+  },
+  {
     file: "interop/postgresql/hand_over_test.ts",
     reason: "a step that uses the release's own source",
     detail: "The unpacked release has no history, so today's clone supplies the one before it.",

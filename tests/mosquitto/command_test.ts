@@ -142,9 +142,15 @@ topic /devices/meter/+ in 1`,
   await installed.move();
   const { up, meter } = parse(installed.read("new/saguin.yaml")).bridges;
   assert.deepEqual(up.topics, [
-    { direction: "out", filter: "aws/shadow/#", topic: "$aws/things/$$1/shadow/$#", keep: "64MiB" },
-    { direction: "in", filter: "$aws/things/$1/shadow/#", topic: "aws/shadow/$#" },
-    { direction: "out", filter: "/devices/#", topic: "/devices/$#", keep: "none", relay: true },
+    {
+      direction: "out",
+      filter: "aws/shadow/#",
+      topic: "$aws/things/$$1/shadow/$#",
+      max_qos: 1,
+      keep: "64MiB",
+    },
+    { direction: "in", filter: "$aws/things/$1/shadow/#", topic: "aws/shadow/$#", max_qos: 1 },
+    { direction: "out", filter: "/devices/#", topic: "/devices/$#", max_qos: 0, relay: true },
   ]);
   assert.deepEqual(
     [up.alpn, up.send_retain, up.inflight_per_topic, up.session_expiry, up.status_topic],
