@@ -1,6 +1,5 @@
 /** The validated configuration of bridges. */
 import { createHash } from "node:crypto";
-import type { QoS } from "../../storage/record.ts";
 import { expandBraces } from "../../topics/braces.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { parsePeer, type PeerAddress } from "../values/peer.ts";
@@ -61,7 +60,7 @@ export interface BridgeRule {
    * If set, the rule works like a subscription at this QoS: messages at QoS 0 never wait for the
    * link, and the retained values are exchanged at each connect instead.
    */
-  readonly maxQos?: QoS;
+  readonly maxQos?: 0 | 1 | 2;
   /**
    * Undefined if the rule has no buffer. The buffer uses the same storage as the sessions. A
    * message is not buffered if it is already stored in a channel.
@@ -111,7 +110,7 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
   const direction = row.text("direction") as BridgeRule["direction"];
   const block = [row, bridge].find(({ settings }) => settings.has("keep"));
   const bytes = block === undefined ? DEFAULT_KEEP_BYTES : block.number("keep");
-  const maxQos = row.number("max_qos") as QoS | undefined;
+  const maxQos = row.number("max_qos") as BridgeRule["maxQos"];
   return (expandBraces(row.text("filter")!) as string[]).map((filter) => ({
     direction,
     filter,
