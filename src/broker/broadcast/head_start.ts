@@ -13,7 +13,7 @@ export class HeadStart {
   #timer: Timer | undefined;
   #idleChecks = 0;
 
-  /** @param isBlocked true while the socket is full, or an earlier publish is still being stored */
+  /** @param isBlocked true while the socket is full */
   constructor(private readonly timers: Timers, private readonly isBlocked: () => boolean) {
     this.#check();
   }

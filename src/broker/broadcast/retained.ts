@@ -119,17 +119,15 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
       mark: openLiveQueue(session, this.context).mark,
       wasRetained: undefined,
     };
-    // If an earlier request is still here, it is stuck, and this one cannot pass it.
-    if (this.#requests.length === 0) {
-      const isBlocked = () => request.wasRetained === undefined || !session.outbox.canSend();
-      this.headStart?.end();
-      this.headStart = new HeadStart(this.context.timers, isBlocked);
-    }
     this.#requests.push(request);
     order.subscribe(session, store.next(), (wasRetained) => {
       request.wasRetained = wasRetained;
       this.#wake();
     });
+    // No answer waits for a pending write, or behind an earlier request that is stuck.
+    if (request.wasRetained === undefined || this.#requests.length > 1) return;
+    this.headStart?.end();
+    this.headStart = new HeadStart(this.context.timers, () => !session.outbox.canSend());
   }
 
   detached(): void {
