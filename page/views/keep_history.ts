@@ -12,6 +12,7 @@ interface Suggestion {
   readonly filter: string;
   readonly topics: number;
   readonly row_days: number;
+  readonly wait_seconds: number;
   readonly rollup_days: number;
   readonly messages_per_day: number;
   readonly table_bytes: number;
@@ -71,6 +72,13 @@ function promises(suggestion: Suggestion): Content {
       rollup_days > 0 &&
         `, and the mean, lowest and highest value of each hour for ${rollup_days} days`,
       ". Nothing changes for your devices.",
+    ),
+    h(
+      "p",
+      null,
+      "To spare an SD card, ",
+      code("qos0_commit_interval"),
+      ` writes QoS 0 readings in batches. A crash or power cut loses up to ${suggestion.wait_seconds} seconds of them.`,
     ),
     topics > 0 && h(
       "p",

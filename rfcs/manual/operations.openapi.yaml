@@ -551,6 +551,7 @@ paths:
                   filter: {type: string}
                   topics: {type: integer, description: The number of known topics that the filter matches.}
                   row_days: {type: integer}
+                  wait_seconds: {type: integer, description: How long QoS 0 rows wait for a commit.}
                   rollup_days: {type: integer, description: It is 0 if there is no number to roll up.}
                   messages_per_day: {type: number}
                   table_bytes: {type: number, description: The estimated size once retention deletes rows.}

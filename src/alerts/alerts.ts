@@ -88,7 +88,7 @@ export class Alerts {
     };
     const judged = notes.entries().filter(([key]) => key.startsWith("rule/"))
       .map(([key, condition]) => [key.slice("rule/".length), condition] as const);
-    const store = () => ingest()!.store;
+    const store = () => ingest()!.waiting.commit().then(() => ingest()!.store);
     this.tables = new TableRules(context, journal, this.#clock, store, new Map(judged));
     this.#stored = [...notes].filter(([key, note]) => key.startsWith("device/") && note)
       .map(([, note]) => note as DeviceNote);

@@ -59,7 +59,8 @@ export class TableRules {
     private readonly context: Context,
     private readonly journal: AlertJournal,
     private readonly clock: WatchClock,
-    private readonly store: () => IngestStore,
+    /** Resolves to the store once it has the rows that were waiting for a commit. */
+    private readonly store: () => Promise<IngestStore>,
     private readonly judged: Map<string, unknown>,
   ) {}
 
@@ -124,16 +125,17 @@ export class TableRules {
   }
 
   async #recall(table: string, watches: readonly RuleWatch[]): Promise<void> {
+    const store = await this.store();
     const rules = this.#byTable.get(table)?.filter(({ watch }) => watches.includes(watch)) ?? [];
     const searched = rules.filter(({ rule, judging }) =>
       rule.value && (judging || rule.silentForMs !== undefined || rule.time.source !== undefined)
     );
     const goesOn = () => !this.#stopped;
-    const found = await lastReadings(this.store(), searched.map(({ rule }) => rule), goesOn);
+    const found = await lastReadings(store, searched.map(({ rule }) => rule), goesOn);
     for (const watched of rules) {
       const { rule, watch } = watched;
       const readings = rule.value === undefined
-        ? await storedDevices(this.store(), rule)
+        ? await storedDevices(store, rule)
         : found[searched.indexOf(watched)];
       if (this.#stopped) return;
       const now = this.#rules.get(rule.name);
@@ -143,7 +145,7 @@ export class TableRules {
       const isNew = now.judging;
       this.#learn(now, readings);
       // The check of the configuration cannot know the topics of devices or the keys of payloads.
-      if (isNew && watch.devices.size === 0 && await hasRows(this.store(), table)) {
+      if (isNew && watch.devices.size === 0 && await hasRows(store, table)) {
         this.context.log.warn("a new alert rule finds no reading; check its topic, value and by", {
           rule: rule.name,
           table,
@@ -244,7 +246,7 @@ export class TableRules {
   erasing<T>(table: string, choice: RowChoice, erase: () => Promise<T>): Promise<T> {
     const rules = this.#byTable.get(table);
     return rules === undefined ? erase() : this.#reading.run(async () => {
-      const store = this.store();
+      const store = await this.store();
       const tests = [];
       for (const { rule } of rules) tests.push(await erasedTest(store, rule, choice));
       const erased = await erase();

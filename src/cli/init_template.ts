@@ -40,6 +40,7 @@ channels:
 #       levels: {device: 2}
 #       columns: {temperature: REAL, humidity: REAL, battery: REAL}
 #       retention_period: 30d
+#       qos0_commit_interval: 30s # spares an SD card; a crash loses up to 30 s of QoS 0 readings
 #       rollups:
 #         - {table: zigbee_hourly, every: 1h, by: [device], values: [temperature, humidity], retention_period: 400d}
 `;

@@ -173,6 +173,8 @@ export interface IngestRoute {
   readonly each?: string;
   /** If set, a message that arrives over a bridge keeps its original time of receipt. */
   readonly receivedAt?: "origin";
+  /** `qos0_commit_interval`. If absent, no row waits. */
+  readonly waitMs?: number;
 }
 
 export interface IngestTableConfiguration extends IngestTable {

@@ -1,9 +1,15 @@
 import type { Copies } from "../broker/publishing/copies.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import { memory } from "../platform/memory/account.ts";
-import type { Provider, PublishRow } from "../storage/contract.ts";
+import type { Provider, PublishRow, StorageFailure } from "../storage/contract.ts";
 import type { IngestStore } from "../storage/ingest.ts";
-import { type BorrowedMessage, NO_HEADERS, NO_PROPERTIES, recordSize } from "../storage/record.ts";
+import {
+  type BorrowedMessage,
+  NO_HEADERS,
+  NO_PROPERTIES,
+  ownedMessage,
+  recordSize,
+} from "../storage/record.ts";
 import { binaryDocument } from "../storage/tables/document.ts";
 import {
   type Decoded,
@@ -15,6 +21,7 @@ import {
 import type { PayloadDecoder } from "./payloads/decoders.ts";
 import type { BirthWrites } from "./payloads/sparkplug_births.ts";
 import type { TableCounts } from "./table_counts.ts";
+import type { WaitingRows } from "./waiting_rows.ts";
 import { atFirstReceipt } from "../broker/first_receipt.ts";
 
 export interface TableRoute {
@@ -24,6 +31,8 @@ export interface TableRoute {
    * True if the row of a bridged message gets the time at which the original broker received it.
    */
   readonly originTime: boolean;
+  /** The route's `qos0_commit_interval`. */
+  readonly waitMs: number | undefined;
 }
 
 /**
@@ -44,17 +53,23 @@ export class IngestedCopies implements Copies {
   #others: Set<PublishRow> | undefined;
   #faults: [table: number, fault: PayloadFault][] | undefined;
   #birth: BirthWrites | undefined;
+  readonly #routes: TableRoute[] = [];
 
   constructor(
     readonly provider: Provider,
     private readonly store: IngestStore,
     private readonly message: BorrowedMessage,
     private readonly tables: readonly TableCounts[],
+    private readonly waiting: WaitingRows,
   ) {}
 
   /** Does nothing if an earlier route has already added rows for the table. */
-  enter({ table, decoder, originTime }: TableRoute): void {
+  enter(route: TableRoute): void {
+    const { table, decoder, originTime, waitMs } = route;
     if (this.rows.some((row) => row.kind === "ingest" && row.table === table)) return;
+    // A row that is committed at once begins a wait too, which is that of the table's rollups.
+    if (waitMs !== undefined) this.waiting.add(table, waitMs);
+    this.#routes.push(route);
     const message = originTime ? atFirstReceipt(this.message) : this.message;
     if (decoder === undefined) this.#add(table, message, false, true);
     else this.#addDecoded(table, message, decoder);
@@ -63,7 +78,7 @@ export class IngestedCopies implements Copies {
   #addDecoded(table: number, message: BorrowedMessage, decoder: PayloadDecoder): void {
     const { docs, others = [], faults = [] } = decode(decoder, this.message);
     for (const fault of faults) (this.#faults ??= []).push([table, fault]);
-    const bare = { ...message, headers: NO_HEADERS, properties: NO_PROPERTIES };
+    const bare = bareOf(message);
     const all = [...docs, ...others];
     for (const [i, doc] of all.entries()) {
       this.#add(table, { ...bare, payload: encoder.encode(doc) }, i > 0, i < docs.length);
@@ -96,6 +111,21 @@ export class IngestedCopies implements Copies {
     if (!isReading) (this.#others ??= new Set()).add(row);
   }
 
+  defer(lost: (failure: StorageFailure) => void): boolean {
+    // Later messages are decoded by a Sparkplug birth, so it is stored at once.
+    if (this.#birth !== undefined) return false;
+    // The wait that `enter` began may have ended, if the publish has stood behind another one.
+    for (const { table, waitMs } of this.#routes) {
+      if (waitMs === undefined || !this.waiting.add(table, waitMs)) return false;
+    }
+    const rows = this.rows.map((row) =>
+      row.kind === "ingest" ? { ...row, message: ownedMessage(bareOf(row.message)) } : row
+    );
+    const bytes = this.bytes + (rows.length === 1 ? BYTES_OF_A_ROW : 0);
+    this.provider.submit({ rows, bytes, deferred: true, settled: onFailure(lost) });
+    return true;
+  }
+
   accepted(): void {
     for (const [table, fault] of this.#faults ?? []) this.tables[table].misfit(fault, this.message);
     for (const row of this.rows) {
@@ -112,6 +142,15 @@ export class IngestedCopies implements Copies {
   refused(written: boolean): void {
     if (!written) this.#birth?.failed();
   }
+}
+
+function bareOf(message: BorrowedMessage): BorrowedMessage {
+  return { ...message, headers: NO_HEADERS, properties: NO_PROPERTIES };
+}
+
+/** A closure that a method made would keep the message, and with it the read buffer. */
+function onFailure(lost: (failure: StorageFailure) => void) {
+  return (failure: StorageFailure | undefined) => failure && lost(failure);
 }
 
 function decode(decoder: PayloadDecoder, message: BorrowedMessage): Decoded {

@@ -13,6 +13,7 @@ import { TableQueries } from "./queries.ts";
 import { IngestRetention } from "./retention.ts";
 import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance.ts";
+import { WaitingRows } from "./waiting_rows.ts";
 
 /** Is told of each row when its message is accepted, before the row is handed to storage. */
 interface RowWatcher {
@@ -36,6 +37,7 @@ export class Ingest implements Copying {
   readonly store: IngestStore;
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
+  readonly waiting: WaitingRows;
   watcher: RowWatcher | undefined;
   readonly #decoders: Decoders;
   #retention: IngestRetention;
@@ -52,7 +54,14 @@ export class Ingest implements Copying {
     this.tables = tables.map((table) =>
       new TableCounts(table, context.log, this.store.longestIndexed)
     );
-    this.maintenance = new IngestMaintenance(configuration, provider, this.store, context);
+    this.waiting = new WaitingRows(provider, context);
+    this.maintenance = new IngestMaintenance(
+      configuration,
+      provider,
+      this.store,
+      context,
+      this.waiting,
+    );
     this.queries = new TableQueries(
       this.store,
       this.maintenance.rollups,
@@ -61,14 +70,18 @@ export class Ingest implements Copying {
       this.tables,
     );
     this.queries.oldestImported = (table) => oldestImported(provider, table);
-    this.#retention = this.#retentionOf(tables);
+    this.#retention = this.#retentionOf(configuration);
     this.#decoders = new Decoders(provider, context.log);
   }
 
-  #retentionOf(tables: IngestConfiguration["tables"]): IngestRetention {
+  #retentionOf({ tables, routes }: IngestConfiguration): IngestRetention {
     this.queries.retentionPeriodsMs = tables.map((table) => table.retentionPeriodMs);
     const mayTrim = (table: number) => this.maintenance.mayTrim(table);
-    return new IngestRetention(tables, this.store, this.context, mayTrim);
+    const swept = tables.map((table) => {
+      const own = routes.filter((route) => route.table === table.name);
+      return { ...table, waitMs: Math.max(0, ...own.map(({ waitMs = 0 }) => waitMs)) };
+    });
+    return new IngestRetention(swept, this.store, this.context, mayTrim);
   }
 
   async #routesOf(
@@ -77,10 +90,16 @@ export class Ingest implements Copying {
     const tree = new SubscriptionTree<OrderedRoute, number>();
     const byTable = Map.groupBy(routes, ({ table }) => table);
     for (const [order, route] of routes.entries()) {
-      const { filter, receivedAt, table: name } = route;
+      const { filter, receivedAt, waitMs, table: name } = route;
       const table = this.store.tables.findIndex((each) => each.name === name);
       const decoder = await this.#decoders.of(route, table, byTable.get(name)!);
-      tree.add(filter, order, { order, table, decoder, originTime: receivedAt === "origin" });
+      tree.add(filter, order, {
+        order,
+        table,
+        decoder,
+        originTime: receivedAt === "origin",
+        waitMs,
+      });
     }
     return tree;
   }
@@ -101,10 +120,11 @@ export class Ingest implements Copying {
         this.tables[i] ??= new TableCounts(table, this.context.log, this.store.longestIndexed);
         this.tables[i].adopt(table);
       }
+      void this.waiting.commit();
       this.#use(routes, next);
       this.maintenance.reconfigure({ ...next, tables });
       this.#retention.stop();
-      this.#retention = this.#retentionOf(tables);
+      this.#retention = this.#retentionOf({ ...next, tables });
       this.#retention.start();
     };
   }
@@ -126,6 +146,7 @@ export class Ingest implements Copying {
   }
 
   stop(): void {
+    this.waiting.stop();
     this.maintenance.stop();
     this.#retention.stop();
     this.#decoders.births?.close();
@@ -150,7 +171,13 @@ export class Ingest implements Copying {
     this.#routes.match(message.topic, (route) => void (routes ??= []).push(route));
     if (routes === undefined) return undefined;
     if (routes.length > 1) routes.sort((a, b) => a.order - b.order);
-    const copies = new IngestedCopies(this.provider, this.store, message, this.tables);
+    const copies = new IngestedCopies(
+      this.provider,
+      this.store,
+      message,
+      this.tables,
+      this.waiting,
+    );
     for (const route of routes) copies.enter(route);
     if (this.watcher === undefined) return copies;
     for (const row of copies.rows) {

@@ -5,6 +5,7 @@ import { indexesOf } from "../config/ingest/table.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import { errorText } from "../platform/log/log.ts";
 import { retryDelay } from "../platform/async/retry.ts";
+import { endsWithin } from "../platform/async/waiting.ts";
 import { Serial } from "../platform/async/serial.ts";
 import type { ClockStep } from "../platform/time/stepping_clock.ts";
 import type { Timer } from "../platform/time/timers.ts";
@@ -12,6 +13,7 @@ import { type Provider, StorageFailure } from "../storage/contract.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
 import { removeChosen } from "./removal.ts";
 import { KeptRollup } from "./rollups/rollup.ts";
+import type { WaitingRows } from "./waiting_rows.ts";
 
 const ROLLUP_EVERY_MS = 2_000;
 
@@ -33,6 +35,9 @@ const START_WAIT_MS = 3_000;
 /** Stands for the error of a rollup that cannot be updated before a new column has its values. */
 const WAITS = Symbol("waits for a column");
 
+/** How long a stop waits for the rollups of rows that have waited. The next start does the rest. */
+const FINISH_MS = 2_000;
+
 const RETRY_MS = 30_000;
 const PROGRESS_EVERY_MS = 5_000;
 
@@ -52,6 +57,7 @@ export class IngestMaintenance {
     private readonly provider: Provider,
     private readonly store: IngestStore,
     private readonly context: Context,
+    private readonly waiting: WaitingRows,
   ) {
     this.#adopt(configuration);
   }
@@ -106,6 +112,13 @@ export class IngestMaintenance {
     );
   }
 
+  /** Commits the rows that wait, and gives their rollups a moment to count them. */
+  async finish(): Promise<void> {
+    const tables = [...this.#started].filter((table) => this.waiting.endOf(table));
+    await this.waiting.commit();
+    await endsWithin(Promise.all(tables.map((table) => this.#rollUp(table))), FINISH_MS);
+  }
+
   stop(): void {
     this.#stopped = true;
     for (const timer of this.#timers) timer.cancel();
@@ -117,6 +130,7 @@ export class IngestMaintenance {
    * full storage, because the deletion frees space.
    */
   async mayTrim(table: number): Promise<boolean> {
+    await this.waiting.commit(table);
     return (await this.#rollUp(table)).every((error) =>
       error instanceof StorageFailure && error.kind === "full"
     );
@@ -130,6 +144,7 @@ export class IngestMaintenance {
   erase(table: number, choice: RowChoice): Promise<{ rows: number; figures: number }> {
     const { name } = this.store.tables[table];
     return this.#serials[table].run(async () => {
+      await this.waiting.commit(table);
       let figures = 0;
       for (const kept of this.rollups[table]) figures += await kept.forget(choice);
       const rows = await removeChosen(this.store, { ...choice, table: name, time: "_received_at" });
@@ -170,7 +185,11 @@ export class IngestMaintenance {
   }
 
   async #keepRollups(table: number, passed: number): Promise<void> {
-    const passes = passed < MOST_TURNS_PASSED && this.rollups[table].some(({ isRead }) => isRead);
+    const wait = this.waiting.endOf(table);
+    if (wait !== undefined) await wait;
+    if (this.#stopped) return;
+    const passes = wait === undefined && passed < MOST_TURNS_PASSED &&
+      this.rollups[table].some(({ isRead }) => isRead);
     const well = passes || (await this.#rollUp(table)).every((error) => error === WAITS);
     this.#after(
       well ? ROLLUP_EVERY_MS : RETRY_MS,

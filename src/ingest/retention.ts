@@ -7,11 +7,17 @@ import type { IngestStore } from "../storage/ingest.ts";
 
 const SHORTEST_SWEEP_MS = 1_000;
 
+interface RetainedTable extends Pick<IngestTableConfiguration, "name" | "retentionPeriodMs"> {
+  /** How long the table's rows may wait. A sweep commits them, so it comes no more often. */
+  readonly waitMs?: number;
+}
+
 interface SweptTable {
   readonly name: string;
   /** The index among the store's tables. */
   readonly table: number;
   readonly periodMs: number;
+  readonly everyMs: number;
 }
 
 /**
@@ -26,18 +32,20 @@ export class IngestRetention {
   #stopped = false;
 
   constructor(
-    tables: readonly Pick<IngestTableConfiguration, "name" | "retentionPeriodMs">[],
+    tables: readonly RetainedTable[],
     private readonly store: IngestStore,
     private readonly context: Context,
     /** Adds a table's rows to its rollups. If it returns false, no rows are deleted this time. */
     private readonly mayTrim: (table: number) => Promise<boolean>,
   ) {
-    this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs }, table) =>
-      periodMs === undefined ? [] : [{ name, table, periodMs }]
+    this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs, waitMs = 0 }, table) =>
+      periodMs === undefined
+        ? []
+        : [{ name, table, periodMs, everyMs: Math.max(waitMs, Math.floor(periodMs / 10)) }]
     );
     this.#startedAt = context.clock.monotonic();
-    const shortest = Math.min(...this.#swept.map(({ periodMs }) => periodMs));
-    this.#everyMs = Math.max(SHORTEST_SWEEP_MS, Math.floor(shortest / 10));
+    const shortest = Math.min(...this.#swept.map(({ everyMs }) => everyMs));
+    this.#everyMs = Math.max(SHORTEST_SWEEP_MS, shortest);
   }
 
   /** The first run can take minutes if the retention period was shortened. */

@@ -45,6 +45,10 @@ export class OrderedAnswers implements PublishCallback {
     ) => void,
   ) {}
 
+  get silentAtQos0(): boolean {
+    return true;
+  }
+
   get outstanding(): number {
     return this.#next - this.#head;
   }

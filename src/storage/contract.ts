@@ -155,6 +155,11 @@ export interface PublishEntry {
    */
   readonly reach?: number;
   /**
+   * True if nobody waits for the entry. A database then keeps it in memory, in its place in the
+   * order, until its next other write, `commitDeferred` or a bound. It must own its payloads.
+   */
+  readonly deferred?: true;
+  /**
    * Called exactly once. `failure` is undefined if the publish was committed. Otherwise nothing was
    * stored.
    *
@@ -578,6 +583,11 @@ export interface Provider {
    * is undefined if this storage has no such interval.
    */
   readonly hurry?: () => void;
+  /**
+   * Resolves when the deferred entries that were submitted so far are stored or have failed. A
+   * memory provider does not have this method.
+   */
+  commitDeferred?(): Promise<void>;
   /**
    * Resolves once every completed write is on the disk, whatever `acknowledge` says. Only SQLite has
    * this method. PostgreSQL flushes at each commit, unless `acknowledge` is `committed`.

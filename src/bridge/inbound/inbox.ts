@@ -281,13 +281,14 @@ export class Inbox {
     const request = entry.request!;
     const answered = (_token: number, refusal: Refusal | undefined) =>
       refusal === undefined || refusal.passedOn ? this.#stored(entry) : this.#hold(entry, refusal);
+    const callback = { answered, silentAtQos0: entry.packet.qos === 0 };
     const { publisher } = this.broker;
     const rules = this.#access?.rules;
     if (this.screening.isForTables(request)) {
-      this.broker.peers.publisher.toTables(request, this.#clientId, { answered }, 0, rules);
+      this.broker.peers.publisher.toTables(request, this.#clientId, callback, 0, rules);
     } else {
       this.screening.storing(request);
-      publisher.publish(request, this.#clientId, { answered }, 0, rules);
+      publisher.publish(request, this.#clientId, callback, 0, rules);
     }
     // The bridge's receive window already limits its load. Clear the flag so that no client is
     // paused because of the bridge.

@@ -95,9 +95,9 @@ export class PeerPublisher extends Publisher {
         this.#unlessOutdated(relayed, answer, () => {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
-          const { user, address } = callback;
+          const { user, address, silentAtQos0 } = callback;
           const answered = (_: number, why: Refusal | undefined) => answer(why);
-          const answering: PublishCallback = { user, address, joint, answered };
+          const answering: PublishCallback = { user, address, silentAtQos0, joint, answered };
           if (newer === undefined) {
             backpressure = super.publish(relayed, clientId, answering, 0, rules);
           }

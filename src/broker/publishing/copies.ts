@@ -1,5 +1,5 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
-import type { Provider, PublishRow, ReleaseRow } from "../../storage/contract.ts";
+import type { Provider, PublishRow, ReleaseRow, StorageFailure } from "../../storage/contract.ts";
 import type { BorrowedMessage, Headers, PublishProperties } from "../../storage/record.ts";
 import type { Refusal } from "../refusals/reason.ts";
 
@@ -23,6 +23,11 @@ export interface Copies {
    * still waits for the write, but is accepted even if the write fails.
    */
   readonly unstored?: () => void;
+  /**
+   * Submits the rows so that the publish need not wait for them, or returns false if they are to be
+   * stored as usual. `lost` is called if they fail later.
+   */
+  defer?(lost: (failure: StorageFailure) => void): boolean;
   /** Called before the publisher is acknowledged. The copies may now be delivered. */
   accepted(): void;
   /**

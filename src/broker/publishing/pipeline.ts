@@ -51,6 +51,8 @@ export interface PublishCallback {
    * failed attempt. If storing fails again, the message is not sent to them again.
    */
   readonly retrying?: boolean;
+  /** True if the sender of a publish at QoS 0 is told nothing of its result, as in MQTT. */
+  readonly silentAtQos0?: boolean;
   /** The user and the address are recorded if the publish is refused. */
   readonly user?: string;
   readonly address?: string;

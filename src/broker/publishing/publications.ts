@@ -130,6 +130,7 @@ abstract class GeneralPublication implements Backpressure {
     for (const part of this.#requiredRows(release)) {
       const logs = part.home === logHome;
       logged ||= logs;
+      if (!logs && this.#defers(part)) continue;
       const enter = () => this.#write(part, logs ? logRow : undefined);
       if (part.home !== release?.provider) enter();
       else {
@@ -174,6 +175,20 @@ abstract class GeneralPublication implements Backpressure {
       if (rows.length > 0 && unstored === undefined) addPart(parts, { home, rows, bytes });
     }
     return parts;
+  }
+
+  /** Returns true if the rows wait for a later commit, and the publish goes on without them. */
+  #defers({ home, rows }: ProviderRows): boolean {
+    const { publisher, message: { qos, retain, topic, clientId } } = this;
+    const { silentAtQos0, joint, user, address } = this.callback;
+    // A joint write is submitted later, so deferred rows would overtake it.
+    if (qos > 0 || retain || !silentAtQos0 || joint !== undefined) return false;
+    // Rows that share their transaction with another write of the publish stay with it.
+    const copies = this.accepted.copies.find((each) => each.rows === rows);
+    if (!copies?.defer?.(reportLoss(publisher, topic, clientId, { user, address }))) return false;
+    this.#written.push(home);
+    if (!home.accepting) this.overloaded = home;
+    return true;
   }
 
   #write(part: ProviderRows, logRow: LogRow | undefined): void {
@@ -464,6 +479,17 @@ export class ChannelPublication extends GeneralPublication {
       if (!this.#keeping.includes(group)) group.offer(owned, true);
     }
   }
+}
+
+/** It is no method, because the function that it returns must not keep the read buffer alive. */
+function reportLoss(
+  publisher: Pipeline,
+  topic: string,
+  clientId: string,
+  sender: Pick<PublishCallback, "user" | "address">,
+): (failure: StorageFailure) => void {
+  return (failure) =>
+    publisher.failed(topic, clientId, { ...sender, answered() {} }, 0, failure, true);
 }
 
 function retainRow(retained: LatestStore, message: BorrowedMessage): ChannelRow {

@@ -167,6 +167,8 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
       { payload: block.text("payload") as IngestRoute["payload"] },
     ...block.text("each") !== undefined && { each: block.text("each") },
     ...block.text("received_at") === "origin" && { receivedAt: "origin" as const },
+    ...block.number("qos0_commit_interval") !== undefined &&
+      { waitMs: block.number("qos0_commit_interval") },
   }));
   const names = new Set(routes.map(({ table }) => table));
   return {

@@ -5,7 +5,7 @@ import { amqpListenerKeys } from "./listeners.ts";
 import { DEFAULT_PERIOD } from "./channels.ts";
 import type { Key } from "./key.ts";
 import { block, count, file, filter, flag, listeners, optionalBlock, provider } from "./kinds.ts";
-import { seconds, size, text, word } from "./kinds.ts";
+import { milliseconds, seconds, size, text, word } from "./kinds.ts";
 import { DEFAULT_PROVIDER } from "./storage.ts";
 
 export const EXTENSION_KEYS = [
@@ -220,6 +220,12 @@ export const EXTENSION_KEYS = [
     default: "here",
     doc: "Whether `_received_at` of a message that another saguin broker bridged is its arrival " +
       "here or at the first broker.",
+  },
+  {
+    path: "ingest.routes.qos0_commit_interval",
+    kind: milliseconds("1s", "1m", "no wait"),
+    default: "none",
+    doc: "How long QoS 0 rows and the table's rollups may wait for a commit.",
   },
   {
     path: "ingest.routes.columns",

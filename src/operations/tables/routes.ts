@@ -98,6 +98,7 @@ export class TableRoutes {
         );
       });
     }
+    await ingest.waiting.commit(place);
     const now = toMilliseconds(this.broker.context.clock.wall());
     const { store } = ingest;
     if (kind === undefined) {

@@ -15,6 +15,7 @@ import {
 
 const ROW_DAYS = 30;
 const ROLLUP_DAYS = 400;
+const WAIT_SECONDS = 30;
 
 /** This leaves room for the names of indexes, of which PostgreSQL takes 63 bytes. */
 const LONGEST_TABLE = 24;
@@ -137,6 +138,7 @@ export function suggestRoute(
     ...(time !== undefined || items.length > 0) &&
       { index: [["_topic", ...items.slice(0, 1), time ?? "_received_at"].map(columnName)] },
     retention_period: `${ROW_DAYS}d`,
+    qos0_commit_interval: `${WAIT_SECONDS}s`,
     ...values.length > 0 && {
       rollups: [{
         table: `${table}_hourly`,
@@ -159,6 +161,7 @@ export function suggestRoute(
     filter,
     topics: traffic.length,
     row_days: ROW_DAYS,
+    wait_seconds: WAIT_SECONDS,
     rollup_days: values.length === 0 ? 0 : ROLLUP_DAYS,
     ...diskUse(found, samples, traffic),
     existing_routes: listed === undefined

@@ -50,6 +50,7 @@ export function reloadIngest(
           `an earlier reload created table ${clash.name} with other columns; restart`,
         );
       }
+      await running?.tables.waiting.commit();
       await provider.addTables!(changed);
       hasTables = true;
       if (running !== undefined) return void (apply = await running.prepare(broker(), next));

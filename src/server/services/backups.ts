@@ -37,8 +37,9 @@ export class BackupService {
     this.#schedules = providers.map((provider) => new BackupSchedule(provider, context, spawn));
   }
 
-  start(): void {
-    for (const schedule of this.#schedules) void schedule.start();
+  /** @param prepare commits what waits in memory, before each backup */
+  start(prepare?: () => unknown): void {
+    for (const schedule of this.#schedules) void schedule.start(prepare);
   }
 
   /** Cancels running backups, and waits until they no longer read their databases. */
@@ -89,6 +90,7 @@ class BackupSchedule {
   #goodAt: number;
   #timer: Timer | undefined;
   #last: RunningBackup | undefined;
+  #prepare: (() => unknown) | undefined;
   #stopped = false;
 
   constructor(
@@ -103,7 +105,8 @@ class BackupSchedule {
     return Math.floor((this.context.clock.monotonic() - this.#goodAt) / 1_000);
   }
 
-  async start(): Promise<void> {
+  async start(prepare?: () => unknown): Promise<void> {
+    this.#prepare = prepare;
     const { clock } = this.context;
     const { name, backupDir, backupIntervalMs } = this.provider;
     let dueMs = 0;
@@ -143,6 +146,8 @@ class BackupSchedule {
     try {
       // Each further attempt would leave one more thread waiting for the same disk.
       if (this.#last?.busy) throw new Error(`the last backup still waits for ${backupDir}`);
+      await this.#prepare?.();
+      if (this.#stopped) return;
       const target = { provider: name, directory: backupDir!, keep, time };
       this.#last = new RunningBackup(this.spawn(BACKUP_WORKER), filePath, target);
       const { file, bytes } = await this.#last.made;

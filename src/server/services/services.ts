@@ -154,7 +154,7 @@ export class Services {
     http?.serve(this.#broker, admission);
     this.#serveOperators(settings, startedAt);
     bridges?.start();
-    backups?.start();
+    backups?.start(() => this.features.ingest?.tables.waiting.commit());
     this.#certificates.start();
   }
 
@@ -226,6 +226,7 @@ export class Services {
     if (this.#broker.presence !== undefined) this.#stopAccepting();
     await step("presence", () => this.#presence.stop());
     await step("alerts", () => this.#alerts.service?.stop());
+    await step("waiting rows", () => features.ingest?.maintenance?.finish());
     features.ingest?.stop();
     await step("bridges", () => features.bridges?.stop());
     context.log.info("the broker is stopping");

@@ -229,6 +229,9 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   submit(entry: PublishEntry): void {
     this.opened().writes.submit(entry);
   }
+  commitDeferred(): Promise<void> {
+    return this.opened().writes.commitDeferred();
+  }
   get accepting(): boolean {
     return this.opened().writes.waiting.accepting;
   }

@@ -24,6 +24,7 @@ import { mixed } from "./features/mixed.ts";
 import { queue } from "./features/queue.ts";
 import { retained } from "./features/retained.ts";
 import { topics } from "./features/topics.ts";
+import { waitingRows } from "./features/waiting_rows.ts";
 import { webhooks } from "./features/webhooks.ts";
 import { drawPlan, type Fault, type Feature, type Plan, randomFor } from "./plan.ts";
 
@@ -59,9 +60,10 @@ export const FAULTS: readonly Fault[] = [
 
 const PAIR_CHANCE = 0.3;
 const GATEWAY_CHANCE = 0.4;
+const WAITING_CHANCE = 0.7;
 const HTTP_CHANCE = 0.9;
 
-/** @param withHttp false for an executable that has no HTTP features */
+/** @param withHttp false for an executable that has no HTTP features and no waiting rows */
 export function planOf(seed: number, withHttp = true): Plan {
   const drawn = drawPlan(seed, FEATURES, FAULTS);
   const hasHttp = withHttp && randomFor(seed, "http").chance(HTTP_CHANCE);
@@ -69,6 +71,9 @@ export function planOf(seed: number, withHttp = true): Plan {
   const hasGateway = !drawn.faults.includes(snapshots) &&
     randomFor(seed, gateway.name).chance(GATEWAY_CHANCE);
   const added = [...hasHttp ? HTTP_FEATURES : [], ...hasGateway ? [gateway] : []];
+  const waits = withHttp && drawn.features.includes(ingest) &&
+    randomFor(seed, waitingRows.name).chance(WAITING_CHANCE);
+  if (waits) added.push(waitingRows);
   const plan = { ...drawn, features: [...drawn.features, ...added] };
   // Only a PostgreSQL provider has a lease, so the faults of a pair come last and by their own draw.
   const last = plan.faults.reduce((on, fault) => fault.leavesOn?.(on) ?? on, plan.provider);

@@ -3,6 +3,7 @@ import type { Timers } from "../../../platform/time/timers.ts";
 import { type ClosedBy, type Priority, type PublishEntry, StorageFailure } from "../../contract.ts";
 import { applyCounters, type ChannelState, reportEviction } from "../channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
+import { DeferredEntries } from "./deferred_entries.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
 import { LockWaits } from "./lock_waits.ts";
 import type {
@@ -67,8 +68,11 @@ interface WriteQueueOptions {
   /** How long a write waits if another database user has locked an ingest table. */
   readonly lockPatienceMs?: number;
   readonly timers: Timers;
-  /** Called when a transaction has committed, before any caller gets its result. */
-  committed(): void;
+  /**
+   * Called when a transaction has committed, before any caller gets its result.
+   * @param deferred true if it held only deferred publishes
+   */
+  committed(deferred: boolean): void;
   /**
    * An optional hook that delays the acknowledgement of committed publishes, for example until they
    * are flushed to disk. The hook must call `then` to allow the acknowledgement. Without a hook,
@@ -96,6 +100,7 @@ interface WriteQueueOptions {
  */
 export class WriteQueue {
   #publishes = new Fifo<PublishEntry>();
+  readonly #deferred = new DeferredEntries();
   #ungrouped = new Fifo<QueuedWrite & { readonly alone: boolean }>();
   readonly sessions = new SessionWriteQueue();
 
@@ -173,12 +178,37 @@ export class WriteQueue {
   submit(entry: PublishEntry): void {
     const refusal = this.#closed ?? this.#refusing;
     if (refusal !== undefined) return entry.settled(refusal);
+    this.waiting.add(entry.bytes);
+    if (entry.deferred) {
+      if (!this.#deferred.add(entry)) this.#sendDeferred();
+      return;
+    }
+    this.#queueDeferred();
     this.#publishes.push(entry);
     if (isRelease(entry)) this.#releases++;
     this.#interval?.add(entry);
-    this.waiting.add(entry.bytes);
     this.#signal();
     this.#pumpSoon();
+  }
+
+  commitDeferred(): Promise<void> {
+    this.#sendDeferred();
+    // An earlier publish may have taken them along, and still wait for the commit interval.
+    this.hurry();
+    return this.#deferred.settled;
+  }
+
+  #sendDeferred(): void {
+    if (this.#deferred.isEmpty) return;
+    this.#queueDeferred();
+    this.hurry();
+    this.#signal();
+    this.#pumpSoon();
+  }
+
+  #queueDeferred(): void {
+    if (this.#deferred.isEmpty) return;
+    for (const entry of this.#deferred.take()) this.#publishes.push(entry);
   }
 
   /**
@@ -194,6 +224,7 @@ export class WriteQueue {
     return new Promise((resolve, reject) => {
       const refusal = this.#closed ?? this.#refusing;
       if (refusal !== undefined) return reject(refusal);
+      this.#sendDeferred();
       const retry = () => resolve(this.write(place, write, clientId, heard));
       const answered = (outcome: OperationOutcome | undefined) => {
         if (outcome === undefined) reject(this.#closed);
@@ -232,6 +263,7 @@ export class WriteQueue {
   /** Rejects new writes, and resolves when all queued writes have completed. */
   drain(closed: StorageFailure): Promise<void> {
     this.#closed = closed;
+    this.#queueDeferred();
     this.lockWaits.stop();
     return new Promise((resolve) => {
       this.#onceIdle = resolve;
@@ -271,6 +303,7 @@ export class WriteQueue {
 
   #dismiss(failure: StorageFailure): void {
     const refused: OperationOutcome = { failure: { kind: failure.kind, text: failure.message } };
+    this.#queueDeferred();
     for (let entry = this.#publishes.shift(); entry; entry = this.#publishes.shift()) {
       this.waiting.settled(entry.bytes);
       this.#hear(() => entry!.settled(failure));
@@ -362,15 +395,18 @@ export class WriteQueue {
   }
 
   #runPublishes(): void {
+    this.#queueDeferred();
     const intervalCommitted = this.#interval?.next();
     const group = new PublishGroup(this.#packer);
     const { kind } = this.options.publishCommit;
     const most = this.publishMost || 1;
     let bytes = 0;
     let full = false;
+    // Deferred publishes waited in order to share their pages, so they do not fill a group.
+    let awaited = 0;
     for (let entry = this.#publishes.peek(); entry !== undefined; entry = this.#publishes.peek()) {
       full = group.length > 0 && bytes + entry.bytes > BYTES_PER_GROUP;
-      if (group.length >= most || full) break;
+      if (awaited >= most || full) break;
       this.#publishes.shift();
       if (isRelease(entry)) this.#releases--;
       if (this.lockWaits.takes(entry)) {
@@ -378,11 +414,12 @@ export class WriteQueue {
         continue;
       }
       bytes += entry.bytes;
+      if (!entry.deferred) awaited++;
       group.add(entry);
     }
     const closedBy = kind === "each"
       ? "unbatched"
-      : full || group.length >= most
+      : full || awaited >= most
       ? "records"
       : kind === "interval"
       ? "interval"
@@ -409,14 +446,14 @@ export class WriteQueue {
         return this.#putBack(group.entries);
       }
       if (failure === undefined) {
-        this.#committed(sizes, group.length);
+        this.#committed(sizes, group.length, awaited === 0);
         intervalCommitted?.();
         this.publishCommits[closedBy]++;
         this.publishRecords += group.length - group.refused - (answer.failures?.size ?? 0);
       } else this.options.failed(failure);
       const refusal = failure === undefined ? this.#refusing : errorOf(failure);
       const { answerable } = this.options;
-      if (refusal !== undefined || answerable === undefined) {
+      if (refusal !== undefined || answerable === undefined || awaited === 0) {
         // Start the next batch first, so that the writer is busy while this batch's callbacks run.
         this.#groupsUnanswered++;
         this.#pump();
@@ -503,10 +540,10 @@ export class WriteQueue {
     return new StorageFailure("failed", `storage ${place}: the writer ended: ${cause.message}`);
   }
 
-  #committed(sizes: Sizes | undefined, entries: number): void {
+  #committed(sizes: Sizes | undefined, entries: number, deferred = false): void {
     this.commits++;
     this.entries += entries;
-    this.options.committed();
+    this.options.committed(deferred);
     if (sizes !== undefined) this.options.looked?.(sizes);
   }
 

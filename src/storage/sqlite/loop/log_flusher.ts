@@ -3,6 +3,12 @@ import type { Clock } from "../../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
 import { StorageFailure } from "../../contract.ts";
 
+/**
+ * The flush of rows that have waited is put off this long, so that it also covers their rollups on
+ * a slow machine. It is the longest `flush_interval`.
+ */
+const DEFERRED_FLUSH_MS = 1_000;
+
 export interface SyncedFile {
   syncData(): Promise<void>;
   close(): void;
@@ -35,6 +41,7 @@ export class LogFlusher {
   #flushed = 0;
   #running = false;
   #timer: Timer | undefined;
+  #deferredTimer: Timer | undefined;
   #waiting: { readonly commit: number; then(failure: StorageFailure | undefined): void }[] = [];
   #failing = false;
   /**
@@ -53,12 +60,17 @@ export class LogFlusher {
 
   constructor(private readonly options: LogFlusherOptions) {}
 
-  committed(): void {
+  /** @param deferred true if nobody was promised anything that the commit holds */
+  committed(deferred = false): void {
     this.#committed++;
     const { clock } = this.options;
     this.#unflushedSince ??= clock.monotonic();
     if (this.#running) this.#newerSince ??= clock.monotonic();
-    this.#arm();
+    if (!deferred) return this.#arm();
+    this.#deferredTimer ??= this.options.timers.after(DEFERRED_FLUSH_MS, () => {
+      this.#deferredTimer = undefined;
+      this.#flush();
+    });
   }
 
   /**
@@ -84,6 +96,7 @@ export class LogFlusher {
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
+    this.#deferredTimer?.cancel();
     this.options.file.close();
   }
 

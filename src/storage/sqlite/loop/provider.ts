@@ -289,9 +289,9 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       publishWaits,
       runsAhead: true,
       timers,
-      committed: () => {
+      committed: (deferred) => {
         this.failing = false;
-        flusher.committed();
+        flusher.committed(deferred);
       },
       failed: (failure) => this.#failed(failure),
       answerable: options.acknowledge === "synced"
