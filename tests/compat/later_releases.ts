@@ -9,15 +9,6 @@ export const LATER_NOT_BLACK_BOX = {
 
 export const LATER_EXCEPTIONS: readonly Exception[] = [
   {
-    file: "bridge/owed_test.ts",
-    reason: "a lasting condition that is logged less often",
-    detail: "The test waits for the line of a second sweep, which the level debug still writes.",
-    replace: [[
-      'channels: "log: {type: append, retention_bytes: 4KiB}",',
-      'channels: "log: {type: append, retention_bytes: 4KiB}", logLevel: "debug",',
-    ]],
-  },
-  {
     file: "mosquitto/command_test.ts",
     reason: "a corrected wrong result",
     detail: "A converted rule keeps its QoS, so that no command arrives which mosquitto dropped.",

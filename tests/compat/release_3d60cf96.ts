@@ -8,6 +8,15 @@ export const RELEASE_3D60CF96: Release = {
   exceptions: [
     ...LATER_EXCEPTIONS,
     {
+      file: "bridge/owed_test.ts",
+      reason: "a lasting condition that is logged less often",
+      detail: "The test waits for the line of a second sweep, which the level debug still writes.",
+      replace: [[
+        'channels: "log: {type: append, retention_bytes: 4KiB}",',
+        'channels: "log: {type: append, retention_bytes: 4KiB}", logLevel: "debug",',
+      ]],
+    },
+    {
       file: "interop/tls/key_proof_test.ts",
       reason: "a test that depends on the machine",
       detail: "OpenSSL 3.0.19, the peer, cannot read a long length that no content follows.",
