@@ -22,7 +22,7 @@ const SPECS: StoreSpec[] = [
 const RECORDS = 200;
 const CUTS = 40;
 
-/** A log that was flushed so far while so many records had been answered. */
+/** When so many records had been answered, so much of the log was flushed. */
 interface Flushed {
   readonly bytes: number;
   readonly records: number;
@@ -31,6 +31,7 @@ interface Flushed {
 /** Writes, then answers copies of file and log as they lie on the disk, and what of the log was flushed. */
 async function written(path: string, dir: string): Promise<Flushed[]> {
   const flushed: Flushed[] = [];
+  let flushedBytes = 0;
   const { provider, stop } = testProvider(path, {
     acknowledge: "synced",
     openLog: (log) => {
@@ -38,10 +39,8 @@ async function written(path: string, dir: string): Promise<Flushed[]> {
       return {
         async syncData() {
           const bytes = file.statSync().size;
-          // What is answered later on may be in the log by now; what was answered is.
-          const records = answered;
           await file.syncData();
-          flushed.push({ bytes, records });
+          flushedBytes = bytes;
         },
         close: () => file.close(),
       };
@@ -65,6 +64,7 @@ async function written(path: string, dir: string): Promise<Flushed[]> {
       assert.equal(failure, undefined);
     }));
     answered += group;
+    flushed.push({ bytes: flushedBytes, records: answered });
     if (dice.roll(5) === 0) {
       const offer = (await jobs.offer(0))!;
       await jobs.resolve(offer);
@@ -74,16 +74,15 @@ async function written(path: string, dir: string): Promise<Flushed[]> {
     await events.savePosition(position, "connected");
   }
   for (const suffix of ["", "-wal"]) Deno.copyFileSync(path + suffix, `${dir}/kept.db${suffix}`);
-  // A flush during the stop would be of the emptied log, not of the one that was copied.
-  const ofTheCopy = [...flushed];
   await stop();
-  return ofTheCopy;
+  return flushed;
 }
 
 Deno.test("X32 S84 S197 whatever of the log a power cut leaves, a prefix of the commits is there", () =>
   inTempDir(async (path, dir) => {
     const flushed = await written(path, dir);
-    assert.ok(flushed.length > 20, `only ${flushed.length} flushes`);
+    const flushes = new Set(flushed.map(({ bytes }) => bytes)).size;
+    assert.ok(flushes > 20, `only ${flushes} flushes`);
     const log = Deno.readFileSync(`${dir}/kept.db-wal`);
     const dice = new Dice(23);
     const cuts = Array.from({ length: CUTS }, () => dice.roll(log.length + 1));
@@ -105,7 +104,7 @@ Deno.test("X32 S84 S197 whatever of the log a power cut leaves, a prefix of the 
       last = next;
       for (const { bytes, records } of flushed) {
         if (bytes <= cut) {
-          assert.ok(next > records, `${records} were flushed, ${next - 1} are there`);
+          assert.ok(next > records, `${records} were answered, ${next - 1} are there`);
         }
       }
       for (const suffix of ["", "-wal", "-shm"]) removeIfThere(file + suffix);
