@@ -48,7 +48,7 @@ VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
-.PHONY: page run test test-long check peers interop compat transcripts bench bench-smoke campaign build deb npm test-executable \
+.PHONY: page run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
 	ci check-and-build built-and-benches clean dependencies
 
@@ -63,6 +63,10 @@ test: bin/saguin
 
 test-long: bin/saguin
 	@$(SIDE_BY_SIDE) $(LONG_TESTS)
+
+# The lines of src/ that the files of TESTS never run, in their own process or in a broker that they start.
+coverage: bin/saguin
+	@$(DENO) run --allow-all --cached-only tests/coverage.ts $(TESTS)
 
 # Bundles page/ into src/operations/page/bundle.html, which is committed.
 page: dependencies
