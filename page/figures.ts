@@ -11,8 +11,8 @@ export function count(value = NaN): string {
   return value >= 1_000_000 ? short.format(value) : exact(value);
 }
 
-export function some(number: number, noun: string): string {
-  return `${exact(number)} ${noun}${number === 1 ? "" : "s"}`;
+export function some(number: number, noun: string, plural = `${noun}s`): string {
+  return `${exact(number)} ${number === 1 ? noun : plural}`;
 }
 
 export function rate(value = NaN): string {
