@@ -12,6 +12,7 @@ import type { Timer } from "../platform/time/timers.ts";
 import { type Provider, StorageFailure } from "../storage/contract.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
 import { removeChosen } from "./removal.ts";
+import { IdleTables } from "./rollups/idle_tables.ts";
 import { KeptRollup } from "./rollups/rollup.ts";
 import type { WaitingRows } from "./waiting_rows.ts";
 
@@ -50,6 +51,7 @@ export class IngestMaintenance {
   readonly #timers = new Set<Timer>();
   /** The tables whose rollups are updated periodically. */
   readonly #started = new Set<number>();
+  readonly #idle: IdleTables;
   #stopped = false;
 
   constructor(
@@ -59,6 +61,7 @@ export class IngestMaintenance {
     private readonly context: Context,
     private readonly waiting: WaitingRows,
   ) {
+    this.#idle = new IdleTables(store);
     this.#adopt(configuration);
   }
 
@@ -68,6 +71,7 @@ export class IngestMaintenance {
       const filters = routes.filter((route) => route.table === table.name).map(({ filter }) =>
         filter
       );
+      this.#idle.touch(i);
       const serial = this.#serials[i] ??= new Serial();
       this.rollups[i] = (table.rollups ?? []).map((rollup) => {
         const kept = this.rollups[i]?.find((each) => each.rollup.name === rollup.name);
@@ -91,6 +95,7 @@ export class IngestMaintenance {
     }
     for (const [table, rollups] of this.rollups.entries()) {
       if (this.#started.has(table) || rollups.length === 0) continue;
+      if (this.#started.size === 0) this.#after(ROLLUP_EVERY_MS, () => this.#watchIdle());
       this.#started.add(table);
       const ready = new Promise<void>((resolve) => {
         this.#after(START_WAIT_MS, resolve);
@@ -191,10 +196,17 @@ export class IngestMaintenance {
     const passes = wait === undefined && passed < MOST_TURNS_PASSED &&
       this.rollups[table].some(({ isRead }) => isRead);
     const well = passes || (await this.#rollUp(table)).every((error) => error === WAITS);
-    this.#after(
-      well ? ROLLUP_EVERY_MS : RETRY_MS,
-      () => this.#keepRollups(table, passes ? passed + 1 : 0),
-    );
+    if (passes) this.#after(ROLLUP_EVERY_MS, () => this.#keepRollups(table, passed + 1));
+    else if (well) this.#idle.add(table);
+    else this.#after(RETRY_MS, () => this.#keepRollups(table, 0));
+  }
+
+  async #watchIdle(): Promise<void> {
+    const now = toMilliseconds(this.context.clock.wall());
+    const isDue = (table: number) => this.rollups[table].some((kept) => kept.isDue(now));
+    const changed = await this.#idle.takeChanged(isDue);
+    for (const table of this.#stopped ? [] : changed) void this.#keepRollups(table, 0);
+    this.#after(ROLLUP_EVERY_MS, () => this.#watchIdle());
   }
 
   /** Returns the errors of the rollups that failed. */
@@ -205,6 +217,7 @@ export class IngestMaintenance {
         const update = () => this.#attempt(`rollup ${kept.rollup.name}`, () => this.#catchUp(kept));
         errors.push(kept.waitsForColumn ? WAITS : await update());
       }
+      if (errors.some((error) => error !== undefined)) this.#idle.touch(table);
       return errors.filter((error) => error !== undefined);
     });
   }

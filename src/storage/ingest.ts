@@ -204,6 +204,8 @@ export interface IngestStore {
   scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]>;
   /** Deletes rows of an ingest table or a rollup in one transaction, and returns how many. */
   remove(table: string, ids: readonly number[]): Promise<number>;
+  /** Returns a number for each of these ingest tables, which changes when a new row is committed. */
+  lastIds(tables: readonly string[]): Promise<number[]>;
   rollupState(rollup: string): Promise<RollupState>;
   changeRollup(change: RollupChange): Promise<void>;
   /**

@@ -42,6 +42,8 @@ export class KeptRollup {
   /** The rows up to this id were counted by an earlier run, so no clock step moves them. */
   #upToAtStart: number | undefined;
   #placed = false;
+  /** No bucket is left before this time. */
+  #trimmedTo: number | undefined;
   #source: RollupSource;
   readonly #writes = new Serial();
   readonly #readers = new Set<Promise<unknown>>();
@@ -64,7 +66,7 @@ export class KeptRollup {
       this.rollup = rollup;
       this.table = table;
       this.#source = new RollupSource(rollup, this.buckets, table, this.store);
-      this.#state = undefined;
+      this.#state = this.#trimmedTo = undefined;
     });
   }
 
@@ -183,16 +185,29 @@ export class KeptRollup {
     );
   }
 
+  /** Returns true if the rollup has work to do even without new rows. */
+  isDue(now: number): boolean {
+    return !this.#placed || this.#cutoff(now) !== this.#trimmedTo;
+  }
+
+  #cutoff(now: number): number | undefined {
+    const { retentionPeriodMs: periodMs } = this.rollup;
+    return periodMs === undefined ? undefined : this.buckets.start(now - periodMs);
+  }
+
   /** Returns the number of rows deleted. */
   async trim(now: number): Promise<number> {
-    const { retentionPeriodMs, name: table } = this.rollup;
-    if (retentionPeriodMs === undefined) return 0;
+    const { name: table } = this.rollup;
+    const to = this.#cutoff(now);
+    if (to === undefined) return 0;
     const { upTo, since = EARLIEST } = await this.#known();
-    const to = this.buckets.start(now - retentionPeriodMs);
     // A cutoff in the future comes from a wrong clock. Reset it, or it would exclude all current
     // rows.
     if (to > since || since > now) await this.#change([], false, { upTo, since: to });
-    return removeChosen(this.store, { ...EVERY_ROW, table, time: BUCKET, to });
+    if (to === this.#trimmedTo) return 0;
+    const removed = await removeChosen(this.store, { ...EVERY_ROW, table, time: BUCKET, to });
+    this.#trimmedTo = to;
+    return removed;
   }
 
   /**

@@ -44,4 +44,5 @@ export type TableRead =
     readonly columns?: readonly Column[];
   }
   | { readonly op: "documents"; readonly table: string; readonly ids: readonly number[] }
+  | { readonly op: "lastIds"; readonly tables: readonly string[] }
   | { readonly op: "rollupState"; readonly rollup: string };

@@ -1,3 +1,4 @@
+import { quoted } from "../../../config/ingest/names.ts";
 import { typesOf } from "../../../config/ingest/table.ts";
 import type { WriteQueue } from "../../database/writes/queue.ts";
 import {
@@ -75,6 +76,11 @@ export class PostgresqlIngest implements IngestStore, Runner {
 
   changeRollup(change: RollupChange): Promise<void> {
     return this.writes.write("maintenance", { op: "changeRollup", change });
+  }
+
+  async lastIds(tables: readonly string[]): Promise<number[]> {
+    const ids = tables.map((table, i) => `(${i}, (SELECT max(_id) FROM ${quoted(table)}))`);
+    return (await rowsOf(this, `VALUES ${ids} ORDER BY 1`)).map(([, id]) => id ?? 0);
   }
 
   async rollupState(rollup: string): Promise<RollupState> {

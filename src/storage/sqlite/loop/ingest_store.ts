@@ -64,6 +64,10 @@ export class SqliteIngest implements IngestStore {
     return this.writes.write("maintenance", { op: "removeIngested", table, ids });
   }
 
+  lastIds(tables: readonly string[]): Promise<number[]> {
+    return this.reads.read({ op: "lastIds", tables });
+  }
+
   rollupState(rollup: string): Promise<RollupState> {
     return this.reads.read({ op: "rollupState", rollup });
   }

@@ -92,6 +92,17 @@ function storedDefinition(database: DatabaseSync, name: string): string | undefi
     ?.definition as string | undefined;
 }
 
+export function lastIds(database: DatabaseSync, tables: readonly string[]): number[] {
+  const sql = "SELECT json_group_object(lower(name), seq) AS ids FROM sqlite_sequence";
+  const ids = new Map<string, number>(
+    Object.entries(JSON.parse(cached(database, sql).get()!.ids as string)),
+  );
+  // A table that an operator has created may have no sequence.
+  const highest = (table: string) =>
+    Number(cached(database, `SELECT max(_id) AS id FROM ${quoted(table)}`).get()!.id);
+  return tables.map((table) => ids.get(table.toLowerCase()) ?? highest(table));
+}
+
 export function rollupState(database: DatabaseSync, name: string): RollupState {
   const row = cached(database, "SELECT * FROM saguin_rollups WHERE name = ?").get(name)!;
   return stateOf(row.definition as string, row.up_to as number, row.since as number | null);

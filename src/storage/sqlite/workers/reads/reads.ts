@@ -13,7 +13,7 @@ import type {
 import { AmqpReads } from "./amqp.ts";
 import { prepareAll, type Statements } from "../connection.ts";
 import { arraysOf, bigIntArraysOf, cached, iterate } from "../statements.ts";
-import { rollupState } from "../../tables/rollup_rows.ts";
+import { lastIds, rollupState } from "../../tables/rollup_rows.ts";
 import { readDocuments, readScan, type ScanCursor } from "../../tables/scan.ts";
 import { readIngested } from "../../tables/query.ts";
 import {
@@ -136,6 +136,8 @@ export class SqliteReads {
         return cached(this.database, "SELECT name FROM sqlite_schema").all().map(({ name }) =>
           name
         );
+      case "lastIds":
+        return lastIds(this.database, read.tables);
       case "rollupState":
         return rollupState(this.database, read.rollup);
       case "ingested":
