@@ -3,7 +3,7 @@
  * indexes.
  */
 import { quoted } from "../../../config/ingest/names.ts";
-import { beginsWith, type Column, type TableIndex } from "../../../config/ingest/table.ts";
+import { type Column, type TableIndex } from "../../../config/ingest/table.ts";
 import {
   DOCUMENT,
   type IngestQuery,
@@ -13,6 +13,7 @@ import {
 } from "../../ingest.ts";
 import { repairedPath } from "../../tables/column_values.ts";
 import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
+import type { ChosenLevels } from "../../tables/newest_by.ts";
 import { EARLY_YEARS, earlyBelow } from "../../tables/times.ts";
 import type { Statement } from "../statement.ts";
 import { PostgresqlWhere } from "./where.ts";
@@ -76,10 +77,30 @@ export function documentsSelect(table: string, ids: readonly number[]): Statemen
   return [`SELECT _id, doc::text FROM ${quoted(table)} WHERE _id = ANY($1::bigint[])`, ids];
 }
 
+/**
+ * Returns the columns before the time in an index that can find the newest row of each group. More
+ * text columns only split the groups.
+ */
+export function newestKeys(
+  { newestBy = [], placed, time }: IngestScan,
+  isText: (column: string) => boolean,
+  indexes: readonly TableIndex[],
+): readonly string[] | undefined {
+  if (newestBy.length === 0) return undefined;
+  return indexes
+    .map(({ columns }) => columns.slice(0, Math.max(0, columns.indexOf(placed?.name ?? time))))
+    .filter((keys) =>
+      newestBy.every((column) => keys.includes(column)) &&
+      keys.every((key) => newestBy.includes(key) || isText(key))
+    ).sort((a, b) => a.length - b.length)[0];
+}
+
+/** @param indexed the result of `newestKeys` */
 export function scanSelect(
   scan: IngestScan,
   isText: (column: string) => boolean,
-  indexes: readonly TableIndex[],
+  indexed: readonly string[] | undefined,
+  levels: ChosenLevels,
 ): Statement {
   const [table, time] = [quoted(scan.table), quoted(scan.time)];
   const where = new PostgresqlWhere().add(`${time} IS NOT NULL`).compare(scan.time, ">=", scan.from)
@@ -105,20 +126,22 @@ export function scanSelect(
   }
   const newest = `t.${time} DESC, t._id DESC`;
   if (newestBy.length === 0) return [`SELECT ${rows} ORDER BY ${newest} LIMIT 1`, ...where.values];
-  const index = indexes.find(({ columns }) =>
-    beginsWith(columns, newestBy) && columns[newestBy.length] === (scan.placed?.name ?? scan.time)
-  );
-  const keys = (index?.columns.slice(0, newestBy.length) ?? newestBy).map(quoted);
+  const keys = (indexed ?? newestBy).map(quoted);
   const [own, group] = ["t", "g"].map((of) => keys.map((key) => `${of}.${key}`));
   const sorted = (test: string) =>
     `SELECT DISTINCT ON (${own}) ${rows} AND (${test}) ORDER BY ${own}, ${newest}`;
-  if (index === undefined) return [sorted("true"), ...where.values];
+  if (indexed === undefined) return [sorted("true"), ...where.values];
   // PostgreSQL does not skip from group to group in an index, so a recursive query does that.
   const wanted = new PostgresqlWhere(where.values).matching(
-    newestBy.includes("_topic") ? scan.filter : undefined,
+    indexed.includes("_topic") ? scan.filter : undefined,
   );
   for (const [column, values] of scan.among) {
-    if (newestBy.includes(column)) wanted.among(column, values);
+    if (indexed.includes(column)) wanted.among(column, values);
+  }
+  for (const [level, values] of indexed.includes("_topic") ? levels : []) {
+    if (values.includes(null)) continue;
+    const texts = values.map((value) => wanted.bind(value));
+    wanted.add(`split_part(_topic, '/', ${level}) = ANY(ARRAY[${texts}]::text[])`);
   }
   const first = (test: string) =>
     `(SELECT ${own} FROM ${table} t WHERE (${own}) IS NOT NULL AND ${test} ORDER BY ${own} LIMIT 1)`;

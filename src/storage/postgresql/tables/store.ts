@@ -1,5 +1,5 @@
 import { quoted } from "../../../config/ingest/names.ts";
-import { typesOf } from "../../../config/ingest/table.ts";
+import { columnsOf, typesOf } from "../../../config/ingest/table.ts";
 import type { WriteQueue } from "../../database/writes/queue.ts";
 import {
   DOCUMENT,
@@ -14,6 +14,7 @@ import {
   type ScannedRow,
 } from "../../ingest.ts";
 import { withLongDocuments } from "../../tables/long_documents.ts";
+import { chosenLevels, newestByTopic, newestLevels } from "../../tables/newest_by.ts";
 import { stateOf } from "../../tables/rollup_definition.ts";
 import { storageFailure } from "../failures.ts";
 import type { Ownership } from "../ownership/ownership.ts";
@@ -21,7 +22,7 @@ import { cutAt } from "../reads/messages.ts";
 import { PostgresqlReader } from "../reads/reader.ts";
 import { piecesOf, rowsOf, type Runner, type Statement } from "../statement.ts";
 import { LONGEST_INDEXED } from "./cells.ts";
-import { documentsSelect, querySelect, scanSelect } from "./selects.ts";
+import { documentsSelect, newestKeys, querySelect, scanSelect } from "./selects.ts";
 import type { TableMaintenance } from "./maintenance.ts";
 
 const ROWS_A_PIECE = 2_000;
@@ -143,13 +144,8 @@ export class PostgresqlIngest implements IngestStore, Runner {
       ...newestBy,
     ];
     if (maintenance !== undefined) this.#demandFilled(maintenance, named);
-    const types = maintenance && typesOf(maintenance.table);
     const hasDocuments = columns.includes(DOCUMENT);
-    const select = scanSelect(
-      scan,
-      (column) => !hasDocuments && types?.get(column) === "TEXT",
-      maintenance?.indexes ?? [],
-    );
+    const select = await this.#selectOf(scan, maintenance);
     const reader = await this.#take();
     try {
       await rowsOf(reader, "BEGIN READ ONLY");
@@ -175,6 +171,32 @@ export class PostgresqlIngest implements IngestStore, Runner {
       await reader.rollBack();
       this.#giveBack(reader);
     }
+  }
+
+  async #selectOf(scan: IngestScan, maintenance: TableMaintenance | undefined): Promise<Statement> {
+    if (maintenance === undefined) return scanSelect(scan, () => false, undefined, []);
+    const { table, indexes } = maintenance;
+    const [types, columns] = [typesOf(table), columnsOf(table)];
+    const isText = (column: string) => types.get(column) === "TEXT";
+    let keys = newestKeys(scan, isText, indexes);
+    const levels = newestLevels(scan, columns);
+    if (keys === undefined && levels.length > 0 && scan.newestBy!.length > 0) {
+      keys = newestKeys(newestByTopic(scan, levels), isText, indexes);
+      if (keys !== undefined && !await this.#hasLongTopics(table.name)) keys = undefined;
+    }
+    const isCut = (column: string) => !scan.columns.includes(DOCUMENT) && isText(column);
+    return scanSelect(scan, isCut, keys, chosenLevels(scan, columns));
+  }
+
+  /** The server's estimate is negative if a topic has fewer than ten rows on average. */
+  async #hasLongTopics(table: string): Promise<boolean> {
+    const short = await rowsOf(
+      this,
+      `SELECT 1 FROM pg_stats WHERE schemaname = current_schema() AND tablename = $1
+        AND attname = '_topic' AND n_distinct < 0`,
+      table,
+    );
+    return short.length === 0;
   }
 
   async run(statements: readonly Statement[]): ReturnType<Runner["run"]> {

@@ -15,11 +15,12 @@ import type { Column } from "../../../config/ingest/table.ts";
 import { matches } from "../../../topics/filter.ts";
 import { DOCUMENT, type IngestScan, LONGEST_CELL, PLACED_AT } from "../../ingest.ts";
 import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
+import { chosenLevels, newestByTopic, newestLevels } from "../../tables/newest_by.ts";
 import { definitionOf, jsonValueSql, placedSql } from "./column_sql.ts";
 import { storedIndexes } from "./index_list.ts";
 import { passesTopic, planOf, type ScanPlan } from "./scan_plan.ts";
 import { BETWEEN_DOCUMENTS, type RawCell } from "./scan_rows.ts";
-import { revisedPlan } from "./scan_sample.ts";
+import { hasLongTopics, revisedPlan } from "./scan_sample.ts";
 import { type SqlValue, Where } from "./where.ts";
 import { cached } from "../workers/statements.ts";
 
@@ -125,7 +126,8 @@ function firstCursor(
       .map(({ name, type }) => [name, type]),
   );
   const declared = withCurrentDefinition(database, scan, configured);
-  const guessed = planOf(scan, indexes, (column) => types.get(column) === "TEXT");
+  const guess = (of: IngestScan) => planOf(of, indexes, (column) => types.get(column) === "TEXT");
+  const guessed = guessWithLevels(database, scan, declared, guess);
   const plan = revisedPlan(database, scan, guessed, indexes, declared);
   const indexed = indexes.find(({ name }) => name === plan.index)?.columns ?? [];
   const raw: RawCell[] = [];
@@ -146,6 +148,23 @@ function firstCursor(
   });
   const row = `json_array(${["_id", quoted(scan.time), ...cells]})`;
   return { plan, row, raw, strand: [], ended: false };
+}
+
+/** Finds the newest rows by an index on the topic, if none has the levels that the scan names. */
+function guessWithLevels(
+  database: DatabaseSync,
+  scan: IngestScan,
+  declared: readonly Column[],
+  guess: (scan: IngestScan) => ScanPlan,
+): ScanPlan {
+  const [own, levels] = [guess(scan), newestLevels(scan, declared)];
+  if (levels.length === 0) return own;
+  if (own.newestOnly && levels.every((name) => own.leading.includes(name))) return own;
+  const byTopic = guess(newestByTopic(scan, levels));
+  const takesTopics = own.leading.includes("_topic");
+  return byTopic.newestOnly && (takesTopics || hasLongTopics(database, scan.table))
+    ? { ...byTopic, levels: chosenLevels(scan, declared) }
+    : own;
 }
 
 /** A column can keep the SQL of an earlier release, whose values only that SQL gives. */

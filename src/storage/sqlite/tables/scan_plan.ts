@@ -1,6 +1,7 @@
 import type { TableIndex } from "../../../config/ingest/table.ts";
 import { matches } from "../../../topics/filter.ts";
 import type { IngestScan } from "../../ingest.ts";
+import type { ChosenLevels } from "../../tables/newest_by.ts";
 
 /**
  * Describes how a scan reads an index. For example, take an index on (device, time). The scan reads
@@ -22,7 +23,7 @@ export interface ScanPlan {
   /** True if the index has all columns that the scan needs. */
   readonly covering?: boolean;
   /** The scan skips a topic unless each of these levels has one of its values. */
-  readonly levels?: readonly (readonly [level: number, values: readonly unknown[]])[];
+  readonly levels?: ChosenLevels;
 }
 
 export const TABLE_ORDER: ScanPlan = {
@@ -79,7 +80,9 @@ export function planOf(
       const newestOnly = along === time && newestBy !== undefined &&
         newestBy.every((column) => leading.includes(column) || among.get(column)?.length === 1);
       const bounded = along === time && (scan.from ?? scan.to) !== undefined;
-      const read = newestOnly ? strands : rows * (bounded ? KEPT_BY_A_RANGE : 1);
+      // The newest row of a chosen topic may lie behind many rows of other topics.
+      const passed = among.has("_topic") && !leading.includes("_topic") ? VALUES_OF_A_COLUMN : 1;
+      const read = newestOnly ? strands * passed : rows * (bounded ? KEPT_BY_A_RANGE : 1);
       // A column other than a time has many equal entries, and stepping through them costs extra.
       const counting = along === time || along === "_id" ? 1 : 2;
       const cost = strands * COST_OF_A_STRAND + read * perRow * counting;

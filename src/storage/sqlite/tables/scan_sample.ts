@@ -7,6 +7,7 @@ import { quoted } from "../../../config/ingest/names.ts";
 import type { Column, TableIndex } from "../../../config/ingest/table.ts";
 import type { IngestScan } from "../../ingest.ts";
 import { BUCKET } from "../../tables/figures.ts";
+import { chosenLevels } from "../../tables/newest_by.ts";
 import { cached } from "../workers/statements.ts";
 import { passesTopic, type ScanPlan, TABLE_ORDER } from "./scan_plan.ts";
 import { Where } from "./where.ts";
@@ -22,6 +23,9 @@ const COST_OF_A_FAR_ROW = 8;
 const COST_OF_A_FILTER = 1.5;
 const COST_OF_A_LEVEL = 2.5;
 const COST_OF_A_TIMESTAMP = 10;
+
+/** Finding a topic's newest row costs as much as reading about this many rows in the table's order. */
+const COST_OF_A_TOPIC = 32;
 
 type SampledRow = [id: number, time: number | null, topic: string, isAmong: number | null];
 
@@ -54,9 +58,7 @@ export function revisedPlan(
   const candidates = [guessed, TABLE_ORDER];
   const byTime = indexes.find(({ columns }) => columns[0] === time);
   if (byTime !== undefined) candidates.push(alongTime(byTime, 0));
-  const levels = declared.flatMap(({ name, source }) =>
-    "level" in source && among.has(name) ? [[source.level, among.get(name)!] as const] : []
-  );
+  const levels = chosenLevels(scan, declared);
   // If no topic occurs twice in the sample, there may be too many to take one after another.
   const topicsRepeat = new Set(sample.map(([, , topic]) => topic)).size < sample.length;
   const ofLevels = byTopic ?? indexes.find(beginsWithTopic);
@@ -80,6 +82,27 @@ export function revisedPlan(
     return read * chosen * (COST_OF_A_FAR_ROW + tests);
   };
   return candidates.reduce((best, plan) => costOf(plan) < costOf(best) ? plan : best);
+}
+
+/** Returns true if few topics have so few rows that reading the whole table would be faster. */
+export function hasLongTopics(database: DatabaseSync, name: string): boolean {
+  const table = quoted(name);
+  const { share } = cached(
+    database,
+    `${DRAWS} SELECT avg(1.0 / (SELECT count(*) FROM (SELECT 1 FROM ${table}
+      WHERE _topic = "a.drawn"._topic LIMIT ${2 * COST_OF_A_TOPIC}))) AS share
+    FROM (SELECT _topic FROM ${drawnRows(table)} LIMIT ${FEWEST_ROWS}) "a.drawn"`,
+  ).get()!;
+  return Number(share) * COST_OF_A_TOPIC < 1 + COST_OF_A_LEVEL;
+}
+
+/** The ids are pseudorandom, because even steps could meet the same device each time. */
+const DRAWS = `WITH RECURSIVE "a.draws"("a.n") AS (SELECT 1 UNION ALL
+  SELECT "a.n" * 48271 % 2147483647 FROM "a.draws" LIMIT ${TRIED_IDS})`;
+
+function drawnRows(table: string): string {
+  return `"a.draws" CROSS JOIN ${table} ON _id = (SELECT min(_id) FROM ${table}) +
+    "a.n" % ((SELECT max(_id) FROM ${table}) - (SELECT min(_id) FROM ${table}) + 1)`;
 }
 
 function beginsWithTopic({ columns }: TableIndex): boolean {
@@ -108,15 +131,10 @@ function sampleOf(
   for (const [column, values] of scan.among) {
     if (leading.includes(column)) keys.among(column, values);
   }
-  // The ids are pseudorandom, because even steps could meet the same device each time.
   const rows = cached(
     database,
-    `WITH RECURSIVE "a.draws"("a.n") AS (SELECT 1 UNION ALL
-      SELECT "a.n" * 48271 % 2147483647 FROM "a.draws" LIMIT ${TRIED_IDS})
-    SELECT _id + 0.0, ${quoted(scan.time)} + 0.0, ${hasTopics ? "_topic" : "''"}, ${keys.test}
-    FROM "a.draws" CROSS JOIN ${table} ON _id = (SELECT min(_id) FROM ${table}) +
-      "a.n" % ((SELECT max(_id) FROM ${table}) - (SELECT min(_id) FROM ${table}) + 1)
-    LIMIT ${SAMPLE_ROWS}`,
+    `${DRAWS} SELECT _id + 0.0, ${quoted(scan.time)} + 0.0, ${hasTopics ? "_topic" : "''"},
+      ${keys.test} FROM ${drawnRows(table)} LIMIT ${SAMPLE_ROWS}`,
     "arrays",
   ).all(...keys.values) as unknown as SampledRow[];
   return rows.sort(([a], [b]) => a - b);
