@@ -54,6 +54,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
           backupDir: undefined,
           backupIntervalMs: 86_400_000,
           backupKeep: 7,
+          backupCheck: "full",
           acknowledge: "committed",
           publishCommit: { kind: "collecting" },
           readConnections: 2,

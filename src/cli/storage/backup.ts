@@ -50,9 +50,9 @@ export async function backupCommand(
     const says = [
       kind === "backup" ? "backed up and checked" : "restored and checked",
       counted(summary.bytes, "byte", "bytes"),
-      counted(summary.channels, "channel", "channels"),
-      counted(summary.entries, "entry", "entries"),
-      counted(summary.sessions, "session", "sessions"),
+      counted(summary.channels!, "channel", "channels"),
+      counted(summary.entries!, "entry", "entries"),
+      counted(summary.sessions!, "session", "sessions"),
     ];
     on.stdout(`${visible(to)}: ${says.join(", ")}\n`);
     if (summary.setAside !== undefined) {

@@ -199,6 +199,13 @@ export const STORAGE_KEYS = [
     doc: "How many backups are kept. The oldest goes only after a new one is verified.",
   },
   {
+    path: "broker.storage.providers.*.backup_check",
+    kind: word("a kind of check", "full", "pages"),
+    default: "full",
+    only: SQLITE,
+    doc: "`pages` checks only the structure of a scheduled backup, and reads it once.",
+  },
+  {
     path: "broker.storage.providers.*.url",
     field: false,
     kind: { of: "text", fault: urlFault },

@@ -141,6 +141,7 @@ class BackupSchedule {
   async #run(): Promise<void> {
     const { clock, log } = this.context;
     const { name, filePath, backupDir, backupKeep: keep, backupIntervalMs } = this.provider;
+    const check = this.provider.backupCheck;
     const began = clock.monotonic();
     const time = toMilliseconds(clock.wall());
     try {
@@ -148,7 +149,7 @@ class BackupSchedule {
       if (this.#last?.busy) throw new Error(`the last backup still waits for ${backupDir}`);
       await this.#prepare?.();
       if (this.#stopped) return;
-      const target = { provider: name, directory: backupDir!, keep, time };
+      const target = { provider: name, directory: backupDir!, keep, time, check };
       this.#last = new RunningBackup(this.spawn(BACKUP_WORKER), filePath, target);
       const { file, bytes } = await this.#last.made;
       const ms = Math.round(clock.monotonic() - began);

@@ -4,7 +4,8 @@ import { dirname } from "node:path/posix";
 import { DatabaseSync } from "node:sqlite";
 import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.ts";
 import { checkDatabase } from "../check/check_database.ts";
-import type { CheckedCounts } from "../check/report.ts";
+import { checkFilePages } from "../check/file_pages.ts";
+import type { CheckedCounts, CheckReport } from "../check/report.ts";
 import {
   BESIDE_DATABASE,
   freeForDatabase,
@@ -37,7 +38,11 @@ export interface CopyProgress {
   copyFiles?(source: string, partial: string, bytes: number): Promise<void>;
 }
 
-export interface CopySummary extends CheckedCounts {
+/** `full` checks a copy as `--check-storage` does, and `pages` only the structure of its file. */
+export type CopyCheck = "full" | "pages";
+
+/** Only the full check has counts. */
+export interface CopySummary extends Partial<CheckedCounts> {
   readonly bytes: number;
 }
 
@@ -51,6 +56,7 @@ export async function backUp(
   source: string,
   target: string,
   progress: CopyProgress,
+  kind: CopyCheck = "full",
 ): Promise<CopySummary> {
   sourceDatabase(source);
   freeForDatabase(target);
@@ -62,10 +68,11 @@ export async function backUp(
   if ([...BESIDE_DATABASE, ".lock", ".disk-reserve"].some((side) => real + side === wanted)) {
     throw refusal(`the broker needs the name ${target} for itself; name another file`);
   }
-  return await copyChecked(source, target, progress, (partial) => {
+  const install = (partial: string) => {
     freeForDatabase(target);
     Deno.renameSync(partial, target);
-  });
+  };
+  return await copyChecked(source, target, progress, install, kind);
 }
 
 /**
@@ -78,6 +85,7 @@ export async function copyChecked(
   target: string,
   progress: CopyProgress,
   install: (partial: string) => void,
+  kind: CopyCheck = "full",
 ): Promise<CopySummary> {
   const partial = target + PARTIAL;
   if (source.endsWith(PARTIAL) || behindLinks(source).endsWith(PARTIAL)) {
@@ -89,7 +97,7 @@ export async function copyChecked(
     await copyPages(source, partial, progress);
     progress.checking("the copy");
     leaveWalMode(partial);
-    const counts = check(source, partial, progress);
+    const counts = check(source, partial, progress, kind);
     file.syncSync();
     install(partial);
     removeIfThere(partial + LOCK);
@@ -178,9 +186,14 @@ function leaveWalMode(path: string): void {
   }
 }
 
-/** Checks the copy as `--check-storage` does, and throws at the first damage found. */
-function check(source: string, partial: string, progress: CopyProgress): CheckedCounts {
-  return checkDatabase(partial, {
+/** Throws at the first damage found. */
+function check(
+  source: string,
+  partial: string,
+  progress: CopyProgress,
+  kind: CopyCheck,
+): Partial<CheckedCounts> {
+  const report: CheckReport = {
     finding(sentence) {
       throw refusal(
         `the copy fails its check: ${sentence.replaceAll(partial, "the copy")}; ` +
@@ -190,5 +203,6 @@ function check(source: string, partial: string, progress: CopyProgress): Checked
     // A note is no damage. The broker logs the same warning when it opens the database.
     note() {},
     progress: (part) => progress.checking(part),
-  });
+  };
+  return kind === "pages" && checkFilePages(partial, report) ? {} : checkDatabase(partial, report);
 }

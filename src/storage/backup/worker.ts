@@ -2,7 +2,14 @@
 import { removeIfThere } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
-import { backUp, type CopyProgress, type CopySummary, PARTIAL, removePartial } from "./copy.ts";
+import {
+  backUp,
+  type CopyCheck,
+  type CopyProgress,
+  type CopySummary,
+  PARTIAL,
+  removePartial,
+} from "./copy.ts";
 import { backupName, backupsAmong } from "./names.ts";
 
 interface ScheduledTarget {
@@ -12,6 +19,7 @@ interface ScheduledTarget {
   readonly keep: number;
   /** The start time in Unix milliseconds, for the file name. */
   readonly time: number;
+  readonly check: CopyCheck;
 }
 
 export interface BackupRequest {
@@ -58,7 +66,8 @@ export async function answerBackup(
         tell({ copy });
       }),
   };
-  const make = async (file: string) => ({ file, ...await backUp(database, file, progress) });
+  const check = typeof target === "string" ? "full" : target.check;
+  const make = async (file: string) => ({ file, ...await backUp(database, file, progress, check) });
   try {
     tell({ made: await (typeof target === "string" ? make(target) : makeNext(target, make)) });
   } catch (error) {
