@@ -16,6 +16,11 @@ export function writtenBytes(pid: number): number {
   return figure(`/proc/${pid}/io`, /^write_bytes: (\d+)$/m);
 }
 
+/** Bytes that the process has asked the system for so far, whether or not they were cached. */
+export function readBytes(pid: number): number {
+  return figure(`/proc/${pid}/io`, /^rchar: (\d+)$/m);
+}
+
 /** Resident memory, bytes. */
 export function residentBytes(pid: number): number {
   return figure(`/proc/${pid}/status`, /^VmRSS:\s+(\d+) kB$/m) * 1024;
