@@ -203,7 +203,9 @@ export class IngestMaintenance {
 
   async #watchIdle(): Promise<void> {
     const now = toMilliseconds(this.context.clock.wall());
-    const isDue = (table: number) => this.rollups[table].some((kept) => kept.isDue(now));
+    const isDue = (table: number) =>
+      this.waiting.endOf(table) !== undefined ||
+      this.rollups[table].some((kept) => kept.isDue(now));
     const changed = await this.#idle.takeChanged(isDue);
     for (const table of this.#stopped ? [] : changed) void this.#keepRollups(table, 0);
     this.#after(ROLLUP_EVERY_MS, () => this.#watchIdle());

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { IngestMaintenance } from "../../src/ingest/maintenance.ts";
 import { TableQueries } from "../../src/ingest/queries.ts";
 import { EVERY_ROW } from "../../src/ingest/removal.ts";
+import { WaitingRows } from "../../src/ingest/waiting_rows.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
 import { MS, rowOf, submit } from "../storage/sqlite/support/ingest.ts";
 import { until } from "../support/wait.ts";
@@ -56,6 +57,7 @@ export async function assertIdleRollupsRest(provider) {
     provider,
     watched,
     context,
+    new WaitingRows(provider, context),
   );
   const counts = async () => {
     const scan = { ...EVERY_ROW, table: "Readings_hourly", time: "_id", columns: ["value_count"] };
