@@ -53,7 +53,10 @@ export interface Dependencies {
   readonly missingFolders?: typeof missingFolders;
   /** Optional, like the two above, so that tests can run without real files. */
   readonly retainedWarnings?: (configuration: Configuration) => Promise<RetainedWarnings>;
-  readonly settingWarnings?: (loaded: ConfigurationPair) => Promise<readonly string[]>;
+  readonly settingWarnings?: (
+    loaded: ConfigurationPair,
+    read: readonly string[],
+  ) => Promise<readonly string[]>;
   readonly judgeStart?: (configuration: Configuration, strict: boolean) => Promise<StartVerdict>;
   readonly options: LoadOptions;
 }
@@ -73,8 +76,8 @@ export function realDependencies(
     missingFolders,
     retainedWarnings: async (configuration) =>
       (await import("./retained_warnings.ts")).retainedWarnings(configuration),
-    settingWarnings: async (loaded) =>
-      (await import("../server/warnings/for_check.ts")).warningsForCheck(loaded),
+    settingWarnings: async (loaded, read) =>
+      (await import("../server/warnings/for_check.ts")).warningsForCheck(loaded, read),
     judgeStart: async (configuration, strict) =>
       (await import("./start_verdict.ts")).judgeStart(configuration, strict),
     options: {
@@ -211,12 +214,12 @@ async function checkConfig(
   if (good) {
     const retained = await on.retainedWarnings?.(loaded.configuration);
     warn(loaded, on);
-    for (const sentence of await on.settingWarnings?.(loaded) ?? []) {
+    const start = await on.judgeStart?.(loaded.configuration, strict === true);
+    for (const sentence of await on.settingWarnings?.(loaded, start?.read ?? []) ?? []) {
       on.stderr(`warning: ${visible(sentence)}\n`);
     }
     for (const sentence of loaded.skippedKeys) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const sentence of retained?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
-    const start = await on.judgeStart?.(loaded.configuration, strict === true);
     for (const sentence of start?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const error of start?.refusals ?? []) {
       on.stderr(`warning: the broker will not start: ${failure(error)}\n`);

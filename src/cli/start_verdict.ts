@@ -10,6 +10,8 @@ import { sizeOf } from "../storage/sqlite/workers/connection.ts";
 
 export interface StartVerdict {
   readonly refusals: readonly Error[];
+  /** The names of the providers whose data was read. */
+  readonly read: readonly string[];
   readonly warnings: readonly string[];
   /** What `--strict` adds to the summary. */
   readonly lines: readonly string[];
@@ -19,7 +21,7 @@ export async function judgeStart(
   configuration: Configuration,
   strict: boolean,
 ): Promise<StartVerdict> {
-  const { refusals, passed, unread } = await forecastStart(configuration);
+  const { refusals, passed, unread } = await forecastStart(configuration, { quick: !strict });
   const warnings: string[] = [];
   for (const provider of passed) {
     try {
@@ -29,7 +31,8 @@ export async function judgeStart(
       unread.push(`provider ${provider.name}: the rows of its tables: ${errorText(error)}`);
     }
   }
-  if (!strict) return { refusals, warnings, lines: [] };
+  const read = passed.map(({ name }) => name);
+  if (!strict) return { refusals, read, warnings, lines: [] };
   const isStopped = unread.length + refusals.length === 0 && hasClosedFiles(configuration);
   const lines: string[] = [];
   for (const { protocol, name, where, error } of await tryPorts(configuration)) {
@@ -39,7 +42,8 @@ export async function judgeStart(
     if (error !== undefined && !mayPass) refusals.push(error);
     lines.push(`port: ${where} for ${protocol} listener "${name}"${inUse ? ", in use now" : ""}`);
   }
-  return { refusals, warnings, lines: [...lines, ...unread.map((data) => `not read: ${data}`)] };
+  lines.push(...unread.map((data) => `not read: ${data}`));
+  return { refusals, read, warnings, lines };
 }
 
 /** Returns true if the broker has only SQLite files, and no process has one of them open. */

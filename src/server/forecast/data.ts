@@ -7,10 +7,12 @@ import type { Configuration, ProviderConfiguration } from "../../config/configur
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { demandLockFile, isReadOnly } from "../../storage/lock.ts";
+import { withinReach } from "../../storage/postgresql/reach.ts";
 import { rehearseSnapshots } from "../../storage/snapshot/rehearsal.ts";
 import { grantAccess } from "../../storage/sqlite/loop/provider.ts";
 import { type StoredData, Unreadable } from "../../storage/stored_data.ts";
 import { demandFolders } from "../folders.ts";
+import { inUse, placeOf, realPath } from "../places.ts";
 import { openStored } from "./stored.ts";
 
 export interface Forecast {
@@ -22,10 +24,16 @@ export interface Forecast {
   readonly unread: string[];
 }
 
-/** @param running the configuration in force, if this process is the running broker */
+interface ForecastOptions {
+  /** The configuration in force, if this process is the running broker. */
+  readonly running?: Configuration;
+  /** True to leave a server unread rather than wait for it. */
+  readonly quick?: boolean;
+}
+
 export async function forecastStart(
   configuration: Configuration,
-  running?: Configuration,
+  { running, quick }: ForecastOptions,
 ): Promise<Forecast> {
   const forecast: Forecast = { refusals: [], passed: [], unread: [] };
   try {
@@ -34,8 +42,9 @@ export async function forecastStart(
     if (!isReadOnly((error as Error).cause)) return { ...forecast, refusals: [error as Error] };
   }
   for (const name of providersInUse(configuration)) {
-    const provider = configuration.storage.providers.get(name)!;
+    let provider = configuration.storage.providers.get(name)!;
     try {
+      if (quick && provider.type === "postgresql") provider = await withinReach(provider);
       await rehearse(configuration, provider, running);
       forecast.passed.push(provider);
       if (running === undefined && provider.type === "memory" && provider.snapshotDir) {
@@ -51,12 +60,6 @@ export async function forecastStart(
   return forecast;
 }
 
-/** Returns what tells a provider's data from that of others. */
-function placeOf(provider: ProviderConfiguration): string | undefined {
-  if (provider.type === "sqlite") return behindLinks(provider.filePath);
-  return provider.type === "memory" ? provider.snapshotDir : undefined;
-}
-
 async function rehearse(
   configuration: Configuration,
   provider: ProviderConfiguration,
@@ -65,10 +68,10 @@ async function rehearse(
   const { amqp, auth, ingest, limits } = configuration;
   const { name } = provider;
   const [stores, place] = [storesOf(configuration, name), placeOf(provider)];
+  // Another path to the same data counts too, because a look at this process's own lock releases it.
+  const real = (path?: string) => realPath(path) ?? path;
   const ours = running && place &&
-    [...providersInUse(running)].find((each) =>
-      placeOf(running.storage.providers.get(each)!) === place
-    );
+    inUse(running).find((each) => real(placeOf(each)) === real(place))?.name;
   if (provider.type === "memory") {
     if (place) {
       await rehearseSnapshots(name, place, stores, ours ? storesOf(running, ours) : undefined);
@@ -76,9 +79,9 @@ async function rehearse(
     return;
   }
   if (provider.type === "sqlite") {
-    // Closing a file would release the locks that this process has on it.
-    if (!ours) demandLockFile(`${place}.lock`, name);
-    grantAccess(place!, provider, []);
+    const path = behindLinks(provider.filePath);
+    if (!ours) demandLockFile(`${path}.lock`, name);
+    grantAccess(path, provider, []);
   }
   await using data = await openStored(provider);
   const explained = <T>(work: () => Promise<T>) =>

@@ -40,7 +40,7 @@ export async function warnOfRestart(
   log: Log,
 ): Promise<void> {
   const { findings } = await readReferencedFiles(now, DEFAULT_LOAD_OPTIONS.readFile);
-  const { refusals, unread } = await forecastStart(now.configuration, running);
+  const { refusals, unread } = await forecastStart(now.configuration, { running });
   const own = listenersOf(running).map(({ listener }) =>
     listener.kind !== "unix" && listener.address.port
   );

@@ -6,17 +6,23 @@ import type { ConfigurationPair } from "../../config/in_force.ts";
 import { readNamedFile } from "../../platform/files.ts";
 import { settingWarnings } from "./settings.ts";
 
-export async function warningsForCheck(loaded: ConfigurationPair): Promise<string[]> {
-  const warnings = await settingWarnings(loaded);
-  return [...warnings.map(({ text }) => text), ...await ofIgnoredRoles(loaded.configuration)];
+/** @param read the providers that the check could read. It does not try the others again. */
+export async function warningsForCheck(
+  loaded: ConfigurationPair,
+  read: readonly string[],
+): Promise<string[]> {
+  const warnings = await settingWarnings(loaded, read);
+  return [...warnings.map(({ text }) => text), ...await ofIgnoredRoles(loaded.configuration, read)];
 }
 
 /** A running broker has its users in memory, and warns of them whenever they change. */
-async function ofIgnoredRoles(configuration: Configuration): Promise<string[]> {
-  if (configuration.auth?.users === undefined || configuration.mqtt.aclFile !== undefined) {
-    return [];
-  }
-  // `--strict` lists the data that cannot be read. Without it, such data gives no finding.
+async function ofIgnoredRoles(
+  configuration: Configuration,
+  read: readonly string[],
+): Promise<string[]> {
+  const { auth, mqtt } = configuration;
+  if (!auth?.users || !read.includes(auth.users.storage) || mqtt.aclFile !== undefined) return [];
+  // Data that cannot be read gives no finding.
   const users = await inspectUsers(configuration, readNamedFile).catch(() => undefined);
   const [first, ...others] = users?.values().filter(hasIgnoredRoles) ?? [];
   if (first === undefined) return [];

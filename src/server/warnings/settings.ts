@@ -24,9 +24,19 @@ export interface SettingWarning {
 /** The keys that only say where a provider is. A provider with no others may be a spare one. */
 const LOCATION_KEYS = ["type", "file_path", "snapshot_dir", "url", "schema", "password_file"];
 
-/** Call it before the providers are opened, because opening creates their files. */
-export async function settingWarnings(loaded: ConfigurationPair): Promise<SettingWarning[]> {
-  return [...await ofUnusedData(loaded), ...ofUnusedProviders(loaded), ...ofStartLink(loaded)];
+/**
+ * Call it before the providers are opened, because opening creates their files.
+ * @param readable the names of the providers to look into
+ */
+export async function settingWarnings(
+  loaded: ConfigurationPair,
+  readable: readonly string[] = [...providersInUse(loaded.configuration)],
+): Promise<SettingWarning[]> {
+  return [
+    ...await ofUnusedData(loaded, readable),
+    ...ofUnusedProviders(loaded),
+    ...ofStartLink(loaded),
+  ];
 }
 
 export function problemsOf(warnings: readonly SettingWarning[]): Problem[] {
@@ -35,15 +45,17 @@ export function problemsOf(warnings: readonly SettingWarning[]): Problem[] {
   );
 }
 
-async function ofUnusedData(loaded: ConfigurationPair): Promise<SettingWarning[]> {
+async function ofUnusedData(
+  loaded: ConfigurationPair,
+  readable: readonly string[],
+): Promise<SettingWarning[]> {
   const unused = unusedData(loaded).join(", ");
   if (unused === "") return [];
-  return (await emptyProviders(loaded.configuration)).map(({ name, unread }) => ({
+  return (await emptyProviders(loaded.configuration, readable)).map((name) => ({
     message: "a provider starts empty while stored data lies unused",
-    fields: { provider: name, unused, unread },
-    text: `provider ${name} ${unread === undefined ? "starts" : "may start"} empty, while the ` +
-      `data in ${unused} lies unused; to keep using that data, give the provider its place, or ` +
-      `migrate it${unread === undefined ? "" : ` (the provider cannot be read: ${unread})`}`,
+    fields: { provider: name, unused },
+    text: `provider ${name} starts empty, while the data in ${unused} lies unused; to keep using ` +
+      "that data, give the provider its place, or migrate it",
     problem: { kind: "unused_data", subject: name },
   }));
 }

@@ -1,18 +1,11 @@
 /** Looks for stored data that a configuration leaves behind. It changes no file. */
 import { basename, dirname, join } from "node:path/posix";
-import { providersInUse } from "../../broker/broker.ts";
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
 import { defaultLocation } from "../../config/defaults/storage.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import { DEFAULT_PROVIDER_NAME } from "../../config/table/storage.ts";
-import { errorText } from "../../platform/log/log.ts";
 import { isSnapshotFile } from "../../storage/snapshot/file_names.ts";
-
-interface EmptyProvider {
-  readonly name: string;
-  /** Why it is not certain that the provider is empty. */
-  readonly unread?: string;
-}
+import { ifReachable, inUse, placeOf, realPath } from "../places.ts";
 
 /**
  * Returns the databases and snapshot folders that no provider uses, among those that the file names
@@ -48,16 +41,16 @@ export function unusedData({ configuration, settings }: ConfigurationPair): stri
   });
 }
 
-/** Returns the providers in use that hold no data. */
-export async function emptyProviders(configuration: Configuration): Promise<EmptyProvider[]> {
-  const empty: EmptyProvider[] = [];
-  for (const provider of inUse(configuration)) {
-    const { name } = provider;
-    try {
-      if (await isEmpty(provider, configuration)) empty.push({ name });
-    } catch (error) {
-      empty.push({ name, unread: errorText(error) });
-    }
+/** Returns those of the named providers that are known to hold no data. */
+export async function emptyProviders(
+  configuration: Configuration,
+  names: readonly string[],
+): Promise<string[]> {
+  const empty: string[] = [];
+  for (const name of names) {
+    // A start reports a provider that it cannot read, and so does `--check-config --strict`.
+    const provider = configuration.storage.providers.get(name)!;
+    if (await isEmpty(provider, configuration).catch(() => false)) empty.push(name);
   }
   return empty;
 }
@@ -74,34 +67,10 @@ async function isEmpty(
   return [session.storage, retained.storage].includes(provider.name);
 }
 
-function inUse(configuration: Configuration): ProviderConfiguration[] {
-  return [...providersInUse(configuration)].map((name) =>
-    configuration.storage.providers.get(name)!
-  );
-}
-
-function placeOf(provider: ProviderConfiguration): string | undefined {
-  if (provider.type === "sqlite") return provider.filePath;
-  return provider.type === "memory" ? provider.snapshotDir : undefined;
-}
-
 function hasSnapshots(folder: string): boolean {
   return namesIn(folder).some(isSnapshotFile);
 }
 
 function namesIn(folder: string): string[] {
   return ifReachable(() => Array.from(Deno.readDirSync(folder), ({ name }) => name)) ?? [];
-}
-
-function realPath(path: string): string | undefined {
-  return ifReachable(() => Deno.realPathSync(path));
-}
-
-/** Most of the places are guesses. One that is missing or closed must not stop a start. */
-function ifReachable<T>(look: () => T): T | undefined {
-  try {
-    return look();
-  } catch {
-    return undefined;
-  }
 }

@@ -63,8 +63,8 @@ export class ConnectionLost extends Error {}
  * retry will not help, for example after a wrong password.
  */
 export class NoPrimary extends Error {
-  constructor(message: string, readonly lasting: boolean) {
-    super(message);
+  constructor(message: string, readonly lasting: boolean, options?: ErrorOptions) {
+    super(message, options);
   }
 }
 
@@ -259,6 +259,7 @@ export async function findServer(
   suspect?: ServerAddress,
 ): Promise<PostgresqlConnection> {
   const faults: string[] = [];
+  const errors: unknown[] = [];
   let lasting = false;
   for (const server of target.url.servers.toSorted((a, b) => +(a === suspect) - +(b === suspect))) {
     let connection: PostgresqlConnection | undefined;
@@ -297,6 +298,7 @@ export async function findServer(
       lasting ||= error instanceof NoPrimary
         ? error.lasting
         : /^(28|3D|42)/.test(sqlState(error) ?? "");
+      errors.push(error);
       faults.push(
         error instanceof ConnectionLost
           ? error.message
@@ -304,7 +306,7 @@ export async function findServer(
       );
     }
   }
-  throw new NoPrimary(`no server can be used: ${faults.join("; ")}`, lasting);
+  throw new NoPrimary(`no server can be used: ${faults.join("; ")}`, lasting, { cause: errors });
 }
 
 /**

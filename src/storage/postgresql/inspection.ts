@@ -139,11 +139,20 @@ export class PostgresqlInspection implements StoredData, Runner {
   explain(error: unknown): Error {
     const place = placeOf(this.settings);
     const passing = error instanceof ConnectionLost ||
-      error instanceof NoPrimary && !error.lasting || PASSING.test(sqlState(error) ?? "");
+      error instanceof NoPrimary && (!error.lasting || [error.cause].flat().some(refusesCaller)) ||
+      PASSING.test(sqlState(error) ?? "");
     return passing ? new Unreadable(`${place}: ${errorText(error)}`) : storageFailure(error, place);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#connection?.end();
   }
+}
+
+/**
+ * Returns true if `pg_hba.conf` refuses this machine or this user of the system. The broker may run
+ * as another. An unknown role has the same SQLSTATE, but comes from another file of the server.
+ */
+function refusesCaller(error: unknown): boolean {
+  return sqlState(error) === "28000" && (error as { file?: string }).file === "auth.c";
 }

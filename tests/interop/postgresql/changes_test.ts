@@ -39,6 +39,18 @@ Deno.test("S250 N33 N34 the check foretells a start on PostgreSQL", async (t) =>
     assert.deepEqual([code, stderr], [0, ""]);
     assert.match(stdout, /^not read: provider store: /m);
   });
+  await t.step("a login that depends on who asks is listed, and is no error", async () => {
+    const rules = `${server.folder}/data/pg_hba.conf`;
+    Deno.writeTextFileSync(
+      rules,
+      `host all stranger 127.0.0.1/32 reject\n${Deno.readTextFileSync(rules)}`,
+    );
+    await server.set("work_mem", "5MB"); // This waits until the server has read its files again.
+    plant.configure({ ...good, url: url.replace("saguin:", "stranger:") });
+    const { code, stdout, stderr } = await check(broker, "--strict");
+    assert.deepEqual([code, stderr], [0, ""]);
+    assert.match(stdout, /^not read: provider store: .*pg_hba/m);
+  });
   await t.step({
     name: "release 3d60cf96 opens the schema",
     ignore: !hasHistory(),

@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { command } from "../../cli/checked.ts";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { published } from "../../support/clients.ts";
+import { freePort } from "../../support/ports.ts";
 import { WireClient } from "../../support/wire.ts";
-import { serverOfFile, versions } from "./support/server.ts";
+import { serverOfFile, urlOf, versions } from "./support/server.ts";
 
 const server = await serverOfFile(versions(false).at(-1));
 
@@ -21,5 +22,8 @@ Deno.test("S240 an empty PostgreSQL schema beside an unused database is warned o
   await published(client, "a", "1", { retain: true });
   assert.equal(await warnings(), "");
   broker.configure((place) => configurationText(place, { url: `${server.url}_missing` }));
-  assert.match(await warnings(), /provider store may start empty.*cannot be read/);
+  assert.match(await warnings(), /^warning: the broker will not start: .*does not exist\n$/);
+  // After a migration the old file is still there, which is no finding while the server is down.
+  broker.configure((place) => configurationText(place, { url: urlOf({ port: freePort() }) }));
+  assert.equal(await warnings(), "");
 });
