@@ -22,25 +22,35 @@ async function commits(site: Site): Promise<number> {
   return counts.reduce((sum, [, count]) => sum + Number(count), 0);
 }
 
-Deno.test("D18.25 a busy topic's records share commits, and a refusal keeps their order", async (t) => {
+async function drains(t: Deno.TestContext, direction: "in" | "out"): Promise<void> {
   const channels = (more = "") => `log: {type: append}\norders: {type: append${more}}`;
+  const target = { port: 0 };
+  using link = new BadLink(target);
+  const topics = ["log/#", "orders/#", "plain/#"].map((filter) => rule(direction, filter));
+  const bridges = { up: to(link, topics) };
+  const receiving = direction === "in" ? { bridges } : {};
+  const broker = "limits: {max_message_size: 4KiB}";
+  link.open = false;
   await using centre = await Site.start({
+    ...receiving,
+    broker,
     channels: channels(", max_bytes: 64KiB"),
-    broker: "limits: {max_message_size: 4KiB}",
   });
-  using link = new BadLink(centre);
-  const topics = ["log/#", "orders/#", "plain/#"].map((filter) => rule("out", filter));
-  await using gateway = await Site.start({ bridges: { up: to(link, topics) } });
+  await using gateway = await Site.start(direction === "out" ? { bridges } : {});
+  const [bridging, peer] = direction === "in" ? [centre, gateway] : [gateway, centre];
+  target.port = peer.port;
+  link.open = true;
+  await bridging.bridge((it) => it.state === "connected" && !it.healing);
   const backlog = async (topic: string, retain = false) => {
     link.open = false;
     link.cut();
-    await gateway.bridge(({ state }) => state !== "connected");
+    await bridging.bridge(({ state }) => state !== "connected");
     const lines = await fill(gateway, topic, retain);
     link.open = true;
     return lines;
   };
 
-  for (const [topic, retain] of [["log/a", false], ["plain/a", true]] as const) {
+  for (const [topic, retain] of [["log/a", false], ["plain/a", direction === "out"]] as const) {
     await t.step(topic, async () => {
       using ear = await Ear.at(centre, topic, 1);
       const lines = await backlog(topic, retain);
@@ -52,9 +62,17 @@ Deno.test("D18.25 a busy topic's records share commits, and a refusal keeps thei
 
   await t.step("a channel that fills up", async () => {
     const lines = await backlog("orders/a");
-    await gateway.bridge(({ held }) => held);
-    await centre.crash({ channels: channels() });
+    if (direction === "out") await gateway.bridge(({ held }) => held);
+    else await centre.said(/a bridge cannot store what comes in/);
+    await centre.crash({ ...receiving, channels: channels() });
     using ear = await Ear.at(centre, "orders/a", 1);
     assert.deepEqual(await ear.upTo(lines), lines);
   });
-});
+}
+
+for (const direction of ["out", "in"] as const) {
+  Deno.test(
+    `D18.25 a busy topic of an ${direction} rule shares commits, and a refusal keeps its order`,
+    (t) => drains(t, direction),
+  );
+}

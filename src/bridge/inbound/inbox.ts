@@ -1,6 +1,7 @@
 import type { ClientAccess } from "../../auth/acl/access.ts";
 import { newestRecords } from "../../storage/newest_records.ts";
 import { arrivalOf, type RelayedRequest } from "../../broker/peers/relays.ts";
+import { JointWrite, SINGLY_AFTER_FAILURE } from "../../broker/publishing/joint_write.ts";
 import type { Refusal } from "../../broker/refusals/reason.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Timer } from "../../platform/time/timers.ts";
@@ -44,7 +45,7 @@ interface InboxEntry {
  *
  * To keep a topic in order, a message waits until the previous message of the topic is stored.
  * Without this wait, nearly full storage could refuse a large message and accept a smaller, later
- * one.
+ * one. The messages that have waited for one commit are stored in the next, as one joint write.
  */
 export class Inbox {
   readonly retry: Retry;
@@ -66,6 +67,8 @@ export class Inbox {
   #bytes = 0;
   #storageAway = false;
   #overtaking = 0;
+  /** How many more messages are stored singly. */
+  #singly = 0;
   #pumping = false;
   #screening = false;
   #unflushed = 0;
@@ -252,7 +255,11 @@ export class Inbox {
     if (this.#pumping) return;
     this.#pumping = true;
     for (let next; this.reason === undefined && (next = this.#fresh.peek());) {
-      const { topic } = next.request!;
+      if (next.request === undefined) {
+        this.#fresh.shift();
+        continue;
+      }
+      const { topic } = next.request;
       const busy = this.#busy.get(topic) ?? 0;
       const waits = next.packet.qos > 0 && busy >= this.deps.settings.inflightPerTopic;
       if (waits || this.deps.stopped || this.#screening) break;
@@ -261,8 +268,7 @@ export class Inbox {
         if (busy === 0) void this.#screen(next);
         break;
       }
-      this.#busy.set(topic, busy + 1);
-      this.#store(this.#fresh.shift()!);
+      this.#storeNext();
     }
     this.#pumping = false;
     this.#acknowledge();
@@ -273,15 +279,67 @@ export class Inbox {
     const refused = await this.screening.refuses(entry.packet, entry.request!);
     this.#screening = false;
     entry.screened = true;
-    if (refused) this.#fresh.shift()!.request = undefined;
+    if (refused) entry.request = undefined;
     this.#pump();
   }
 
-  #store(entry: InboxEntry): void {
+  #takeNext(): InboxEntry {
+    const entry = this.#fresh.shift()!;
+    const { topic } = entry.request!;
+    this.#busy.set(topic, (this.#busy.get(topic) ?? 0) + 1);
+    return entry;
+  }
+
+  /** Stores the next message, together with those of its topic that directly follow it. */
+  #storeNext(): void {
+    const first = this.#takeNext();
+    const way = this.#singly-- > 0 || this.#fresh.length === 0 ? undefined : this.#wayOf(first);
+    const joins = () => this.#wayOf(this.#fresh.peek()) === way;
+    if (way === undefined || !joins()) return this.#store(first);
+    const joint = new JointWrite(() => this.#singly = SINGLY_AFTER_FAILURE);
+    const followers: InboxEntry[] = [];
+    let open = 1;
+    // The followers that were not stored return to the queue, where they wait for the first.
+    const answered = () => {
+      if (--open > 0) return;
+      const unstored = followers.filter(({ request }) => request !== undefined);
+      for (const { request } of unstored) this.#idle(request!.topic);
+      this.#fresh.unshift(unstored);
+      if (unstored.length > 0) queueMicrotask(() => this.#pump());
+    };
+    const follow = () => {
+      const entry = this.#takeNext();
+      followers.push(entry);
+      open++;
+      this.#store(entry, joint, (refusal) => {
+        if (refusal === undefined) this.#stored(entry);
+        answered();
+      });
+    };
+    let goesOn = joint.add(() => this.#store(first, joint));
+    while (goesOn && joins()) goesOn = joint.add(follow);
+    joint.submit();
+    answered();
+  }
+
+  /** Returns undefined if the message must be stored by itself. */
+  #wayOf(entry: InboxEntry | undefined): string | undefined {
+    if (entry?.request === undefined) return undefined;
+    const { packet, request } = entry;
+    const isSpecial = this.screening.isForTables(request) ||
+      this.screening.concerns(packet, request);
+    return isSpecial ? undefined : this.broker.peers.publisher.wayOf(request);
+  }
+
+  #store(
+    entry: InboxEntry,
+    joint?: JointWrite,
+    decided = (refusal: Refusal | undefined) =>
+      refusal === undefined || refusal.passedOn ? this.#stored(entry) : this.#hold(entry, refusal),
+  ): void {
     const request = entry.request!;
-    const answered = (_token: number, refusal: Refusal | undefined) =>
-      refusal === undefined || refusal.passedOn ? this.#stored(entry) : this.#hold(entry, refusal);
-    const callback = { answered, silentAtQos0: entry.packet.qos === 0 };
+    const answered = (_token: number, refusal: Refusal | undefined) => decided(refusal);
+    const callback = { answered, joint, silentAtQos0: entry.packet.qos === 0 };
     const { publisher } = this.broker;
     const rules = this.#access?.rules;
     if (this.screening.isForTables(request)) {
@@ -290,15 +348,16 @@ export class Inbox {
       this.screening.storing(request);
       publisher.publish(request, this.#clientId, callback, 0, rules);
     }
-    // The bridge's receive window already limits its load. Clear the flag so that no client is
-    // paused because of the bridge.
   }
 
-  #stored(entry: InboxEntry): void {
-    const { topic } = entry.request!;
+  #idle(topic: string): void {
     const busy = this.#busy.get(topic)! - 1;
     if (busy === 0) this.#busy.delete(topic);
     else this.#busy.set(topic, busy);
+  }
+
+  #stored(entry: InboxEntry): void {
+    this.#idle(entry.request!.topic);
     this.screening.stored(entry.packet, entry.request!);
     entry.request = undefined;
     if (this.#refused.delete(entry) && this.#refused.size === 0) {

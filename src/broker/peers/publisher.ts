@@ -79,19 +79,17 @@ export class PeerPublisher extends Publisher {
     // The rules are checked again when the message's turn comes, and cannot wait for a back end then.
     const release = rules?.asked?.keep("write", relayed.topic);
     let backpressure = NO_BACKPRESSURE;
-    const { topic, qos, retain, payload, arrival } = relayed;
-    const isPlain = arrival.turn !== undefined && qos > 0 && newerAtArrival === undefined &&
-      !this.#isCopy(relayed);
+    const { arrival } = relayed;
     this.peers.relays.take(
       callback,
       relayed,
       arrival,
-      isPlain ? `${qos} ${retain} ${payload.length === 0} ${topic}` : undefined,
+      arrival.turn && newerAtArrival === undefined ? this.wayOf(relayed) : undefined,
       (refusal) => {
         release?.();
         callback.answered(token, refusal);
       },
-      (answer, joint) =>
+      (answer, joint = callback.joint) =>
         this.#unlessOutdated(relayed, answer, () => {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
@@ -134,9 +132,19 @@ export class PeerPublisher extends Publisher {
     this.#lookingUp.set(topic, turn);
   }
 
+  /**
+   * Returns a text that is equal for bridged messages which take the same way through the broker, and
+   * can therefore share a `JointWrite`. Returns undefined for a message that cannot.
+   */
+  wayOf(request: RelayedRequest): string | undefined {
+    const { topic, qos, retain, payload, arrival } = request;
+    if (qos === 0 || this.#isCopy(request)) return undefined;
+    return `${qos} ${arrival?.qos} ${retain} ${payload.length === 0} ${topic}`;
+  }
+
   /** A fetched copy of a value has no id, and a sent one has a new id. */
-  #isCopy({ topic, retain, arrival }: PublishRequest & { readonly arrival: Arrival }): boolean {
-    return arrival.receivedMs !== undefined &&
+  #isCopy({ topic, retain, arrival }: RelayedRequest): boolean {
+    return arrival?.receivedMs !== undefined &&
       setsValue(this.destinations.routes.holder(topic), retain) &&
       (arrival.id === undefined || isRenamed(arrival));
   }

@@ -194,7 +194,7 @@ export class Relays {
    * Stores a message from another broker, unless it is a duplicate or is looping. If the message
    * has sequence numbers, it first waits for the previous message of its topic.
    * @param link the connection on which the message arrived
-   * @param route see `TopicOrder.take`
+   * @param way see `PeerPublisher.wayOf`
    * @param answer always called with the result
    * @param store writes the message
    */
@@ -202,7 +202,7 @@ export class Relays {
     link: object,
     content: TopicAndPayload,
     arrival: Arrival,
-    route: string | undefined,
+    way: string | undefined,
     answer: Answer,
     store: (answer: Answer, joint?: JointWrite) => void,
   ): void {
@@ -211,7 +211,7 @@ export class Relays {
     if (topicOrder === undefined) this.#topicOrders.set(link, topicOrder = new TopicOrder());
     topicOrder.take(
       arrival.turn,
-      route,
+      way,
       answer,
       (decided, joint) => this.#once(content, arrival, decided, (told) => store(told, joint)),
     );

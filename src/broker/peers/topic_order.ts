@@ -1,5 +1,5 @@
 import { Reason, type Refusal } from "../refusals/reason.ts";
-import { JointWrite } from "../publishing/joint_write.ts";
+import { JointWrite, SINGLY_AFTER_FAILURE } from "../publishing/joint_write.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
 
 export interface SequenceNumbers {
@@ -26,7 +26,7 @@ export const OUT_OF_TURN: Refusal = {
 
 /** A message that is not yet stored or refused. */
 interface OpenTurn extends SequenceNumbers {
-  readonly route: string | undefined;
+  readonly way: string | undefined;
   readonly answer: RefusalCallback;
   readonly store: (answer: RefusalCallback, joint?: JointWrite) => void;
   readonly followers: OpenTurn[];
@@ -47,17 +47,17 @@ export class TopicOrder {
   readonly #stored = new Float64Array(KNOWN);
   /** By sequence number. The connection's in-flight limit bounds the size of the map. */
   readonly #open = new TurnoverMap<number, OpenTurn>();
-  /** How many more messages are stored singly. Those of a failed joint write must be sent again. */
+  /** How many more messages are stored singly. */
   #singly = 0;
 
-  /** @param route equal for messages that take the same way through the broker, if that is known */
+  /** @param way see `PeerPublisher.wayOf` */
   take(
     { own, after }: SequenceNumbers,
-    route: string | undefined,
+    way: string | undefined,
     answer: RefusalCallback,
     store: OpenTurn["store"],
   ): void {
-    const turn = { own, after, route, answer, store, followers: [] };
+    const turn = { own, after, way, answer, store, followers: [] };
     const before = this.#open.get(after);
     this.#open.set(own, turn);
     if (before === undefined) this.#proceed(turn);
@@ -71,7 +71,7 @@ export class TopicOrder {
     }
     if (this.#singly > 0) this.#singly--;
     if (this.#singly > 0 || joinable(first) === undefined) return this.#store(first);
-    const joint = new JointWrite(() => this.#singly = KNOWN);
+    const joint = new JointWrite(() => this.#singly = SINGLY_AFTER_FAILURE);
     let turn = first;
     for (let next; joint.add(() => this.#store(turn, joint)) && (next = joinable(turn));) {
       next.joinedTo = turn;
@@ -104,6 +104,6 @@ export class TopicOrder {
 }
 
 /** Returns the message that waits behind `turn`, if the two can share a write. */
-function joinable({ route, followers: [next] }: OpenTurn): OpenTurn | undefined {
-  return route !== undefined && next?.route === route ? next : undefined;
+function joinable({ way, followers: [next] }: OpenTurn): OpenTurn | undefined {
+  return way !== undefined && next?.way === way ? next : undefined;
 }

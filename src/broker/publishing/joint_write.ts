@@ -4,6 +4,9 @@ import { type Provider, type PublishEntry, StorageFailure } from "../../storage/
 const MOST_BYTES = 4 * 1024 * 1024;
 const MOST_REACH = 16 * 1024;
 
+/** A failed joint write wastes work, so this many messages after it should be stored singly. */
+export const SINGLY_AFTER_FAILURE = 1_024;
+
 /** What a publish is told if it was not stored because the joint write failed. */
 export const NOT_TRIED = new StorageFailure("failed", "a write that it was part of has failed");
 
