@@ -1,0 +1,38 @@
+/** The settings that tests/interop/converted_bridges_test.ts does not play. */
+import assert from "node:assert/strict";
+import { parse } from "yaml";
+import { Certified } from "../support/certificates.ts";
+import { translated } from "./translated.ts";
+
+function converted(lines: string) {
+  const { text, said } = translated({
+    "mosquitto.conf": `connection up\naddress peer.example\ntopic a in 1\n${lines}`,
+    "ca.pem": Certified.authority("plant").cert,
+  });
+  return { said, ...parse(text("saguin.yaml")!).bridges.up };
+}
+
+Deno.test("R10 bridge_insecure skips the host name only under the bridge's own authority", () => {
+  assert.equal(converted("bridge_insecure true\nbridge_cafile ca.pem").verify_host_name, false);
+  const open = converted("bridge_insecure true\nbridge_tls_use_os_certs true");
+  assert.equal(open.verify_host_name, undefined);
+  assert.match(open.said, /bridge_insecure needs the peer's own authority/);
+});
+
+Deno.test("R10 a session expiry counts only over MQTT 5, and not with cleansession", () => {
+  const session = (lines: string) => {
+    const up = converted(`bridge_session_expiry_interval 60\n${lines}`);
+    return [up.protocol_version, up.clean_session, up.session_expiry];
+  };
+  const five = "bridge_protocol_version mqttv50";
+  assert.deepEqual(session(""), ["3.1.1", undefined, "365d"]);
+  assert.deepEqual(session(five), ["5", undefined, "60s"]);
+  assert.deepEqual(session(`${five}\ncleansession true`), ["5", true, undefined]);
+});
+
+Deno.test("R10 max_inflight_messages is kept, with mosquitto's default", () => {
+  const limit = (line: string) =>
+    translated({ "mosquitto.conf": line }).broker.limits.max_inflight_messages;
+  const lines = ["", "max_inflight_messages 1", "max_inflight_messages 0"];
+  assert.deepEqual(lines.map(limit), [20, 1, undefined]);
+});
