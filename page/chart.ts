@@ -149,7 +149,7 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
     {
       ...size(),
       ms: 1,
-      padding: small ? [2, 0, 2, 0] : isTimeline ? [0, 18, 0, 10] : [10, 18, 0, 0],
+      padding: small ? [2, 0, 2, 0] : isTimeline ? [0, 18, 0, 10] : [10, 22, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: live.events.zoom !== undefined, setScale: false } },
       scales: {

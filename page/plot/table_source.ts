@@ -240,12 +240,15 @@ export async function fromColumn(source: PlotSource, range: PlotRange): Promise<
   const found = tables.rows.find((row) => row.table === name);
   if (found === undefined) throw new Error(`There is no table ${name}.`);
   const table = selected(found, source);
+  const column = table.columns.find(({ name }) => name === field);
+  if (!column && table.columns.some(({ level }) => !level)) {
+    throw new Error(`The table ${name} has no column ${field}.`);
+  }
   const { rows, total, booleans } = await askInTime<DeviceAnswer>(
     devicesQuery(table, { ...table.selection, has: field, limit: MOST_IN_LEGEND }),
   );
   const known = rows.filter((row) => !isBirth(row, table.selection));
   const isMany = known.length > MOST_LINES || total > MOST_IN_LEGEND;
-  const column = table.columns.find(({ name }) => name === field);
   const isText = column
     ? column.type === "TEXT"
     : known.length > 0 && known.every((row) => typeof row[field] === "string");

@@ -114,7 +114,11 @@ export class DeviceList {
   /** Returns the position of a column in a row, or -1 for no column. */
   #placeOf(name: string | undefined): number {
     if (name === undefined || this.#names.includes(name)) return this.#names.indexOf(name!);
-    throw new BadParameter(`sort and has take one of ${this.#names.join(", ")}`);
+    throw new BadParameter(
+      `sort or has names a column that the recent rows lack; write one of ${
+        this.#names.join(", ")
+      }`,
+    );
   }
 
   /** Returns the rows that a topic got last, with the newest time first. */
