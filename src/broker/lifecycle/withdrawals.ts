@@ -77,7 +77,7 @@ export class Withdrawals {
       writes.push(sessions.inTurn(session.clientId, async () => session.ended || await work()));
     const lapse = sessionLapse(session, access);
     // Discard the Will first, or closing the connection would publish it.
-    this.#checkWill(session, lapse?.keepsWill === false, ended);
+    this.#checkWill(session, lapse !== undefined && !lapse.keepsWill, ended);
     const mayNotBeDurable = session.durable && rules?.denies("persistent");
     if (session.link !== undefined && (lapse !== undefined || mayNotBeDurable)) {
       const reason = lapse?.why ?? "the roles of this client deny sessions that are kept";
