@@ -4,7 +4,8 @@
  * the same readings and their hourly figures every 30 s, and deletes expired rows in one statement.
  *
  * Retention deletes a tenth of a table at a time, so one sweep is measured apart and divided by its
- * rows. Both parts end with a checkpoint. Flushes are counted with strace, if it is installed.
+ * rows. Both parts end with a checkpoint, which a real house makes less often. Flushes are counted
+ * with strace, if it is installed.
  *
  *     deno run -A bench/card.ts --seconds 120
  */

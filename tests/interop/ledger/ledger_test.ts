@@ -66,6 +66,13 @@ Deno.test("the fixed seeds bring a gateway to both databases, and to a centre th
   assert.ok(met.has("gateway and kill"), "add a seed that kills the centre of a gateway");
 });
 
+Deno.test("the fixed seeds bring waiting rows together with every fault that a table meets", () => {
+  const met = new Set(SEEDS.flatMap((seed) => pairsOf(planOf(seed))));
+  const wanted = allPairs().filter((pair) => pair.startsWith("ingest and "))
+    .map((pair) => pair.replace("ingest", "waiting rows"));
+  assert.deepEqual(wanted.filter((pair) => !met.has(pair)), [], "add a seed that has these");
+});
+
 const asked = Deno.env.get("SAGUIN_SEED")?.split(",").map((text) => numberIn("SAGUIN_SEED", text));
 const minutes = numberIn(
   "SAGUIN_LEDGER_MINUTES",

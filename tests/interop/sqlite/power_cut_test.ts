@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText, runToEnd } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
+import { openDatabase } from "../../support/database.ts";
 import { seeded } from "../../support/random.ts";
 import { patient, sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -44,6 +45,7 @@ function isFrozen(pid: number): boolean {
 async function publishUntilCut(client: WireClient, topic: string, times: number[]): Promise<void> {
   for (;; await sleep(2)) {
     const packetId = 1 + times.length;
+    await client.publish({ topic: "waiting/reading", payload: "0", qos: 0 });
     await client.publish({ topic, payload: `${times.length}`, qos: 1, packetId });
     const [answer] = await client.some();
     assert.ok(answer.type === "puback" && answer.reasonCode < 0x80, "a publish was refused");
@@ -74,7 +76,11 @@ async function delivered(port: number): Promise<number[][]> {
 async function cut(acknowledge: "committed" | "synced", folder: string, loadMs: number) {
   const start = (database: string) =>
     BrokerProcess.start((place) =>
-      configurationText({ ...place, database }, { acknowledge, channels: "log: {type: append}" })
+      configurationText({ ...place, database }, {
+        acknowledge,
+        channels: "log: {type: append}",
+        ingest: 'routes: [{filter: "+/reading", table: readings, qos0_commit_interval: 1m}]',
+      })
     );
   const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
   run("mkfs.ext4", "-q", "-F", "-b", "4096", image, "256M");
@@ -118,11 +124,54 @@ async function cut(acknowledge: "committed" | "synced", folder: string, loadMs: 
   assert.equal((await runToEnd(["--check-storage", card.database])).code, 0);
 }
 
+/** Cuts the power while QoS 0 rows wait, and no acknowledgement asks for a flush. */
+async function cutWaitingRows(acknowledge: "committed" | "synced", folder: string, loadMs: number) {
+  const ingest = "routes: [{filter: plain/#, table: readings, columns: {n: INTEGER}, " +
+    "qos0_commit_interval: 2s, rollups: [{table: hourly, values: [n]}]}]";
+  const mayLoseMs = 3_000 + MAY_LOSE_MS;
+  const start = (database: string) =>
+    BrokerProcess.start((place) =>
+      configurationText({ ...place, database }, { acknowledge, ingest })
+    );
+  const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
+  run("mkfs.ext4", "-q", "-F", "-b", "4096", image, "256M");
+  const times: number[] = [];
+  {
+    using card = mounted(image);
+    await using broker = await start(card.database);
+    using client = await WireClient.connected(broker.port);
+    for (const end = performance.now() + mayLoseMs + loadMs; performance.now() < end;) {
+      await client.publish({ topic: TOPICS[1], payload: `{"n":${times.length}}`, qos: 0 });
+      times.push(performance.now());
+      await sleep(5);
+    }
+    broker.signal("SIGSTOP");
+    await until("the broker to freeze", () => isFrozen(broker.pid));
+    run("cp", "--sparse=always", image, copy);
+    await broker.kill();
+  }
+  using card = mounted(copy);
+  await using broker = await start(card.database);
+  {
+    using database = openDatabase(card.database);
+    const numbers = database.prepare("SELECT n FROM readings ORDER BY _id").all().map(({ n }) => n);
+    assert.deepEqual(numbers, numbers.map((_, number) => number), "the rows have a gap");
+    const lostMs = times.at(-1)! - (times[numbers.length] ?? times.at(-1));
+    assert.ok(lostMs < mayLoseMs, `the last ${lostMs} ms are lost`);
+    const counted = database.prepare("SELECT sum(n_count) AS rows FROM hourly");
+    await until("the rollup", () => counted.get()!.rows === numbers.length);
+  }
+  await broker.stop();
+  assert.equal((await runToEnd(["--check-storage", card.database])).code, 0);
+}
+
 for (
-  const [acknowledge, loses] of [["synced", "nothing"], [
-    "committed",
-    "only its last flush interval",
-  ]] as const
+  const [acknowledge, loses, cutOnce] of [
+    ["synced", "nothing", cut],
+    ["committed", "only its last flush interval", cut],
+    ["synced", "only the QoS 0 rows that may wait", cutWaitingRows],
+    ["committed", "only the QoS 0 rows that may wait", cutWaitingRows],
+  ] as const
 ) {
   Deno.test(
     `${acknowledge} loses ${loses} when the power is cut`,
@@ -132,7 +181,7 @@ for (
       for (let round = 0; round < CAMPAIGN; round++) {
         const folder = Deno.makeTempDirSync({ dir: "/var/tmp", prefix: "saguin-cut-" });
         try {
-          await cut(acknowledge, folder, random.below(1_500));
+          await cutOnce(acknowledge, folder, random.below(1_500));
         } finally {
           Deno.removeSync(folder, { recursive: true });
         }
