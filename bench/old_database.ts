@@ -13,7 +13,7 @@ import { BrokerProcess, configurationText } from "../tests/support/broker_proces
 import { openDatabase } from "../tests/support/database.ts";
 import { freePort } from "../tests/support/ports.ts";
 import { sleep, until } from "../tests/support/wait.ts";
-import { readBytes, table, threadMicros, whole } from "./support/measure.ts";
+import { median, readBytes, table, threadMicros, whole } from "./support/measure.ts";
 
 const { values } = parseArgs({
   options: {
@@ -26,7 +26,8 @@ const [HOUR_MS, DAY_MS, PAGE_BYTES, SHOWN_DEVICES] = [3_600_000, 86_400_000, 512
 const DEVICES = 20;
 const APART_MS = values.smoke ? HOUR_MS : 120_000;
 const ROWS = Number(values.days) * DAY_MS / APART_MS * DEVICES;
-const [ROLLUPS, REST_MS] = values.smoke ? [2, 100] : [200, 10_000];
+const [ROLLUPS, REST_MS] = values.smoke ? [2, 10] : [200, 4_000];
+const ROUNDS = values.smoke ? 1 : 5;
 const end = Math.floor(Date.now() / HOUR_MS) * HOUR_MS;
 const port = freePort();
 
@@ -37,7 +38,7 @@ interface Cost {
 const lines: string[][] = [];
 
 if (/queries|backup/.test(values.only)) {
-  await using broker = await start([route("zigbee", true)]);
+  await using broker = await start([route("zigbee", true)], port);
   await fill(broker);
   if (values.only.includes("queries")) await queries(broker);
   await broker.stop();
@@ -51,10 +52,12 @@ function route(name: string, hasRollup: boolean): string {
   const rollup = `{table: ${name}_hourly, every: 1h, by: [device], ` +
     "values: [temperature, humidity], retention_period: 400d}";
   return `- {filter: ${name}/+, table: ${name}, levels: {device: 2}, retention_period: 400d, ` +
-    `columns: {temperature: REAL, humidity: REAL}${hasRollup ? `, rollups: [${rollup}]` : ""}}`;
+    `columns: {temperature: REAL, humidity: REAL, pressure: REAL}${
+      hasRollup ? `, rollups: [${rollup}]` : ""
+    }}`;
 }
 
-function start(routes: readonly string[]): Promise<BrokerProcess> {
+function start(routes: readonly string[], port: number): Promise<BrokerProcess> {
   return BrokerProcess.start((place) =>
     configurationText(place, {
       providerKeys: `page_size: ${PAGE_BYTES}`,
@@ -85,6 +88,10 @@ async function costOf(pid: number, work: () => unknown): Promise<Cost> {
   return { pages, ms: (micros() - before.micros) / 1_000 };
 }
 
+function middleOf(costs: readonly Cost[]): Cost {
+  return { pages: median(costs.map(({ pages }) => pages)), ms: median(costs.map(({ ms }) => ms)) };
+}
+
 function report(name: string, own: Cost, floor: Cost): void {
   const cells = (of: keyof Cost) => [
     whole(own[of]),
@@ -100,15 +107,20 @@ async function queries(broker: BrokerProcess): Promise<void> {
     assert.equal(response.status, 200, query);
     return await response.json();
   };
-  /** A restart empties SQLite's caches, and a query without rows loads the code. */
+  using database = openDatabase(broker.database);
+  database.exec("CREATE TABLE bench(n)");
   const ask = async (query: string, source = "zigbee") => {
-    await broker.stop();
-    await broker.startAgain();
-    await get("/last?to=1");
-    return await costOf(broker.pid, async () => {
-      const answer = await get(query);
-      assert.ok(answer.source === source && answer.rows.length > 0, query);
-    });
+    const costs: Cost[] = [];
+    while (costs.length < ROUNDS) {
+      // Another program's commit empties SQLite's caches.
+      database.exec("INSERT INTO bench VALUES (1)");
+      const cost = await costOf(broker.pid, async () => {
+        const answer = await get(query);
+        assert.ok(answer.source === source && answer.rows.length > 0, query);
+      });
+      costs.push(cost);
+    }
+    return middleOf(costs);
   };
   const byTopic = await ask("/last?by=_topic&values=temperature");
   report(
@@ -117,6 +129,11 @@ async function queries(broker: BrokerProcess): Promise<void> {
     byTopic,
   );
   report("last of one device, beside all topics", await ask("/last?device=sensor-7"), byTopic);
+  report(
+    "last of a value that no row has, beside all topics",
+    await ask("/last?by=device&values=temperature,pressure"),
+    byTopic,
+  );
   // The page asks for a week of the devices that it shows, in at most 800 buckets.
   const shown = Array.from({ length: SHOWN_DEVICES }, (_, i) => `&device=sensor-${i}`).join("");
   const plot = `/series?by=device&values=temperature&figures=count,avg,min,max,last${shown}` +
@@ -151,14 +168,14 @@ async function checks(path: string): Promise<void> {
 async function idleRollups(): Promise<void> {
   const rest = async (hasRollups: boolean) => {
     const routes = Array.from({ length: ROLLUPS }, (_, i) => route(`table${i}`, hasRollups));
-    await using broker = await start(routes);
-    // The garbage of the start is collected meanwhile.
-    await sleep(1.5 * REST_MS);
-    return await costOf(broker.pid, () => sleep(REST_MS));
+    await using broker = await start(routes, freePort());
+    const cost = () => costOf(broker.pid, () => sleep(REST_MS));
+    // The start's work ends first. The median leaves out the collection of its garbage.
+    for (let left = 2 * ROUNDS; left > 0 && (await cost()).pages > 1;) left--;
+    const costs: Cost[] = [];
+    while (costs.length < 2 * ROUNDS) costs.push(await cost());
+    return middleOf(costs);
   };
-  report(
-    `${REST_MS / 1_000} s of ${ROLLUPS} idle rollups, beside none`,
-    await rest(true),
-    await rest(false),
-  );
+  const [own, floor] = await Promise.all([rest(true), rest(false)]);
+  report(`${REST_MS / 1_000} s of ${ROLLUPS} idle rollups, beside none`, own, floor);
 }

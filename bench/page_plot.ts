@@ -10,7 +10,7 @@ import { BrokerProcess, configurationText } from "../tests/support/broker_proces
 import { openDatabase } from "../tests/support/database.ts";
 import { freePort } from "../tests/support/ports.ts";
 import { until } from "../tests/support/wait.ts";
-import { table, whole } from "./support/measure.ts";
+import { readBytes, table, whole } from "./support/measure.ts";
 
 const { values } = parseArgs({
   options: {
@@ -53,11 +53,9 @@ await until("the rollup", () => counted.get()!.n === ROWS, 300_000, 500);
 
 /** The process reads little else, so its reads stand for those of the database. */
 async function pagesRead(work: () => Promise<unknown>): Promise<string> {
-  const bytes = () =>
-    Number(/rchar: (\d+)/.exec(Deno.readTextFileSync(`/proc/${broker.pid}/io`))![1]);
-  const before = bytes();
+  const before = readBytes(broker.pid);
   await work();
-  return whole((bytes() - before) / pageBytes);
+  return whole((readBytes(broker.pid) - before) / pageBytes);
 }
 
 await using browser = Browser.start();
