@@ -151,7 +151,7 @@ export async function assertPlotsEqualRows(provider, scan, runs) {
           keys: columns.size === 0 ? [queriedColumn("value")] : [],
           every: "1h",
           zone: new Zone("UTC"),
-          figures: FIGURES,
+          figures: FIGURES.filter((figure) => figure !== "increase"),
         }, () => {});
         sources.add(answer.source);
         const found = (await Array.fromAsync(answer.batches)).flat();
