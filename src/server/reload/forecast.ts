@@ -1,9 +1,10 @@
 /** What a reload learns about the whole new file, also about the parts that wait for a restart. */
 import { providersInUse } from "../../broker/broker.ts";
-import type { Configuration } from "../../config/configuration.ts";
+import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import { timeColumnOf } from "../../config/ingest/table.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../config/walk.ts";
+import type { Loss } from "../../ingest/losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { forecastStart } from "../forecast/data.ts";
 import { listenersOf, tryPorts } from "../forecast/ports.ts";
@@ -21,10 +22,12 @@ export async function tablesToHold(
 ): Promise<Set<string>> {
   const name = (running.ingest ?? now.ingest)!.storage;
   if (!providersInUse(running).has(name)) return new Set();
-  const losses = await lossesIn(running.storage.providers.get(name)!, now).catch((error) => {
-    log.warn("the stored tables were not compared with the file", { error: errorText(error) });
-    return [];
-  });
+  const losses = await newLosses(running.storage.providers.get(name)!, running, now).catch(
+    (error) => {
+      log.warn("the stored tables were not compared with the file", { error: errorText(error) });
+      return [];
+    },
+  );
   logLosses(losses, log);
   const timeIn = ({ ingest }: Configuration, name: string) =>
     ingest?.tables.filter((table) => table.name === name).map(timeColumnOf).join();
@@ -32,6 +35,17 @@ export async function tablesToHold(
     losses.filter(({ table, ofTime }) => ofTime && timeIn(running, table) !== timeIn(now, table))
       .map(({ table }) => table),
   );
+}
+
+/** Leaves out what the running configuration has already put out of reach, such as a former table. */
+async function newLosses(
+  provider: ProviderConfiguration,
+  running: Configuration,
+  now: Configuration,
+): Promise<Loss[]> {
+  const losses = await lossesIn(provider, now);
+  const earlier = losses.length === 0 ? [] : await lossesIn(provider, running);
+  return losses.filter(({ says }) => !earlier.some((loss) => loss.says === says));
 }
 
 export async function warnOfRestart(
