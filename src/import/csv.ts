@@ -1,8 +1,7 @@
 /** Reads CSV as spreadsheets, InfluxDB and the broker's own exports write it. */
 // @ts-ignore: The package has no types of its own.
 import Papa from "papaparse";
-import type { Column } from "../config/ingest/table.ts";
-import type { Documents } from "./documents.ts";
+import { type Documents, isNumeric, keyOf } from "./documents.ts";
 import { NumberReader } from "./numbers.ts";
 import { cited, type ImportFlags, ImportStopped, type LineFormat } from "./reading.ts";
 import type { FileReading } from "./reading.ts";
@@ -16,6 +15,7 @@ const TIME_NAMES = ["_time", "time", "timestamp", "datetime", "date", "last_chan
 /** What programs write for a number that is missing. */
 const NO_NUMBER = /^(null|none|nan|#?n\/?a|\\N|[-–])$/i;
 
+const TIME_OF_DAY = /^\d\d?:\d\d/;
 const SERIAL_DAY = /^[2-7]\d{4}([.,]\d+)?$/;
 
 /** The columns with which InfluxDB 2 numbers its results. */
@@ -23,7 +23,6 @@ const FLUX_NAMES = ["result", "table"];
 
 interface CsvHeader {
   readonly names: readonly string[];
-  /** The names in lower case, without a unit in brackets. */
   readonly keys: readonly string[];
   /** The position of the time, or those of the date and the time of day. */
   readonly time: readonly number[];
@@ -35,16 +34,18 @@ export class CsvLines implements LineFormat {
   readonly quotes = /"/g;
   readonly #timeNames: readonly string[];
   #delimiter = "";
+  /** The key of the column with the time of day, if the file has its dates in another one. */
+  #clockKey: string | undefined;
   #header: CsvHeader | undefined;
   #times!: TimeReader;
   readonly #otherTimes = new Map<string, TimeReader>();
   #numbers!: NumberReader;
 
-  /** @param topicNames the columns from which the topic may be built */
+  /** @param topicNames the columns from which a topic may be built. Add more before `read`. */
   constructor(
     private readonly flags: ImportFlags,
     private readonly documents: Documents,
-    private readonly topicNames: readonly string[],
+    readonly topicNames: string[],
   ) {
     const own = documents.timeColumns.map(({ name }) => name);
     const names = flags.timeColumn ? [flags.timeColumn] : [...TIME_NAMES, ...own, "_received_at"];
@@ -75,6 +76,13 @@ export class CsvLines implements LineFormat {
         `its header names no column of the table (${documents.valueColumns.join(", ")}); ` +
           "rename the file's columns, or add them to the table",
       );
+    }
+    const dated = rows.filter((cells) => /^\d/.test(cells[time[0]] ?? ""));
+    const next = time[0] + 1;
+    const hasClock = dated.every((cells) => !cells[time[0]].includes(":")) &&
+      dated.some((cells) => !/^\d{9}/.test(cells[time[0]]) && TIME_OF_DAY.test(cells[next]));
+    if (hasClock && fields.includes(next) && !documents.columnOf(names[next])) {
+      this.#clockKey = keys[next];
     }
     this.#times = new TimeReader(flags, documents.columnOf(names[time[0]])?.source);
     this.#numbers = new NumberReader(flags.decimal, this.#delimiter === ";" ? "comma" : "point");
@@ -117,8 +125,8 @@ export class CsvLines implements LineFormat {
     const keys = names.map(keyOf);
     const name = this.#timeNames.find((name) => keys.includes(name));
     if (name === undefined || names.filter(Boolean).length < 2) return undefined;
-    const hasDate = name === "time" && keys.includes("date");
-    const time = (hasDate ? ["date", name] : [name]).map((name) => keys.indexOf(name));
+    const parts = name === "time" ? ["date", name, this.#clockKey] : [name, this.#clockKey];
+    const time = parts.map((part) => keys.indexOf(part!)).filter((i) => i >= 0).slice(0, 2);
     // InfluxDB 1 begins each line with the measurement, and may follow it with all tags in one cell.
     if (keys[0] === "name" && /^(time|tags)$/.test(keys[1]) && !this.documents.columnOf("name")) {
       keys[0] = this.topicNames.includes("name") ? "name" : "measurement";
@@ -182,14 +190,6 @@ export class CsvLines implements LineFormat {
     const number = needed || !/^0\d/.test(text) ? this.#numbers.read(text, needed) : undefined;
     return number ?? JSON.stringify(text);
   }
-}
-
-function keyOf(name: string): string {
-  return name.toLowerCase().replace(/ *[([][^([]*[)\]]$/, "");
-}
-
-function isNumeric(column: Column | undefined): boolean {
-  return column?.type === "REAL" || column?.type === "INTEGER";
 }
 
 /** Removes the apostrophes with which an export keeps spreadsheets from running text as a formula. */

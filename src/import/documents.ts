@@ -51,7 +51,7 @@ export class Documents {
   /** Telegraf joins the keys of a path with `_`, and calls a payload that is a bare number `value`. */
   #find(field: string): PayloadColumn | undefined {
     const loose = (name: string) => name.toLowerCase().replace(/[. ]/g, "_");
-    const plain = loose(field.replace(/ *[([][^([]*[)\]]$/, ""));
+    const plain = loose(keyOf(field));
     const names = [loose(field), plain, `fields_${plain}`, `tags_${plain}`];
     if (plain === "value") names.push("payload");
     const columns = this.#columns;
@@ -68,8 +68,7 @@ export class Documents {
   /** Returns true if the field's column takes numbers and its value is none. */
   isMisfit(field: string, json: string): boolean {
     const column = json.startsWith('"') ? this.columnOf(field) : undefined;
-    return (column?.type === "REAL" || column?.type === "INTEGER") &&
-      numberIn(JSON.parse(json), column.source) === null;
+    return isNumeric(column) && numberIn(JSON.parse(json), column!.source) === null;
   }
 
   /** Every field is stored, and a tag only if a column has its name. */
@@ -93,6 +92,15 @@ export class Documents {
     }
     return textOf(tree);
   }
+}
+
+/** Returns the name in lower case, without a unit in brackets. */
+export function keyOf(name: string): string {
+  return name.toLowerCase().replace(/ *[([][^([]*[)\]]$/, "");
+}
+
+export function isNumeric(column: Column | undefined): boolean {
+  return column?.type === "REAL" || column?.type === "INTEGER";
 }
 
 /** An export writes ISO times, whatever form the column expects of a device. */

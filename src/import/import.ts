@@ -128,6 +128,9 @@ export class TableImport {
     const note = await notes.get(key);
     const passes = note === undefined ? [] : noted(note.message) as ImportPass[];
     const rules = passes.map((pass) => ({ last: pass.line, topics: new Topics(pass) }));
+    if (this.#format instanceof CsvLines) {
+      this.#format.topicNames.push(...namesIn(passes.flatMap(({ templates }) => templates)));
+    }
     const repeats = new Repeats(store, table, this.#documents);
     const index = store.tables.findIndex(({ name }) => name === table.name);
     let isFirst = true;

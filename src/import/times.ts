@@ -12,6 +12,9 @@ const MOST_SERIES = 10_000;
 const DATE = /^(\d{1,4}|[A-Z]{3,9})([-/. ]) ?(\d\d?|[A-Z]{3,9})[-/., ] ?(\d{1,4})(?![\d:])/;
 const CLOCK = /^(?:[T, ]+(\d\d?):(\d\d)(?::(\d\d)([.,]\d+)?)? ?(?:([AP])M)?)? *(.*)$/;
 
+/** As a Unix time, 202603011400 would be one of 1976. */
+const COMPACT = /^(20\d\d)(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?$/;
+
 /** Reads a Unix time in any unit. Nanoseconds are cut and not rounded, so they stay in their day. */
 export function timeOfDigits(digits: string): number | null {
   return timeOfNumber(Number(/^\d{19}$/.test(digits) ? digits.slice(0, -6) : digits), undefined);
@@ -49,7 +52,11 @@ export class TimeReader {
     const timeZone = this.#zone?.name;
     const formatted = format === undefined ? null : timeOfText(text, { format, timeZone });
     if (formatted !== null) return formatted;
-    if (/^\d+([.,]\d+)?$/.test(text)) {
+    const compact = unit === undefined && COMPACT.exec(text);
+    if (compact) {
+      const [, year, month, day, hour = "00", minute = "00", second = "00"] = compact;
+      text = `${year}-${month}-${day} ${hour}:${minute}:${second}`;
+    } else if (/^\d+([.,]\d+)?$/.test(text)) {
       const digits = text.replace(",", ".");
       return unit === undefined ? timeOfDigits(digits) : timeOfNumber(Number(digits), unit);
     }

@@ -85,6 +85,22 @@ Deno.test("N42 files are read as people save them", async (t) => {
     ]);
   });
 
+  await t.step("another --topic does not store a line of a CSV again", async () => {
+    const text = `time,place,label,temp\n${NOON},hall,Hall,1\n${NOON},,Loft,2\n`;
+    await site.imports("climate", text, "--topic", "home/{place}/climate");
+    await site.imports("climate", text, "--topic", "home/{label}/climate");
+    assert.deepEqual(climate(), [[NOON, "hall", 1, null], [NOON, "Loft", 2, null]]);
+  });
+
+  await t.step("a time of day may follow its date, in the next cell or without marks", async () => {
+    const zone = "--time-zone=Europe/Berlin";
+    const split = "Datum;Uhrzeit;room;temp\n01.07.2025;14:00;a;1\n01.07.2025;15:00:00;a;2\n";
+    await site.imports("climate", split, zone, "--time-column=Datum");
+    const compact = "time,room,temp\n202507011400,a,3\n20250701150000,a,4\n20250702,a,5\n";
+    await site.imports("climate", compact, zone);
+    assert.deepEqual(climate().map(([at]) => (at - NOON) / HOUR), [0, 1, 0, 1, 10]);
+  });
+
   await t.step({
     name: "root leaves the files to the owner of the database",
     ignore: Deno.uid() !== 0,
