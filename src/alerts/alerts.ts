@@ -14,7 +14,6 @@ import type { Provider } from "../storage/contract.ts";
 import { ALERTS } from "../topics/filter.ts";
 import { AlertJournal } from "./journal.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
-import type { DeviceName } from "./readings.ts";
 import { removeResolved, retainAgain, retainedFiring } from "./retained.ts";
 import { ALERTS_HOLDER, deviceBytes, TableRules } from "./table_rules.ts";
 import { type DeviceNote, RuleWatch, type WatchClock, type WatchedDevice } from "./watch.ts";
@@ -211,14 +210,6 @@ export class Alerts {
       if (value) watch.report(watch.find(reading) ?? watch.add(reading), reading, true);
     }
     this.journal.flush();
-  }
-
-  /** Resolves, once the dismissal is stored, to false if no rule knows the device. */
-  async dismiss(device: DeviceName): Promise<boolean> {
-    const found = this.tables.dismiss(device);
-    this.journal.flush();
-    await this.#patiently(this.journal.quiet());
-    return found;
   }
 
   firing(): FiringAlert[] {

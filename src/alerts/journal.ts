@@ -4,18 +4,24 @@ import type { Publisher } from "../broker/publishing/publish.ts";
 import { messagesOf } from "../broker/peers/values.ts";
 import { errorText } from "../platform/log/log.ts";
 import type { LatestStore, Provider } from "../storage/contract.ts";
-import { type MessageRecordRow, noted, retainedText, storeRows } from "../storage/notes.ts";
+import {
+  ALERT_NOTES,
+  type MessageRecordRow,
+  noted,
+  retainedText,
+  storeRows,
+} from "../storage/notes.ts";
 import { NO_PROPERTIES } from "../storage/record.ts";
 import { type AlertMessage, alertPayloadOf, alertTopicOf } from "./messages.ts";
-
-/** The internal store that has the states of alerts, and the changes that are not yet published. */
-const ALERT_NOTES = "$saguin/alerts";
 
 /** While this many changes wait, alerts stay as they were last announced, and catch up later. */
 const MOST_WAITING = 10_000;
 
 /** The most notes in one transaction, and the most publishes that wait for storage at once. */
 const AT_ONCE = 256;
+
+/** A note without meaning. Only a write can show that storage has room again. */
+const PROBE = "probe";
 
 interface AlertChange {
   readonly key: string;
@@ -79,6 +85,7 @@ export class AlertJournal {
     for (const [number, message] of changes.sort(([a], [b]) => a - b)) {
       journal.#queue(number, message).noted = true;
     }
+    if (notes.has(PROBE)) journal.note(PROBE, undefined);
     return { journal, notes };
   }
 
@@ -126,10 +133,16 @@ export class AlertJournal {
     while (this.#due.size > 0) this.#write();
   }
 
+  /** Flushes, and resolves to false if storage has refused the notes for now. */
+  async stored(): Promise<boolean> {
+    this.flush();
+    await Promise.all(this.#writes);
+    return !this.failing;
+  }
+
   /** Tries again what has failed. Call it every second. */
   retry(): void {
-    // Only a write can show that storage has room again.
-    if (this.provider.failing) this.note("probe", this.context.clock.monotonic());
+    if (this.provider.failing) this.note(PROBE, this.context.clock.monotonic());
     if (this.#writes.size === 0 && this.#due.size > 0) this.#write();
     this.#publish();
   }

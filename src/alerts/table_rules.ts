@@ -128,7 +128,7 @@ export class TableRules {
     const store = await this.store();
     const rules = this.#byTable.get(table)?.filter(({ watch }) => watches.includes(watch)) ?? [];
     const searched = rules.filter(({ rule, judging }) =>
-      rule.value && (judging || rule.silentForMs !== undefined || rule.time.source !== undefined)
+      rule.value && (judging || rule.silentForMs !== undefined || rule.canBeLate)
     );
     const goesOn = () => !this.#stopped;
     const found = await lastReadings(store, searched.map(({ rule }) => rule), goesOn);
@@ -165,7 +165,7 @@ export class TableRules {
         this.#admit(watched, reading, holds(reading), Math.max(0, silentMs));
       if (device === undefined || reading.time < device.time) continue;
       // What has arrived during the search is newer, unless the table shows that it was late.
-      const wasLate = rule.time.source !== undefined && reading.time > device.time &&
+      const wasLate = rule.canBeLate && reading.time > device.time &&
         reading.time <= this.clock.wall();
       if (device.heard && !wasLate) continue;
       if (device.heard && !device.dismissed && rule.silentForMs === undefined) {
@@ -257,7 +257,8 @@ export class TableRules {
           if (isErased(device)) watch.end(device, "its history was deleted");
         }
       }
-      this.journal.flush();
+      // A full disk must not fail a deletion, which is the way to make room.
+      await this.journal.stored();
       return erased;
     });
   }

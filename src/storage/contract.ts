@@ -535,10 +535,7 @@ export interface Provider {
   readonly unconfirmed?: boolean;
   /** True from a write that a full disk or a fault has refused until the next commit. */
   readonly failing?: boolean;
-  /**
-   * The stores that have data in the database but were not passed to `open`. Those whose names
-   * begin with `$saguin/` are left out.
-   */
+  /** The stores that have data in the database but were not passed to `open`. */
   readonly unopened?: readonly string[];
   /** The broker is stopping, so the provider must not wait forever for an unresponsive database. */
   stopWaiting?(): void;

@@ -10,6 +10,9 @@ import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts
 /** The history of the metrics, and which dead letters an operator has already handled. */
 export const OPERATIONS_NOTES = "$saguin/operations";
 
+/** The states of alerts, and the changes that are not yet published. */
+export const ALERT_NOTES = "$saguin/alerts";
+
 /** The users who are managed at run time. */
 export const USER_NOTES = "$saguin/users";
 

@@ -1,12 +1,15 @@
 /** Rules, messages, rights and limits of alerts, on the executable. */
 import assert from "node:assert/strict";
 import * as YAML from "yaml";
+import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
 import { IMPORTED_ID } from "../../src/storage/ingest.ts";
+import { retainedText } from "../../src/storage/notes.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { Watcher } from "../broker/presence/watcher.ts";
 import { ALERT_CATALOGUE } from "../operations/catalogue.ts";
 import { runToEnd } from "../support/broker_process.ts";
+import { published } from "../support/clients.ts";
 import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -199,6 +202,56 @@ Deno.test("K6 K9 alerts reach only those who ask and may, and end when their blo
   await site.broker.stop();
   const checked = await runToEnd(["--check-storage", site.broker.database]);
   assert.equal(checked.code, 0, checked.stdout + checked.stderr);
+});
+
+Deno.test("K6 a rule that comes back after a start without alerts begins with the last readings", async () => {
+  const alerts = { rules: { leak: LEAK } };
+  await using site = await AlertSite.start(alerts);
+  await site.publish(["zigbee/sink", { water_leak: false }]);
+  const [told] = site.document.ingest.routes.splice(2, 1);
+  delete site.document.alerts;
+  await site.restart("stop");
+  await site.publish(["zigbee/sink", WET]);
+  await site.broker.stop();
+  assert.deepEqual(sql(site, "SELECT 1 FROM latest_values WHERE channel = '$saguin/alerts'"), []);
+  assert.deepEqual(site.broker.lines.filter((line) => line.includes("not configured")), []);
+  site.document.ingest.routes.push(told);
+  site.document.alerts = alerts;
+  await site.restart("kill");
+  await site.expect("leak/zigbee/sink firing true");
+});
+
+Deno.test("K1 a bridged reading that is older than the last changes nothing after a start", async () => {
+  await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
+    edit: ({ ingest }) => ingest.routes[1].received_at = "origin",
+  });
+  await site.publish(["zigbee/sink", { water_leak: false }]);
+  await site.restart("kill");
+  const properties = { userProperties: [[...BRIDGE_GREETING]] as [string, string][] };
+  using bridge = await WireClient.connected(site.broker.port, { clientId: "north", properties });
+  for (const topic of ["zigbee/sink", "zigbee/tub"]) {
+    const payload = JSON.stringify(WET);
+    const receivedMs = Date.now() - 3_600_000;
+    const userProperties = headersOf(
+      { id: crypto.randomUUID(), qos: 1, trail: "north", turn: undefined, receivedMs },
+      retainedText(topic, payload),
+    ) as [string, string][];
+    await published(bridge, topic, payload, { properties: { userProperties } });
+  }
+  await site.expect("leak/zigbee/tub firing true");
+});
+
+Deno.test("K5 a dismissal that storage refuses is not confirmed, and is stored later", async () => {
+  await using site = await AlertSite.start({ rules: { leak: LEAK } });
+  await site.publish(["zigbee/sink", WET]);
+  await site.expect("leak/zigbee/sink firing true");
+  sql(
+    site,
+    "CREATE TRIGGER no BEFORE INSERT ON latest_values BEGIN SELECT RAISE(ABORT, 'no'); END",
+  );
+  assert.equal(await dismiss(site, { topic: "zigbee/sink" }), 503);
+  sql(site, "DROP TRIGGER no");
+  await site.expect("leak/zigbee/sink resolved null");
 });
 
 Deno.test("K12 beyond 1,000 firing alerts of a rule, one says how many more there are", async () => {

@@ -23,6 +23,8 @@ export interface AlertRule extends Fields<"alerts.rules.*"> {
   readonly by: RuleColumn | undefined;
   /** The column that dates a reading. */
   readonly time: RuleColumn;
+  /** True if the device or another broker dates the readings, so that they can arrive out of order. */
+  readonly canBeLate: boolean;
 }
 
 /** A column of the table, or a key of the payloads if `type` is undefined. */
@@ -35,9 +37,13 @@ export interface RuleColumn {
 
 /** Returns the table that the routes of `settings` define under `name`, if there is one. */
 export function tableNamed(settings: Settings, name: string | undefined): IngestTable | undefined {
-  const routes = settings.blocks.get("ingest")?.list("routes")
-    .filter((route) => route.text("table") === name);
-  return name !== undefined && routes?.length ? resolveTable(name, routes) : undefined;
+  const routes = routesTo(settings, name);
+  return name !== undefined && routes.length > 0 ? resolveTable(name, routes) : undefined;
+}
+
+function routesTo(settings: Settings, table: string | undefined): Block[] {
+  const routes = settings.blocks.get("ingest")?.list("routes") ?? [];
+  return routes.filter((route) => route.text("table") === table);
 }
 
 /** Returns what a query means by `word`, or undefined if the table has no such thing. */
@@ -65,5 +71,7 @@ function resolveRule(rule: Block, settings: Settings): AlertRule {
   const [value, by] = [rule.text("value"), rule.text("by")]
     .map((word) => word === undefined ? undefined : ruleColumn(table, word));
   const time = ruleColumn(table, timeColumnOf(table))!;
-  return { ...fieldsOf(rule, "alerts.rules.*"), name: rule.name, value, by, time };
+  const canBeLate = time.source !== undefined ||
+    routesTo(settings, table.name).some((route) => route.text("received_at") === "origin");
+  return { ...fieldsOf(rule, "alerts.rules.*"), name: rule.name, value, by, time, canBeLate };
 }

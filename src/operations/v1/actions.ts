@@ -171,8 +171,15 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
       keys: ["topic", "by"],
       async run(body, done) {
         const device = { topic: textIn(body, "topic"), by: body.by?.toString() };
-        if (!await deps.alerts?.()?.dismiss(device)) {
+        const alerts = deps.alerts?.();
+        if (!alerts?.tables.dismiss(device)) {
           throw new HttpError(404, "no alert rule watches such a device");
+        }
+        if (!await alerts.journal.stored()) {
+          throw new HttpError(
+            503,
+            "storage is full or failing, so a restart can undo the dismissal",
+          );
         }
         done(1);
       },

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Broker } from "../../broker/broker.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import { ALERT_NOTES } from "../../storage/notes.ts";
 import { ALERTS } from "../../topics/filter.ts";
 import type { Prepare } from "../reload/reload.ts";
 import type { AlertService, AlertSources } from "./alerts.ts";
@@ -23,9 +24,10 @@ export class AlertsSwitch {
    * @throws StorageFailure
    */
   async join(): Promise<void> {
-    const { retained, context: { clock } } = this.broker();
-    // An earlier run may have left alerts, which have to be resolved and then removed.
+    const { retained, providers, context: { clock } } = this.broker();
+    // An earlier run may have left rules to forget, and alerts to resolve and then remove.
     const isNeeded = this.configuration.alerts !== undefined ||
+      providers.values().some(({ unopened }) => unopened?.includes(ALERT_NOTES)) ||
       retained.size() > 0 && (await retained.scan(`${ALERTS}#`, 0, false).next(1)).length > 0;
     if (isNeeded) await this.#open(this.configuration);
     this.#routedSince = clock.monotonic();

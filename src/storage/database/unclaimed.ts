@@ -18,8 +18,8 @@ export const ENTRIES = `CASE kind
  * old data is.
  */
 export function sayUnclaimed(all: readonly Unclaimed[], provider: string, log: Log): void {
-  // Bridges open their stores later, when they need them.
-  const unclaimed = all.filter(({ name }) => !name.startsWith("$bridge/"));
+  // The broker opens its own stores later, when it needs them.
+  const unclaimed = all.filter(({ name }) => !/^\$(bridge|saguin)\//.test(name));
   if (unclaimed.length === 0) return;
   log.info("channels are stored here and not configured; what they keep is out of reach", {
     provider,

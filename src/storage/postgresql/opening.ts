@@ -30,7 +30,7 @@ export async function openStores(
     ],
     [
       `SELECT name, CASE kind WHEN 'append' THEN next - floor ELSE entries END FROM channels
-      WHERE name <> ALL($1) AND NOT name ^@ '$saguin/' ORDER BY name`,
+      WHERE name <> ALL($1) ORDER BY name`,
       names,
     ],
   ]);

@@ -275,13 +275,13 @@ function positionsOf(database: DatabaseSync, channel: StoredChannel): [string, n
 }
 
 /**
- * Returns the channels that have data in this database but are no longer configured to use it.
- * Their rows stay unchanged. The broker's internal channels are not listed.
+ * Returns the channels that have data in this database but are not among `stores`. Their rows stay
+ * unchanged.
  */
 function unclaimedIn(database: DatabaseSync, stores: readonly StoreSpec[]): Unclaimed[] {
   const claimed = new Set(stores.map(({ channel }) => channel));
   const names = database.prepare(
-    "SELECT name FROM channels WHERE next > 1 AND name NOT LIKE '$saguin/%' ORDER BY name",
+    "SELECT name FROM channels WHERE next > 1 ORDER BY name",
   ).all().map((row) => row.name as string);
   const count = database.prepare(`SELECT ${ENTRIES} AS entries FROM channels WHERE name = ?`);
   return names.filter((name) => !claimed.has(name))
