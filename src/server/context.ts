@@ -8,6 +8,7 @@ import { systemClock } from "../platform/time/clock.ts";
 import { CoalescingLog } from "../platform/log/coalescing.ts";
 import { randomIds } from "../platform/ids.ts";
 import { lineWriter, LogfmtLog } from "../platform/log/log.ts";
+import type { LogOutput } from "../platform/log/output.ts";
 import { HeapTimers } from "../platform/time/timers.ts";
 
 export interface ProcessContext extends Context {
@@ -17,11 +18,12 @@ export interface ProcessContext extends Context {
   readonly lines: LogfmtLog;
 }
 
-export function makeContext(configuration: Configuration): ProcessContext {
+export function makeContext(configuration: Configuration, output: LogOutput): ProcessContext {
   const { brokerId, logLevel } = configuration;
   const clock = systemClock;
   clock.watch();
-  const lines = new LogfmtLog(brokerId, logLevel, clock, lineWriter(Deno.stdout));
+  const write = lineWriter(output);
+  const lines = new LogfmtLog(brokerId, logLevel, clock, write);
   const timers = new HeapTimers(
     clock,
     (error) =>
@@ -30,7 +32,7 @@ export function makeContext(configuration: Configuration): ProcessContext {
       }),
   );
   const log: CoalescingLog = new CoalescingLog(lines, timers, clock);
-  const always = new LogfmtLog(brokerId, "info", clock, lineWriter(Deno.stdout));
+  const always = new LogfmtLog(brokerId, "info", clock, write);
   packetTrace.attach({ log, always, clock, timers });
   const outside = { clock, timers, log, ids: randomIds(), counters: new Counters() };
   return { ...coreContext(configuration, outside), timers, log, lines };

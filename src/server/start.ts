@@ -3,6 +3,7 @@ import { Broker } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import { Admission } from "../listeners/admission.ts";
+import { standardOutput } from "../platform/log/output.ts";
 import { OwnershipLost } from "../storage/contract.ts";
 import { REVISION, VERSION } from "../version.ts";
 import { followClockSteps } from "./services/clock_steps.ts";
@@ -34,7 +35,8 @@ export async function startBroker(
   spawn: (name: string) => Worker,
   readyFile?: string,
 ): Promise<number> {
-  const context = makeContext(configuration);
+  const output = standardOutput();
+  const context = makeContext(configuration, output);
   const { clock, timers, log } = context;
   const startedAt = clock.monotonic();
   const services = await Services.load(configuration, credentials, context, spawn);
@@ -149,5 +151,6 @@ export async function startBroker(
     timers.stop();
     if (!started) folders.abandon();
     if (readyFile !== undefined) removePidFile(readyFile);
+    await output.finish();
   }
 }
