@@ -1,3 +1,5 @@
+import { DiskShare } from "./disk_share.ts";
+
 /**
  * The file system operations that snapshots need. They are fine-grained enough to model a power
  * cut, so tests can substitute a disk that fails or loses unsynced data.
@@ -25,7 +27,7 @@ export interface NewFile {
 }
 
 const OWNER_ONLY = 0o600;
-/** Smaller reads and writes are synchronous, because another thread would cost more. */
+/** Smaller reads are synchronous, because another thread would cost more. */
 const SMALL_BYTES = 64 * 1024;
 const READ_BYTES = 16 * 1024 * 1024;
 /** A background flush starts after every this many bytes, so that the final sync is short. */
@@ -33,6 +35,8 @@ const FLUSH_BYTES = 16 * 1024 * 1024;
 
 /** The directory must already exist. */
 export class FileDirectory implements SnapshotDirectory {
+  readonly #share = new DiskShare();
+
   constructor(readonly path: string) {}
 
   async list(): Promise<readonly string[]> {
@@ -65,21 +69,18 @@ export class FileDirectory implements SnapshotDirectory {
 
   async create(file: string): Promise<NewFile> {
     const path = this.#at(file);
-    const opened = await Deno.open(path, {
-      write: true,
-      create: true,
-      truncate: true,
-      mode: OWNER_ONLY,
-    });
-    return new SystemFile(opened, path);
+    const opened = await this.#share.run(() =>
+      Deno.open(path, { write: true, create: true, truncate: true, mode: OWNER_ONLY })
+    );
+    return new SystemFile(opened, path, this.#share);
   }
 
   rename(from: string, to: string): Promise<void> {
-    return Deno.rename(this.#at(from), this.#at(to));
+    return this.#share.run(() => Deno.rename(this.#at(from), this.#at(to)));
   }
 
   remove(file: string): Promise<void> {
-    return Deno.remove(this.#at(file));
+    return this.#share.run(() => Deno.remove(this.#at(file)));
   }
 
   async sync(): Promise<void> {
@@ -110,26 +111,28 @@ class SystemFile implements NewFile {
   /** Resolves when all background flushes have finished, with the error if one failed. */
   #flushing: Promise<unknown> | undefined;
 
-  constructor(private readonly opened: Deno.FsFile, private readonly path: string) {}
+  constructor(
+    private readonly opened: Deno.FsFile,
+    private readonly path: string,
+    private readonly share: DiskShare,
+  ) {}
 
   async write(bytes: Uint8Array): Promise<void> {
     for (let written = 0; written < bytes.byteLength;) {
       const rest = bytes.subarray(written);
-      written += rest.length < SMALL_BYTES
-        ? this.opened.writeSync(rest)
-        : await this.opened.write(rest);
+      written += await this.share.run(() => this.opened.write(rest));
     }
     this.#unflushed += bytes.byteLength;
     if (this.#unflushed < FLUSH_BYTES) return;
     this.#unflushed = 0;
     const before = this.#flushing;
-    this.#flushing = this.#flush().then(() => before, (error) => error);
+    this.#flushing = this.share.run(() => this.#flush()).then(() => before, (error) => error);
   }
 
   async sync(): Promise<void> {
     const error = await this.#flushing;
     if (error !== undefined) throw error;
-    await this.opened.sync();
+    await this.share.run(() => this.opened.sync());
   }
 
   close(): void {
