@@ -21,6 +21,11 @@ export class NamedFiles {
     this.#collect(settings);
   }
 
+  /** The files on disk. */
+  get paths(): string[] {
+    return [...this.#mentions.keys()].filter((file) => file !== ENVIRONMENT_LOGIN);
+  }
+
   /** Adds one error for each key that refers to the file. */
   refuse(file: string, says: string, findings: Findings): void {
     for (const { place, path } of this.#mentions.get(file)!) {

@@ -12,14 +12,13 @@ import { LARGEST_PACKET_BYTES, PacketWriter } from "../../mqtt/codec/encode.ts";
 import { MalformedPacket, ReturnCode } from "../../mqtt/codec/fault.ts";
 import { PacketType } from "../../mqtt/packet.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import { readNamedFile } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Headers, Message, QoS } from "../../storage/record.ts";
 import { type PeerAlias, PeerAliases } from "./aliases.ts";
 import { connectPacket, PINGREQ } from "./client_packets.ts";
 import { dial } from "./dial.ts";
-import { ownCertificateFault, readSecrets } from "./secrets.ts";
+import { currentSecrets, ownCertificateFault } from "./secrets.ts";
 import {
   type Incoming,
   type PeerAcknowledgement,
@@ -135,9 +134,7 @@ export class PeerConnection {
       () => this.end({ reason: "no answer within connect_timeout" }),
     );
     try {
-      const secrets = readSecrets(bridge, readNamedFile, (file, says) => {
-        throw new Error(`${file} ${says}`);
-      });
+      const secrets = await currentSecrets(bridge);
       const { log } = this.context;
       const link = await dial(bridge, secrets, this.#abort.signal, this.#failed, log);
       this.#socket = new SocketWriter(link, this.packets.output, {

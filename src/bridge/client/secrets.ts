@@ -5,6 +5,7 @@
 import { X509Certificate } from "node:crypto";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import { readClientTls } from "../../config/resolve/client_tls.ts";
+import { withFiles } from "../../platform/answering_files.ts";
 import type { ReadFile } from "../../config/named_files.ts";
 import { unreadable } from "../../config/walk.ts";
 import { signingKeys, signingSecretFault } from "../../config/resolve/webhooks.ts";
@@ -57,4 +58,13 @@ function passwordFault(text: string): string | undefined {
 export function ownCertificateFault({ cert }: Secrets, nowMs: number): string | undefined {
   const end = cert === undefined ? undefined : new X509Certificate(cert).validToDate;
   return end && end.getTime() < nowMs ? `cert_file expired at ${end.toISOString()}` : undefined;
+}
+
+/** @throws Error that names a file that is unusable or does not answer */
+export function currentSecrets(bridge: BridgeConfiguration): Promise<Secrets> {
+  return withFiles((readFile) =>
+    readSecrets(bridge, readFile, (file, says) => {
+      throw new Error(`${file} ${says}`);
+    })
+  );
 }

@@ -3,11 +3,10 @@ import { Buffer } from "node:buffer";
 import { unescape } from "node:querystring";
 import type { WebhookConfiguration } from "../../config/resolve/webhooks.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import { readNamedFile } from "../../platform/files.ts";
 import { ClosedBeforeAnswer, HttpClient, HttpTimeout } from "../../platform/http/client.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { openTunnel } from "../client/proxy.ts";
-import { ownCertificateFault, readSecrets, type Secrets } from "../client/secrets.ts";
+import { currentSecrets, ownCertificateFault, type Secrets } from "../client/secrets.ts";
 import type { BridgeContext } from "../context.ts";
 import { outcomeOf, type WebhookOutcome } from "./outcome.ts";
 import type { WebhookContent } from "./record.ts";
@@ -53,7 +52,7 @@ export class WebhookReceiver {
     let outcome: WebhookOutcome;
     let isSent = false;
     try {
-      const secrets = this.#currentSecrets();
+      const secrets = await this.#currentSecrets();
       const headers = {
         ...content.headers,
         ...this.#login(secrets),
@@ -88,7 +87,7 @@ export class WebhookReceiver {
   /** Connects without sending a request, and returns the failure if there is one. */
   async tryConnection(timeoutMs: number): Promise<WebhookOutcome | undefined> {
     try {
-      this.#currentSecrets();
+      await this.#currentSecrets();
       await this.#client.tryConnection(timeoutMs);
     } catch (error) {
       this.forgetSecrets();
@@ -113,12 +112,10 @@ export class WebhookReceiver {
   }
 
   /** @throws Error if a file is unusable, so that no request leaves without its signature */
-  #currentSecrets(): Secrets {
+  async #currentSecrets(): Promise<Secrets> {
     const now = this.deps.context.clock.monotonic();
     if (now - this.#readAt < SECRETS_MS) return this.#secrets;
-    this.#secrets = readSecrets(this.deps.settings, readNamedFile, (file, says) => {
-      throw new Error(`${file} ${says}`);
-    });
+    this.#secrets = await currentSecrets(this.deps.settings);
     this.#readAt = now;
     return this.#secrets;
   }

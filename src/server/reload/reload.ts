@@ -7,9 +7,10 @@ import type { PreparedReload } from "../../config/prepared_reload.ts";
 import { resolve } from "../../config/resolve/resolve.ts";
 import { retentionsOf } from "../../config/retention.ts";
 import type { Settings } from "../../config/settings.ts";
-import { loadConfiguration } from "../../config/load.ts";
-import { DEFAULT_LOAD_OPTIONS } from "../../config/walk.ts";
+import { loadConfiguration, type Loading } from "../../config/load.ts";
+import { NamedFiles } from "../../config/named_files.ts";
 import type { MqttListener } from "../../mqtt/listeners/listener.ts";
+import { awaitFiles, withFiles } from "../../platform/answering_files.ts";
 import { errorText, type Log, type LogfmtLog } from "../../platform/log/log.ts";
 import { EMPTY_FILE_BYTES } from "../../storage/sqlite/page_size.ts";
 import { renewCertificates } from "../services/certificates.ts";
@@ -41,11 +42,17 @@ export async function reload(
 ): Promise<void> {
   const { file } = running.inForce.configuration;
   const options = {
-    ...DEFAULT_LOAD_OPTIONS,
     overrides: running.inForce.settings.overrides,
     emptyDatabaseBytes: EMPTY_FILE_BYTES,
   };
-  const loading = loadConfiguration(file, options);
+  let loading: Loading;
+  try {
+    loading = await withFiles((readFile) => loadConfiguration(file, { ...options, readFile }));
+    if ("settings" in loading) await awaitFiles(new NamedFiles(loading.settings).paths);
+  } catch (error) {
+    log.error("nothing was reloaded", { error: errorText(error) });
+    return;
+  }
   if ("findings" in loading) {
     for (const line of loading.findings.trimEnd().split("\n")) {
       if (!line.startsWith("  - ")) continue;

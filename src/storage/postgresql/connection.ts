@@ -5,6 +5,7 @@ import {
   type ServerAddress,
   serverText,
 } from "../../config/values/postgresql_url.ts";
+import { awaitFiles } from "../../platform/answering_files.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { withoutBlankLines } from "../../platform/text/secret_text.ts";
 import {
@@ -15,10 +16,16 @@ import {
   type Statement,
   type Value,
 } from "./statement.ts";
-import { tlsConnector } from "./tls.ts";
+import { TLS_FILES, tlsConnector } from "./tls.ts";
 
 const OLDEST_SERVER = 14;
-const CONNECT_SECONDS = 3;
+
+/** A dead server delays a failover this long. A link with a round trip of 3 s answers once in it. */
+const CONNECT_SECONDS = 3.5;
+
+/** A login takes at most this many round trips: the lookup, TCP and TLS up to twice, and SCRAM. */
+const LOGIN_TRIPS = 14;
+
 const KEEPALIVE_SECONDS = 60;
 const READ_ONLY = "25006";
 
@@ -97,6 +104,7 @@ export class PostgresqlConnection implements Runner {
   #session!: postgres.ReservedSql;
   #lost: ConnectionLost | undefined;
   #settingUp: Promise<void> | undefined;
+  #roundTripMs = 0;
   warnings = 0;
 
   private constructor(
@@ -104,6 +112,7 @@ export class PostgresqlConnection implements Runner {
     target: Target,
     { password, methods }: ServerLogin,
     public options: ConnectionOptions,
+    connectSeconds: number,
   ) {
     const { user, database, parameters } = target.url;
     this.#pool = postgres({
@@ -113,10 +122,16 @@ export class PostgresqlConnection implements Runner {
       database,
       password: () => password,
       ssl: false,
-      socket: tlsConnector(server, parameters, this.#abort.signal, target.log),
+      socket: tlsConnector(
+        server,
+        parameters,
+        this.#abort.signal,
+        target.log,
+        (ms) => this.#roundTripMs = Math.max(this.#roundTripMs, ms),
+      ),
       channel_binding: parameters.get("channel_binding"),
       require_auth: methods,
-      connect_timeout: Math.max(0, Number(parameters.get("connect_timeout") ?? CONNECT_SECONDS)),
+      connect_timeout: Math.max(0, Number(parameters.get("connect_timeout") ?? connectSeconds)),
       keep_alive: parameters.get("keepalives") === "0"
         ? null
         : Number(parameters.get("keepalives_idle")) || KEEPALIVE_SECONDS,
@@ -153,14 +168,26 @@ export class PostgresqlConnection implements Runner {
     target: Target,
     options: ConnectionOptions,
   ): Promise<PostgresqlConnection> {
-    for (const left = credentialsOf(target.url, target.passwordFile);;) {
-      const connection = new PostgresqlConnection(server, target, left.shift()!, options);
+    const { url: { parameters }, passwordFile } = target;
+    const files = [passwordFile, ...TLS_FILES.map((name) => parameters.get(name))];
+    await awaitFiles(files.filter((file): file is string => file?.startsWith("/") === true));
+    let seconds = CONNECT_SECONDS;
+    for (const left = credentialsOf(target.url, passwordFile);;) {
+      const connection = new PostgresqlConnection(server, target, left[0], options, seconds);
       try {
         connection.#session = await connection.#pool.reserve();
         return connection;
       } catch (error) {
         await connection.close();
         const { code } = error as { code?: string };
+        // A server that has answered, but slowly, gets a second attempt with the time that it needs.
+        const needed = LOGIN_TRIPS * connection.#roundTripMs / 1_000;
+        const mayExtend = seconds === CONNECT_SECONDS && !parameters.has("connect_timeout");
+        if (code === "CONNECT_TIMEOUT" && mayExtend && needed > seconds) {
+          seconds = needed;
+          continue;
+        }
+        left.shift();
         if (left.length === 0 || !WRONG_CREDENTIALS.includes(code ?? "")) throw error;
       }
     }

@@ -3,13 +3,16 @@
  * TLS handshake.
  */
 import { once } from "node:events";
-import { isIP, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { getCACertificates } from "node:tls";
 import type { PostgresqlUrl, ServerAddress } from "../../config/values/postgresql_url.ts";
 import type { Log } from "../../platform/log/log.ts";
 import { connectTcp } from "../../platform/net/connect.ts";
 import { systemAuthorities } from "../../platform/tls/authorities.ts";
 import { connectTls } from "../../platform/tls/client.ts";
+
+/** The parameters of a URL that can name a file. */
+export const TLS_FILES = ["sslrootcert", "sslcert", "sslkey"];
 
 const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
 
@@ -27,22 +30,34 @@ class TlsDeclined extends Error {
 }
 
 /**
- * Returns a function that opens a connection to the server, or undefined if that needs neither TLS
- * nor a lookup. The URL's `sslmode` works as in libpq: `verify-ca` checks the certificate chain but
- * not the host name. `prefer` and `require` check the chain only if `sslrootcert` is given.
+ * Returns a function that opens a connection to the server, or undefined for a Unix socket. The URL's
+ * `sslmode` works as in libpq: `verify-ca` checks the certificate chain but not the host name.
+ * `prefer` and `require` check the chain only if `sslrootcert` is given.
+ * @param waited is told how long the lookup, the TCP handshake and the first answer each took
  */
 export function tlsConnector(
   server: ServerAddress,
   parameters: PostgresqlUrl["parameters"],
   signal: AbortSignal,
   log: Log | undefined,
+  waited: (ms: number) => void,
 ): (() => Promise<Socket>) | undefined {
   const { host, port } = server;
   const system = parameters.get("sslrootcert") === "system";
   const mode = system ? "verify-full" : parameters.get("sslmode") ?? "prefer";
   if (host.startsWith("/")) return undefined;
-  if (mode === "disable") return isIP(host) ? undefined : () => connectTcp(host, port, signal);
-  const [roots, cert, key] = ["sslrootcert", "sslcert", "sslkey"].map((name) => {
+  const connect = async () => {
+    let since = performance.now();
+    const step = () => {
+      waited(performance.now() - since);
+      since = performance.now();
+    };
+    const socket = await connectTcp(host, port, signal, step);
+    step();
+    return socket.once("data", step);
+  };
+  if (mode === "disable") return connect;
+  const [roots, cert, key] = TLS_FILES.map((name) => {
     const path = parameters.get(name);
     return path?.startsWith("/") ? Deno.readTextFileSync(path) : undefined;
   });
@@ -60,14 +75,14 @@ export function tlsConnector(
   const startTls = (socket: Socket) => requestTls(socket, signal);
   return async () => {
     if (mayBePlain && performance.now() - (declinedAt.get(server) ?? -Infinity) < DECLINED_FOR_MS) {
-      return await connectTcp(host, port, signal);
+      return await connect();
     }
     try {
-      return await connectTls({ host, port, verify, ...tls, signal, startTls, log });
+      return await connectTls({ host, port, verify, ...tls, signal, connect, startTls, log });
     } catch (error) {
       if (!(error instanceof TlsDeclined && mayBePlain)) throw error;
       declinedAt.set(server, performance.now());
-      return await connectTcp(host, port, signal);
+      return await connect();
     }
   };
 }

@@ -1,0 +1,59 @@
+/**
+ * Named files are read on the event loop, which a hung mount would stop. A running broker therefore
+ * first lets another thread read each file.
+ */
+import { Slots } from "./async/slots.ts";
+import { endsWithin } from "./async/waiting.ts";
+import { LARGEST_NAMED_FILE_BYTES, readNamedFile } from "./files.ts";
+
+const ANSWER_MS = 10_000;
+
+const threads = new Slots(4);
+
+/** The paths all come from the configuration. */
+const running = new Map<string, Promise<void>>();
+
+/** @throws Error that names the first file whose disk does not answer */
+export async function awaitFiles(paths: Iterable<string>): Promise<void> {
+  for (const path of paths) {
+    if (!running.has(path)) {
+      running.set(path, threads.run(() => tryReading(path)).finally(() => running.delete(path)));
+    }
+    if (await endsWithin(running.get(path), ANSWER_MS)) continue;
+    throw new Error(`${path} does not answer; check its disk or mount`);
+  }
+}
+
+async function tryReading(path: string): Promise<void> {
+  try {
+    const { isFile, size } = await Deno.stat(path);
+    if (isFile && size <= LARGEST_NAMED_FILE_BYTES) await Deno.readFile(path);
+  } catch {
+    // An error is an answer too, and the real read reports it.
+  }
+}
+
+/**
+ * Runs `work` until every file that it asks for has answered, and returns its last result. `work` must
+ * have no effects.
+ */
+export async function withFiles<T>(
+  work: (readFile: (path: string) => Uint8Array) => T,
+): Promise<T> {
+  const asked = new Set<string>();
+  for (;;) {
+    const wanted = new Set<string>();
+    try {
+      const result = work((path) => {
+        if (asked.has(path)) return readNamedFile(path);
+        wanted.add(path);
+        throw new Error("has not answered yet");
+      });
+      if (wanted.size === 0) return result;
+    } catch (error) {
+      if (wanted.size === 0) throw error;
+    }
+    await awaitFiles(wanted);
+    for (const path of wanted) asked.add(path);
+  }
+}
