@@ -15,7 +15,7 @@ const RETRY_MS = 20;
 const LAST_LINES_MS = 3_000;
 
 /** The part of Deno's socket that its types leave out. */
-interface SocketWithHandle {
+interface BlockingSocket {
   readonly _handle: { setBlocking(blocking: boolean): void };
 }
 
@@ -90,12 +90,12 @@ export function standardOutput(): LogOutput {
 }
 
 /** Returns undefined unless standard output is a pipe or a stream socket, such as the journal's. */
-function streamHandle(): SocketWithHandle["_handle"] | undefined {
+function streamHandle(): BlockingSocket["_handle"] | undefined {
   try {
     const kind = fstatSync(STDOUT);
     if (!kind.isFIFO() && !kind.isSocket()) return undefined;
     const socket = new Socket({ fd: STDOUT, readable: false }).unref();
-    const handle = (socket as unknown as SocketWithHandle)._handle;
+    const handle = (socket as unknown as BlockingSocket)._handle;
     handle.setBlocking(true);
     return handle;
   } catch {
