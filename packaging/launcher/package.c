@@ -2,7 +2,7 @@
 #include "sha256.h"
 #include "system.h"
 
-enum { FOOTER = 52, LONGEST_INDEX = 64 * 1024 };
+enum { FOOTER = 52, LONGEST_INDEX = 256 * MOST_FILES };
 
 /* The rest of the index. A read that goes past its end gives zeros and empties it for good. */
 struct reader {

@@ -15,7 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { MOST_FILES = 256, MOST_ARGUMENTS = 64, DIGEST = 32 };
+enum { MOST_FILES = 2048, MOST_ARGUMENTS = 64, DIGEST = 32 };
 
 struct packed_file {
   const char *path;
