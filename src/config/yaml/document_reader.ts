@@ -2,6 +2,7 @@
 import {
   CST,
   isAlias,
+  isCollection,
   isMap,
   isScalar,
   isSeq,
@@ -268,7 +269,10 @@ export class DocumentReader {
       }
       const earlier = first.get(key);
       if (earlier !== undefined) {
-        const says = `is written twice, first at line ${earlier.line}; keep one of them`;
+        // A second block was most likely pasted, and dropping either one would lose its settings.
+        const isBlock = isCollection(pair.value) && !pair.value.flow;
+        const remedy = isBlock ? "merge the two into one" : "keep one of them";
+        const says = `is written twice, first at line ${earlier.line}; ${remedy}`;
         this.findings.add(keyPlace, below, says);
         continue;
       }
