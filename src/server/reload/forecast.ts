@@ -67,6 +67,8 @@ export async function warnOfRestart(
     if (error === "") continue;
     log.warn("do not restart: the broker will not start with this file", {
       error: error.replace(/\n */g, " "),
+      // The log cuts a long error, and with it the lines that it offers.
+      advice: "saguin --check-config FILE --strict prints the whole error",
     });
   }
   for (const data of unread) log.info("a restart was not tried on some data", { data });

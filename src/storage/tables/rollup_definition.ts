@@ -83,7 +83,8 @@ export function redefine(
   if (old === undefined) return `it holds the figures ${stored}; give the rollup another name`;
   const alike = textOf({ ...old, values, unfilled: [], removed: [] });
   if (alike !== definitionOf(table.name, rollup)) {
-    return `it holds the figures ${stored}; ${adviceOn(old, table, rollup, taken)}`;
+    const advice = adviceOn(old, table, rollup, taken);
+    return `it holds the figures ${changedParts(old, table, rollup)}; ${advice}`;
   }
   const kept = storedValues(old);
   const unfilled = values.filter((each) =>
@@ -104,6 +105,19 @@ export function definitionAfter(stored: string, { values, filled }: RollupChange
     values?.includes(each) === false || old.unfilled?.includes(each) && !filled?.includes(each)
   );
   return textOf({ ...old, unfilled });
+}
+
+/** Says what the stored figures were made with, as far as the configuration says otherwise. */
+function changedParts(old: RollupDefinition, table: IngestTable, rollup: Rollup): string {
+  if (old.of !== table.name) return `of table ${old.of}`;
+  const now: RollupDefinition = JSON.parse(definitionOf(table.name, rollup));
+  const written = (value: unknown) => Array.isArray(value) ? `[${value.join(", ")}]` : value;
+  const parts = (["every", "time_zone", "time", "by"] as const)
+    .filter((key) => written(old[key]) !== written(now[key]))
+    .map((key) => `${key}: ${written(old[key])}`);
+  return parts.length === 0
+    ? `of ${textOf(old)}`
+    : `for ${parts.join(" and ")}, which cannot change`;
 }
 
 function adviceOn(
