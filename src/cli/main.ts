@@ -57,7 +57,7 @@ export interface Dependencies {
     loaded: ConfigurationPair,
     read: readonly string[],
   ) => Promise<readonly string[]>;
-  readonly judgeStart?: (configuration: Configuration, strict: boolean) => Promise<StartVerdict>;
+  readonly judgeStart?: (loaded: ConfigurationPair, strict: boolean) => Promise<StartVerdict>;
   readonly options: LoadOptions;
 }
 
@@ -78,8 +78,8 @@ export function realDependencies(
       (await import("./retained_warnings.ts")).retainedWarnings(configuration),
     settingWarnings: async (loaded, read) =>
       (await import("../server/warnings/for_check.ts")).warningsForCheck(loaded, read),
-    judgeStart: async (configuration, strict) =>
-      (await import("./start_verdict.ts")).judgeStart(configuration, strict),
+    judgeStart: async (loaded, strict) =>
+      (await import("./start_verdict.ts")).judgeStart(loaded, strict),
     options: {
       ...DEFAULT_LOAD_OPTIONS,
       readFile: (path) => readNamedFile(path, true),
@@ -214,7 +214,7 @@ async function checkConfig(
   if (good) {
     const retained = await on.retainedWarnings?.(loaded.configuration);
     warn(loaded, on);
-    const start = await on.judgeStart?.(loaded.configuration, strict === true);
+    const start = await on.judgeStart?.(loaded, strict === true);
     for (const sentence of await on.settingWarnings?.(loaded, start?.read ?? []) ?? []) {
       on.stderr(`warning: ${visible(sentence)}\n`);
     }

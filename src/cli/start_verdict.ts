@@ -1,11 +1,12 @@
 /** Tells `--check-config` what a start would say. */
 import { providersInUse } from "../broker/broker.ts";
-import type { Configuration } from "../config/configuration.ts";
+import type { ConfigurationPair } from "../config/in_force.ts";
 import { behindLinks } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
 import { forecastStart } from "../server/forecast/data.ts";
 import { tryPorts } from "../server/forecast/ports.ts";
 import { lossesIn } from "../server/forecast/stored.ts";
+import { unusedData } from "../server/warnings/unused_data.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection.ts";
 
 export interface StartVerdict {
@@ -18,9 +19,10 @@ export interface StartVerdict {
 }
 
 export async function judgeStart(
-  configuration: Configuration,
+  loaded: ConfigurationPair,
   strict: boolean,
 ): Promise<StartVerdict> {
+  const { configuration } = loaded;
   const { refusals, passed, unread } = await forecastStart(configuration, { quick: !strict });
   const warnings: string[] = [];
   for (const provider of passed) {
@@ -33,7 +35,7 @@ export async function judgeStart(
   }
   const read = passed.map(({ name }) => name);
   if (!strict) return { refusals, read, warnings, lines: [] };
-  const isStopped = unread.length + refusals.length === 0 && hasClosedFiles(configuration);
+  const isStopped = unread.length + refusals.length === 0 && hasClosedFiles(loaded);
   const lines: string[] = [];
   for (const { protocol, name, where, error } of await tryPorts(configuration)) {
     // The running broker may be what listens there, and its user may have rights that this one lacks.
@@ -46,10 +48,15 @@ export async function judgeStart(
   return { refusals, read, warnings, lines };
 }
 
-/** Returns true if the broker has only SQLite files, and no process has one of them open. */
-function hasClosedFiles(configuration: Configuration): boolean {
+/**
+ * Returns true if the broker has only SQLite files, and no process has one of them open. The files
+ * that the configuration leaves behind count too, because the running broker may still use them.
+ */
+function hasClosedFiles(loaded: ConfigurationPair): boolean {
+  const { configuration } = loaded;
+  const isClosed = (path: string) => sizeOf(`${behindLinks(path)}-shm`) === 0;
   return [...providersInUse(configuration)].every((name) => {
     const provider = configuration.storage.providers.get(name)!;
-    return provider.type === "sqlite" && sizeOf(`${behindLinks(provider.filePath)}-shm`) === 0;
-  });
+    return provider.type === "sqlite" && isClosed(provider.filePath);
+  }) && unusedData(loaded).every(isClosed);
 }
