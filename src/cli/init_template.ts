@@ -5,7 +5,7 @@ export const OPERATORS_FILE = "operators.passwd";
 export const TEMPLATE =
   `# The configuration of a saguin broker. A key that is not written here has its default.
 # Paths start at the folder of this file. The broker keeps its data in saguin-data/.
-# Check a change with: saguin --check-config ${CONFIGURATION_FILE}
+# Check a change with: saguin --check-config ${CONFIGURATION_FILE} --strict
 
 broker:
   mqtt:

@@ -453,7 +453,9 @@ function groupId(group: string): number {
   const line = Deno.readTextFileSync("/etc/group").split("\n").find((line) =>
     line.startsWith(`${group}:`)
   );
-  if (line === undefined) throw new Error(`/etc/group has no group ${group}, so write its number`);
+  if (line === undefined) {
+    throw new Error(`/etc/group has no group ${group}; create it, or write its number`);
+  }
   return Number(line.split(":")[2]);
 }
 
