@@ -29,7 +29,7 @@ function rowDetails(table: string, { id, topic, received_at, doc }: StoredRow) {
     more: h("pre", null, JSON.stringify(doc, null, 2)),
     buttons: actionButton({
       name: "delete",
-      deletes: withQuery(routeOf(table), { _id: id }),
+      deletes: `${routeOf(table)}/${id}`,
       label: "Delete this row",
       danger: true,
       body: {},

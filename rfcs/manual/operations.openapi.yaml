@@ -885,12 +885,27 @@ paths:
       summary: Delete rows of an ingest table.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
-        - {name: _id, in: query, description: The id of one row., schema: {type: integer}}
         - {name: topic, in: query, schema: {type: string}}
         - name: columns
           in: query
           description: "Conditions: <column>= or .eq=, .gt=, .gte=, .lt= and .lte=."
           schema: {type: object, additionalProperties: {type: string}}
+      responses:
+        "200":
+          description: The deletion is done.
+          content: {application/json: {schema: {type: object, required: [done], properties: {done: {type: boolean}}}}}
+        "202":
+          description: The deletion goes on.
+          content: {application/json: {schema: {type: object, required: [done], properties: {done: {type: boolean}}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/ingest/{table}/{id}":
+    delete:
+      tags: [monitoring]
+      summary: Delete one row of an ingest table.
+      parameters:
+        - {$ref: "#/components/parameters/path_table"}
+        - {name: id, in: path, required: true, schema: {type: integer}}
       responses:
         "200":
           description: The deletion is done.

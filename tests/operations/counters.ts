@@ -209,7 +209,7 @@ export async function assertCounters(
     await send("rolled/wrong/a", [1, 6553.5, 3]);
     await counted("wrong", 3);
     const [{ id }] = (await site.get("ingest/rolled?kwh=6553.5")).rows;
-    const { body } = await site.request(`ingest/rolled?_id=${id}`, { method: "DELETE" });
+    const { body } = await site.request(`ingest/rolled/${id}`, { method: "DELETE" });
     assert.equal(JSON.parse(body).rows, 1, body);
     const { source, rows } = await site.get("ingest/rolled/series?site=wrong&every=1h&values=kwh");
     assert.deepEqual([source, rows[0].kwh_count, rows[0].kwh_max], ["rolled_hourly", 2, 3]);

@@ -151,13 +151,21 @@ export function readChoice(
   return { filter: readFilter(parameters), among, conditions };
 }
 
-/** Reads which rows to delete. Only a deletion can name a row by its `_id`. */
-export function readDeletion(table: IngestTable, parameters: URLSearchParams): RowChoice {
-  const choice = readChoice(table, parameters, ["_id"]);
-  const id = single(parameters, "_id");
-  if (id === undefined) return choice;
-  const condition = { column: "_id", is: "=", value: numberOf("_id", id) } as const;
-  return { ...choice, conditions: [...choice.conditions, condition] };
+/**
+ * Reads which rows to delete.
+ * @param id the id of one row. It is a part of the path, because any parameter may name a column.
+ */
+export function readDeletion(
+  table: IngestTable,
+  id: string | undefined,
+  parameters: URLSearchParams,
+): RowChoice {
+  const choice = readChoice(table, parameters, []);
+  if (id !== undefined) {
+    return { ...choice, among: new Map(choice.among).set("_id", [numberOf("the id", id)]) };
+  }
+  if (parameters.size === 0) throw new BadParameter("say which rows, by topic or by a column");
+  return choice;
 }
 
 export function readFilter(parameters: URLSearchParams): string | undefined {

@@ -86,16 +86,12 @@ export class TableRoutes {
     const table = ingest.store.tables[place];
     const query = withColumnNames(table, request.query);
     if (method === "DELETE") {
-      if (kind !== undefined) {
+      if (kind !== undefined && !/^\d+$/.test(kind)) {
         return textResponse(405, "this route takes GET\n", [["Allow", "GET"]]);
       }
       return await this.actions.run(request, operator, () => {
-        if (query.size === 0) throw new BadParameter("say which rows, by topic or by a column");
-        return this.#deleting(
-          request,
-          operator,
-          this.#eraseRows(ingest, place, readDeletion(table, query)),
-        );
+        const choice = readDeletion(table, kind, query);
+        return this.#deleting(request, operator, this.#eraseRows(ingest, place, choice));
       });
     }
     await ingest.waiting.commit(place);

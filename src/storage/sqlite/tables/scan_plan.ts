@@ -63,6 +63,7 @@ export function planOf(
   const newestBy = findsNulls ? undefined : scan.newestBy;
   let best = TABLE_ORDER;
   if (time === "_id") return best;
+  if (among.has("_id")) return { ...best, leading: ["_id"] };
   let least = ROWS * COST_OF_A_DOCUMENT;
   const needed = [
     time,
