@@ -7,7 +7,7 @@ import { EARLIEST, LATEST } from "../platform/time/buckets.ts";
 import type { Cell, IngestScan, RowChoice, ScannedRow } from "../storage/ingest.ts";
 import type { Figures } from "../storage/tables/figures.ts";
 import type { EveryRow } from "./collectors.ts";
-import type { TableQuery } from "./query.ts";
+import { QueryLimitExceeded, type TableQuery } from "./query.ts";
 import type { ResultMemory } from "./result_memory.ts";
 import { Rises } from "./rises.ts";
 import { Groups } from "./tally.ts";
@@ -19,6 +19,9 @@ const LAST_SPAN_MS = 400 * 86_400_000;
 
 /** A search for more devices than this reads the rows of all. */
 const MOST_LISTED = 500;
+
+/** Counters cannot be moved to a temporary file, as their readings can. */
+const MOST_COUNTERS = 100_000;
 
 type Reading = readonly [at: number, id: number, value: number];
 
@@ -77,7 +80,14 @@ export async function mixesTopics(
 }
 
 export class Increases {
-  readonly #counters = new Groups<Counter>((key) => ({ key, isInRange: false, before: [] }));
+  #count = 0;
+  readonly #counters = new Groups<Counter>((key) => {
+    if (++this.#count <= MOST_COUNTERS) return { key, isInRange: false, before: [] };
+    throw new QueryLimitExceeded(
+      "size",
+      `an increase takes at most ${MOST_COUNTERS} counters; ask for fewer topics or values`,
+    );
+  });
 
   /** @param columns the columns that tell devices apart */
   constructor(
