@@ -93,6 +93,7 @@ export class PeerPublisher extends Publisher {
         this.#unlessOutdated(relayed, answer, () => {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
+          if (arrival.id === undefined) joint?.lacksReceipts();
           const { user, address, silentAtQos0 } = callback;
           const answered = (_: number, why: Refusal | undefined) => answer(why);
           const answering: PublishCallback = { user, address, silentAtQos0, joint, answered };

@@ -24,6 +24,7 @@ export class JointWrite {
   #reach = 0;
   #usesMemory = false;
   #isSubmitted = false;
+  #mostProviders = Infinity;
 
   constructor(private readonly failed: () => void) {}
 
@@ -34,7 +35,15 @@ export class JointWrite {
     publish();
     // A memory provider answers at once, so it has no commit to share.
     return this.#count > before && !this.#usesMemory && this.#bytes < MOST_BYTES &&
-      this.#reach < MOST_REACH;
+      this.#reach < MOST_REACH && this.#entries.size <= this.#mostProviders;
+  }
+
+  /**
+   * One provider can store its entry while another refuses. If no receipts record that, every
+   * publish of the write would be stored there a second time.
+   */
+  lacksReceipts(): void {
+    this.#mostProviders = 1;
   }
 
   /** Returns false if the caller must submit the entry itself. */
