@@ -1,5 +1,7 @@
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { InOrder, type OrderPlace, type OrderSlot } from "../../platform/async/in_order.ts";
+import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
+import { matches } from "../../topics/filter.ts";
 import type { BorrowedMessage, Offset, StoredRecord } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -14,6 +16,8 @@ const RETAINED = Symbol("retained");
  * storage. This is needed because a retained message can be delivered before it is stored.
  */
 const WRITES = Symbol("writes");
+/** Bounds the work of `pendingTopics` during a burst of retained publishes. */
+const MOST_COMPARISONS = 4_096;
 
 /**
  * Decides whether to send a stored retained message to a new subscription. Returns false if the
@@ -57,6 +61,8 @@ export class PublishOrder {
   readonly #newcomers = new Map<Session, Newcomer>();
   /** The newcomers that have received a retained publish while they wait. */
   readonly #hearers = new Map<Session, Newcomer>();
+  /** For each topic, the places in the order that its retained publishes hold. */
+  readonly #pending = new TurnoverMap<string, number>();
   /** The number of retained publishes that have been delivered so far. */
   #sequence = 0;
   #end: Offset = 0;
@@ -119,9 +125,35 @@ export class PublishOrder {
    * New subscriptions wait for this write, so that they do not miss the message. Returns a function
    * to call when the write ends. Pass the message's offset, or 0 if the write failed.
    */
-  writing(): (offset: Offset) => void {
-    const place = this.#order.enter(WRITES);
+  writing(topic: string): (offset: Offset) => void {
+    const place = this.#enter(topic, WRITES);
     return (offset) => place(() => this.#end = Math.max(this.#end, offset + 1));
+  }
+
+  #enter(topic: string, ...keys: readonly (string | symbol)[]): OrderSlot {
+    const pending = this.#pending;
+    pending.set(topic, (pending.get(topic) ?? 0) + 1);
+    const place = this.#order.reserve(keys);
+    return (work) =>
+      this.#order.whenDue(place, {
+        run() {
+          const left = pending.get(topic)! - 1;
+          if (left === 0) pending.delete(topic);
+          else pending.set(topic, left);
+          work();
+        },
+      });
+  }
+
+  /**
+   * Returns the matching topics whose stored values are about to change, or undefined if too many
+   * topics are pending to tell.
+   */
+  pendingTopics(filters: readonly string[]): Set<string> | undefined {
+    if (this.#pending.size * filters.length > MOST_COMPARISONS) return undefined;
+    return new Set(
+      this.#pending.keys().filter((topic) => filters.some((filter) => matches(filter, topic))),
+    );
   }
 
   /** True if no retained message is waiting to be stored. */
@@ -133,8 +165,8 @@ export class PublishOrder {
    * Returns undefined if the message may be delivered at once. `stores` is true if the message must
    * first be written to storage.
    */
-  publish({ clientId, retain }: BorrowedMessage, stores: boolean): OrderSlot | undefined {
-    if (retain) return this.#order.enter(clientId, RETAINED);
+  publish({ clientId, retain, topic }: BorrowedMessage, stores: boolean): OrderSlot | undefined {
+    if (retain) return this.#enter(topic, clientId, RETAINED);
     return stores || !this.#order.idle(clientId) ? this.#order.enter(clientId) : undefined;
   }
 

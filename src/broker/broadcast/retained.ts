@@ -111,23 +111,41 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     session.outbox.addSource(this);
   }
 
+  /** The topics that have a pending write come last, so that the others need not wait for it. */
   ask(filters: readonly string[]): void {
     const { session, deps: { store, order } } = this;
-    const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
-    const request: Request = {
-      scan: new LatestScan("state", store, wanted, undefined),
-      mark: openLiveQueue(session, this.context).mark,
-      wasRetained: undefined,
-    };
-    this.#requests.push(request);
-    order.subscribe(session, store.next(), (wasRetained) => {
+    const pending = order.pendingTopics(filters);
+    if (pending === undefined) return this.#askOnceStored(filters);
+    // No answer waits behind an earlier request that is stuck.
+    const isFirst = this.#requests.length === 0;
+    const end = store.next();
+    this.#request(filters).wasRetained = ({ offset, message }) =>
+      offset < end && !pending.has(message.topic);
+    if (pending.size > 0) this.#askOnceStored([...pending]);
+    this.#wake();
+    if (!isFirst) return;
+    this.headStart?.end();
+    this.headStart = new HeadStart(this.context.timers, () => !session.outbox.canSend());
+  }
+
+  #askOnceStored(filters: readonly string[]): void {
+    const { store, order } = this.deps;
+    const request = this.#request(filters);
+    order.subscribe(this.session, store.next(), (wasRetained) => {
       request.wasRetained = wasRetained;
       this.#wake();
     });
-    // No answer waits for a pending write, or behind an earlier request that is stuck.
-    if (request.wasRetained === undefined || this.#requests.length > 1) return;
-    this.headStart?.end();
-    this.headStart = new HeadStart(this.context.timers, () => !session.outbox.canSend());
+  }
+
+  #request(filters: readonly string[]): Request {
+    const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
+    const request = {
+      scan: new LatestScan("state", this.deps.store, wanted, undefined),
+      mark: openLiveQueue(this.session, this.context).mark,
+      wasRetained: undefined,
+    };
+    this.#requests.push(request);
+    return request;
   }
 
   detached(): void {
@@ -194,8 +212,12 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     if (request?.wasRetained !== undefined && live.hasSent(request.mark)) {
       this.#walk(request.scan, request.wasRetained);
     } else if (this.#copies.length > 0) this.#write();
-    else if (request !== undefined) this.#park();
-    else this.#end();
+    else if (request === undefined) this.#end();
+    else {
+      // No answer waits for a pending write.
+      if (request.wasRetained === undefined) this.headStart?.end();
+      this.#park();
+    }
   }
 
   /** Waits for the session's other sources. No answer waits with it once they fill the window. */

@@ -361,7 +361,7 @@ export class BroadcastPublication extends GeneralPublication {
       return this;
     }
     this.#ahead = true;
-    if (this.message.retain) this.#valueWritten = order.writing();
+    if (this.message.retain) this.#valueWritten = order.writing(this.message.topic);
     const owned = ownedMessage(this.message);
     order.handOver(submit);
     let waits = !this.unmatched;

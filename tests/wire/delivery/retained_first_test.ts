@@ -1,6 +1,14 @@
 /** What a device gets ahead of its next answers, and how much of it at once. */
 import assert from "node:assert/strict";
-import { durable, pinged, published, subscribed, takenAll } from "../../support/clients.ts";
+import {
+  durable,
+  nothingMore,
+  pinged,
+  published,
+  subscribed,
+  taken,
+  takenAll,
+} from "../../support/clients.ts";
 import { type House, rules } from "../../support/house.ts";
 import {
   encodePingreq,
@@ -81,6 +89,25 @@ rules("retained messages go first", {}, {
       const sent = await publishesBefore(client, "pingresp");
       assert(sent > 0 && sent < VALUES, `${sent} for ${clientId}`);
     }
+  },
+});
+
+rules("retained messages go first while others are being stored", {}, {
+  "D17.17 only the topic of a pending write waits for it, and no answer does": async (house) => {
+    await retain(house, "e", 10);
+    using writer = await house.client({ clientId: "meter" });
+    using reader = await house.client({ clientId: "reader" });
+    const gate = house.faults.hold("submit");
+    for (const topic of ["e/7", "elsewhere"]) {
+      await published(writer, topic, "new", { retain: true, qos: 0 });
+    }
+    await pinged(writer);
+    await subscribed(reader, "e/#", 0);
+    await reader.pingreq();
+    assert.equal(await publishesBefore(reader, "pingresp"), VALUES - 1);
+    gate.open();
+    assert.equal((await taken(reader, "e/7", "new")).retain, true);
+    await nothingMore(reader);
   },
 });
 
