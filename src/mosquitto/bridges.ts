@@ -81,6 +81,12 @@ function translate(section: Section, broker: Section, name: string, move: Mosqui
     return move.note(section.head, `has no usable topic: ${LEFT_OUT}; write one`);
   }
   if (link === undefined) return undefined;
+  if (!broker.flag("persistence") && topics.some(({ keep }) => keep === KEEP)) {
+    move.note(
+      section.head,
+      "keeps its queue over a restart, which mosquitto did not; write keep: none on rules for commands",
+    );
+  }
   const user = section.get("remote_username")?.value;
   const password = section.get("remote_password")?.value;
   if (user === undefined) {

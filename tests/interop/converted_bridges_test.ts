@@ -227,7 +227,8 @@ Deno.test("R10 converted bridges carry what mosquitto's carried, or the conversi
       const own = differences.filter((line) => line.startsWith(`${name}: `));
       assert.deepEqual(own.map((line) => line.split(": ")[1]).sort(), [...differs].sort());
       const keys = remarks.filter(({ bridge }) => bridge === `connection ${name}`);
-      assert.deepEqual(keys.map(({ key }) => key), named);
+      // The remark on the connection itself is about restarts, which are not played here.
+      assert.deepEqual(keys.map(({ key }) => key).filter((key) => key !== "connection"), named);
     });
   }
 });

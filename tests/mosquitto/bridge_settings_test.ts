@@ -36,3 +36,15 @@ Deno.test("R10 max_inflight_messages is kept, with mosquitto's default", () => {
   const lines = ["", "max_inflight_messages 1", "max_inflight_messages 0"];
   assert.deepEqual(lines.map(limit), [20, 1, undefined]);
 });
+
+Deno.test("R10 a queue that mosquitto lost at a restart is named", () => {
+  const isNamed = (global: string, lines: string) =>
+    /connection keeps its queue over a restart/.test(
+      translated({ "mosquitto.conf": `${global}\nconnection up\naddress peer.example\n${lines}` })
+        .said,
+    );
+  assert.ok(isNamed("", "topic a out 1"));
+  assert.ok(!isNamed("persistence true", "topic a out 1"));
+  assert.ok(!isNamed("", "topic a out 0\ntopic b in 1"));
+  assert.ok(!isNamed("", "topic a out 1\ncleansession true"));
+});
