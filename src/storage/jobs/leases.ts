@@ -121,13 +121,6 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   depth(): number {
     return this.rows.depth();
   }
-  /**
-   * Returns the number of jobs that workers are processing, plus those that wait to be
-   * dead-lettered.
-   */
-  out(): number {
-    return this.#out.size;
-  }
   setMaxBytes(bytes: number | undefined): void {
     this.rows.setMaxBytes(bytes);
   }

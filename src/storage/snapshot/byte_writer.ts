@@ -28,10 +28,6 @@ export class ByteWriter {
   #view = new DataView(this.#bytes.buffer);
   #length = 0;
 
-  get length(): number {
-    return this.#length;
-  }
-
   /** True if the caller should empty the buffer before writing more. */
   get full(): boolean {
     return this.#length >= FULL_BYTES;

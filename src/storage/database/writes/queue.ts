@@ -211,31 +211,17 @@ export class WriteQueue {
     for (const entry of this.#deferred.take()) this.#publishes.push(entry);
   }
 
-  /**
-   * `heard` gets the result as soon as the database replies, before the promise resolves. If it
-   * throws, the promise rejects with that error. Otherwise a rejection is a StorageFailure.
-   */
-  write<T>(
-    place: WriteClass,
-    write: Write,
-    clientId?: string,
-    heard?: (value: T) => void,
-  ): Promise<T> {
+  /** A rejection is a StorageFailure. */
+  write<T>(place: WriteClass, write: Write, clientId?: string): Promise<T> {
     return new Promise((resolve, reject) => {
       const refusal = this.#closed ?? this.#refusing;
       if (refusal !== undefined) return reject(refusal);
       this.#sendDeferred();
-      const retry = () => resolve(this.write(place, write, clientId, heard));
+      const retry = () => resolve(this.write(place, write, clientId));
       const answered = (outcome: OperationOutcome | undefined) => {
         if (outcome === undefined) reject(this.#closed);
-        else if ("value" in outcome) {
-          try {
-            heard?.(outcome.value as T);
-            resolve(outcome.value as T);
-          } catch (error) {
-            reject(error);
-          }
-        } else if (!outcome.failure.locked || !this.lockWaits.repeats(write, retry)) {
+        else if ("value" in outcome) resolve(outcome.value as T);
+        else if (!outcome.failure.locked || !this.lockWaits.repeats(write, retry)) {
           reject(errorOf(outcome.failure));
         }
       };
