@@ -20,8 +20,10 @@ async function measure(file: string): Promise<boolean> {
     ...["--preload", "./tests/support/stop_for_coverage.ts"],
     ...[`--coverage=${raw}`, "--coverage-raw-data-only", file],
   );
+  // The default of --exclude would drop latest.ts, whose name ends like a test's.
+  const sources = [`--include=${ROOT}src/`, "--exclude=^$"];
   // This fails for a test that loads nothing of `src`, which then has no lcov file.
-  await deno("coverage", "--lcov", `--include=${ROOT}src/`, `--output=${raw}.lcov`, raw);
+  await deno("coverage", "--lcov", ...sources, `--output=${raw}.lcov`, raw);
   Deno.removeSync(raw, { recursive: true });
   return tested.success;
 }
