@@ -31,7 +31,7 @@ const SEGMENTS_A_TRANSACTION = 64;
 const SPARED_BYTES = 1024 * 1024;
 const PROGRESS_EVERY_MS = 2_000;
 
-interface OpenedStore {
+export interface OpenedStore {
   readonly database: DatabaseSync;
   readonly channels: StoredChannels;
   readonly opened: Opened;

@@ -29,7 +29,7 @@ import type { Opened, OpenWriter, Say, WriterRequest } from "../../file_messages
 import { IngestRows } from "../../tables/rows.ts";
 import { createIngestTables } from "../../tables/schema.ts";
 import { LogRoom } from "../space/log_room.ts";
-import { addStores, indexRecords, openStore } from "../opening.ts";
+import { addStores, indexRecords, type OpenedStore, openStore } from "../opening.ts";
 import { type Pack, Unpacker } from "../../../database/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "../reads/reads.ts";
@@ -196,9 +196,20 @@ export class SqliteWriter {
 
   #open(request: OpenWriter): Opened {
     const open = () => openStore(request, this.say);
-    const { database, channels, opened } = request.lowSpace
-      ? withRoomToOpen(request.filePath, open)
-      : open();
+    const store = request.lowSpace ? withRoomToOpen(request.filePath, open) : open();
+    try {
+      return this.#prepare(request, store);
+    } catch (error) {
+      // The process may exit before this thread ends, which would leave the log beside the file.
+      store.database.close();
+      throw error;
+    }
+  }
+
+  #prepare(
+    request: OpenWriter,
+    { database, channels, opened }: OpenedStore,
+  ): Opened {
     this.#database = database;
     this.#channels = channels;
     this.#pageSize = opened.pageSize;
