@@ -53,20 +53,26 @@ Deno.test("K11 the broker's own problems fire after a minute, survive a kill, an
     (await until(
       "the changes",
       async () => {
-        const told = await site.told();
+        // The listener's deadlines run fast too, so a busy machine loses a request now and then.
+        const told = await site.told().catch((error) => {
+          if (error instanceof TypeError) return [];
+          throw error;
+        });
         return told.length >= count && told;
       },
       120_000,
       200,
     )).map(({ on, state }) => `${on} ${state}`).sort();
   const subjects = ["backup/store", "bridge/up", "disk/small"].map((each) => `broker/${each}`);
-  assert.deepEqual(await site.told(), []);
   assert.deepEqual(await changes(3), subjects.map((each) => `${each} firing`));
+  for (const { received_at, doc } of (await site.get("ingest/told")).rows) {
+    assert.ok(+new Date(received_at) - Date.parse(doc.since) >= 59_000, doc.text);
+  }
   const failures = () => site.broker.lines.filter((line) => line.includes("backup failed")).length;
   await site.restart("kill");
   const before = failures();
   await until("more failed backups", () => failures() > before + 1);
-  assert.equal((await site.told()).length, 3);
+  assert.equal((await changes(3)).length, 3);
 
   disk.empty();
   delete site.document.bridges;
