@@ -43,6 +43,12 @@ function staysOf(line: DrawnLine, span: TimeSpan): Stay[] {
   }).filter(({ to }) => to >= span.from);
 }
 
+/** Leaves out a device's usual state, if one lasts for half of the time. */
+function unusualOf(stays: readonly Stay[]): Stay[] {
+  const [longest = [], ...others] = byState(stays);
+  return 2 * shownMs(longest) >= shownMs(stays) ? others.flat() : [...stays];
+}
+
 /** Gives each state of each source a colour. States beyond the colours are grey. */
 function coloured(stays: readonly Stay[]): (readonly [colour: string, stays: Stay[]])[] {
   let next = 1;
@@ -59,9 +65,7 @@ export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Pi
   const states = coloured(stays);
   const shortestLast = states.flatMap(([colour, some]) => some.map((stay) => ({ ...stay, colour })))
     .sort((a, b) => b.shownMs - a.shownMs);
-  const unusual = [...rows.values()].flatMap((own) => byState(own).slice(1).flat()).sort((a, b) =>
-    b.from - a.from
-  );
+  const unusual = [...rows.values()].flatMap(unusualOf).sort((a, b) => b.from - a.from);
   const [named] = byState(unusual);
   const count = lines.length === 1 ? lines[0].data.totals?.count : undefined;
   return {
