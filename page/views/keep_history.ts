@@ -83,9 +83,7 @@ function promises(suggestion: Suggestion): Content {
     topics > 0 && h(
       "p",
       null,
-      `At the present rate of about ${
-        exact(suggestion.messages_per_day)
-      } messages a day, it grows to `,
+      `At about ${exact(suggestion.messages_per_day)} messages a day, it grows to `,
       h("strong", null, `about ${bytes(table_bytes + rollup_bytes).replace(/(?<=\d\d)\.\d/, "")}`),
       " of disk. To use less, shorten the first ",
       code("retention_period"),
