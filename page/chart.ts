@@ -22,6 +22,8 @@ export interface Curve {
   readonly top?: number;
   /** The ends of the vertical axis, if the lines do not set them. */
   readonly scale?: readonly [low: number, high: number];
+  /** The labels of the time axis are at least this far apart. */
+  readonly leastStepMs?: number;
   /** A timeline has no vertical axis. This must not change while the chart is shown. */
   readonly isTimeline?: boolean;
   /** Draws what is no line. */
@@ -105,14 +107,15 @@ function paint(plot: uPlot, curve: Curve): void {
   ctx.restore();
 }
 
-function axes(small: boolean, isTimeline = false): uPlot.Axis[] {
+function axes(live: Chart["live"]): uPlot.Axis[] {
+  const { top, isTimeline } = live.curve;
   const common = {
     stroke: colour("quiet"),
     font: "12px system-ui, sans-serif",
     ticks: { show: false },
     grid: { stroke: colour("line"), width: 1 },
   };
-  if (small) {
+  if (top !== undefined) {
     const splits = (plot: uPlot) => [0, 0.5, 1].map((share) => share * plot.scales.y.max!);
     return [{ show: false }, { ...common, size: 0, splits, values: () => [] }];
   }
@@ -120,7 +123,8 @@ function axes(small: boolean, isTimeline = false): uPlot.Axis[] {
     {
       ...common,
       size: 28,
-      space: 60,
+      space: (_plot, _axis, from, to, width) =>
+        Math.max(60, width * (live.curve.leastStepMs ?? 0) / (to - from)),
       values: (_plot, times, _axis, _space, step) => times.map((time) => axisTime(time, step)),
     },
     {
@@ -161,7 +165,7 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
           },
         },
       },
-      axes: axes(small, isTimeline),
+      axes: axes(live),
       series: [
         {},
         edge,

@@ -87,15 +87,20 @@ export function storedRows({ table, route, selection, time }: SelectedTable): Co
   );
 }
 
-/** Opens the newest row that meets the conditions, so that it can be deleted. */
-export function showReadings(table: string, conditions: Query): void {
-  const asked = withQuery(routeOf(table), { ...conditions, limit: 1 });
+/** Opens the newest row that the first successful search finds, so that it can be deleted. */
+export function showReading(table: string, searches: readonly Query[]): void {
+  let search = 0;
   let before: string | undefined;
   showDetails("The reading", () => {
-    const route = before ? `${asked}&${new URLSearchParams({ before })}` : asked;
+    const route = withQuery(routeOf(table), { ...searches[search], limit: 1, before });
     const answer = feed<StoredRows>(route, route, { reviver: keepDigits, everyMs: Infinity });
     const { rows: [row] = [], next } = answer.body ?? {};
     if (row) return rowDetails(table, row);
+    if (next === null && search + 1 < searches.length) {
+      [search, before] = [search + 1, undefined];
+      queueMicrotask(state.draw);
+      return {};
+    }
     // A long search ends with an empty page, and goes on from there.
     if (next) queueMicrotask(state.draw);
     before = next ?? before;

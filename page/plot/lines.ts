@@ -1,31 +1,10 @@
 // Draws measurements as lines, with gaps where a device was silent and marks for absurd readings.
 import { longestUsualPause } from "../../src/operations/topics/measurements.ts";
 import { type Curve, MOST_LINES, nearest, type Values } from "../chart.ts";
-import { h } from "../dom.ts";
 import { decimalsOf, exact, fullTime, measured } from "../figures.ts";
-import { showReadings } from "../rows.ts";
+import { absurdNote, type AbsurdReading, boundsOf, FEWEST_POINTS } from "./absurd.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
 import type { TracePoint } from "./traces.ts";
-
-/** A line has at most this many absurd points at each end of the scale. More are its habit. */
-const MOST_ABSURD = 3;
-
-/** A line with fewer points has no habit that a reading or a pause could be judged by. */
-const FEWEST_POINTS = 6;
-
-/** Returns the bounds beyond which a reading would flatten all the others. */
-function boundsOf(lines: readonly DrawnLine[]): readonly [low: number, high: number] {
-  let [low, high] = [Infinity, -Infinity];
-  for (const { trace: { points } } of lines) {
-    const spared = points.length < FEWEST_POINTS
-      ? 0
-      : Math.min(MOST_ABSURD, Math.ceil(points.length / 20));
-    low = Math.min(low, points.map(({ min }) => min).sort((a, b) => a - b)[spared]);
-    high = Math.max(high, points.map(({ max }) => max).sort((a, b) => b - a)[spared]);
-  }
-  const room = 3 * Math.max(high - low, Math.abs(high) / 10) || Infinity;
-  return [low - room, high + room];
-}
 
 /** Returns a point without its absurd readings, or nothing if the rest of it is not known. */
 function tamed(
@@ -56,13 +35,15 @@ export function linesPicture(
   showsAll: boolean,
 ): Picture {
   const bounds = showsAll ? [-Infinity, Infinity] as const : boundsOf(lines);
-  const marks: { line: DrawnLine; at: number; value: number }[] = [];
+  const marks: AbsurdReading[] = [];
   const kept = lines.map((line) =>
     line.trace.points.flatMap((point) => {
       const absurd = [...new Set([point.min, point.max])].filter((each) =>
         each < bounds[0] || each > bounds[1]
       );
-      marks.push(...absurd.map((value) => ({ line, at: point.at, value })));
+      marks.push(
+        ...absurd.map((value) => ({ line, at: point.at, value, isHigh: value > bounds[1] })),
+      );
       return tamed(point, absurd, bounds);
     })
   );
@@ -91,8 +72,8 @@ export function linesPicture(
       ? [valuesOf(0, "min"), valuesOf(0, "max")]
       : undefined,
     paint({ x, y, dot, pointer }) {
-      for (const { line, at, value } of marks) {
-        pointer(`line-${line.colour}`, x(at), value > bounds[1]);
+      for (const { line, at, isHigh } of marks) {
+        pointer(`line-${line.colour}`, x(at), isHigh);
       }
       // A point between two gaps has no line.
       kept.forEach((points, n) =>
@@ -133,18 +114,6 @@ export function linesPicture(
       const isInGap = values[times.findIndex((time) => time >= at)] === null;
       return measured(isInGap ? null : values[nearest(times, values, at) ?? -1], decimals);
     },
-    below: marks.map(({ line: { source, trace, label, data }, at, value }) =>
-      h(
-        "p.absurd",
-        null,
-        `${value > bounds[1] ? "▲" : "▼"} ${measured(value)} is off the scale: ${label}, ${
-          fullTime(at)
-        }. `,
-        trace.rows && h("button.plain.link", {
-          onclick: () =>
-            showReadings(source.table!, { ...trace.rows, [`${data.field}.eq`]: value }),
-        }, "Show the reading"),
-      )
-    ),
+    below: marks.map((mark) => absurdNote(mark)),
   };
 }

@@ -118,7 +118,7 @@ export function chartsOf(plot: Plot, feeds: readonly Feed<SourceData>[]): ChartG
     const picture = kind === "state"
       ? timelinePicture(drawn, span)
       : kind === "counter"
-      ? barsPicture(drawn, span, per!)
+      ? barsPicture(drawn, span, per!, plot.scale === "all")
       : linesPicture(drawn, span, plot.scale === "all");
     return { lines, drawn, picture };
   });

@@ -46,13 +46,16 @@ export interface SeriesPlan {
   readonly needsRollup: boolean;
 }
 
+export function timeColumnOf({ columns }: SelectedTable, source: PlotSource): string | undefined {
+  return source.time ? undefined : columns.find(({ type }) => type === "TIMESTAMP")?.name;
+}
+
 /** Returns the rollups that have the source's values, with those that reach back furthest first. */
 function servingRollups(table: SelectedTable, source: PlotSource, from: number): Rollup[] {
-  const { columns, items: [item], selection } = table;
+  const { items: [item], selection } = table;
   const reach = (kept: Retention | null) =>
     Math.min(state.me.now_ms - from, kept?.period_ms ?? 1e15);
-  const time = !source.time && columns.find(({ type }) => type === "TIMESTAMP")?.name ||
-    "_received_at";
+  const time = timeColumnOf(table, source) ?? "_received_at";
   const isSelected = selection[`${item}.eq`] !== undefined;
   return table.rollups.filter((each) =>
     each.time === time && each.values.includes(source.field) &&

@@ -14,7 +14,14 @@ import {
 } from "../open_table.ts";
 import { askInTime, type Query, state, withQuery } from "../state.ts";
 import type { PlotRange, PlotSource, ValueKind } from "./plot.ts";
-import { barsPlan, changesPlan, linesPlan, MOST_CHANGES, type SeriesPlan } from "./series_plan.ts";
+import {
+  barsPlan,
+  changesPlan,
+  linesPlan,
+  MOST_CHANGES,
+  type SeriesPlan,
+  timeColumnOf,
+} from "./series_plan.ts";
 import { noteOnChanges } from "./topic_source.ts";
 import { guessKind, knownKind, type SourceData, type Trace, withoutRepeats } from "./traces.ts";
 
@@ -213,6 +220,7 @@ class ColumnReader {
       Math.min(LONGEST_BETWEEN_WHOLE_READS_MS, (this.#began - first) / 20);
     return {
       ...{ kind, field, traces, names, isText, notes, bucketMs: plan.ms, per: plan.per },
+      timeColumn: timeColumnOf(table, this.source),
       empty: `The table has no value of ${field} in this range.`,
       about: {
         measurement: `Each point is the mean of ${duration(plan.ms / 1_000)}${rollup}.`,

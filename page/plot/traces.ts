@@ -38,6 +38,8 @@ export interface SourceData {
   /** The length of a measurement's buckets. Without it, each point is a reading. */
   readonly bucketMs?: number;
   readonly per?: Period;
+  /** The column that has the times of the points, unless they are times of receipt. */
+  readonly timeColumn?: string;
   /** The figures of all readings, if the traces do not show them. */
   readonly totals?: { count: number; min?: number; max?: number; avg?: number };
   /** The other fields of a channel's records. */

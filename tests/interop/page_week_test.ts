@@ -23,6 +23,7 @@ ingest:
   rollup("rooms", "temperature")
 }}
     - {filter: weather/+, table: weather, levels: {device: 2}, retention_period: 30d, columns: {temp_c: REAL}}
+    - {filter: boiler/+, table: boilers, retention_period: 30d, columns: {ts: TIMESTAMP, total: REAL, mode: TEXT}}
     - {filter: meter/+, table: meters, levels: {device: 2}, retention_period: 30d,
        columns: {power: REAL, energy: REAL}, ${rollup("meters", "power, energy")}}
 `;
@@ -59,6 +60,15 @@ function* house(now: number): Generator<HouseRow> {
     yield ["meters", "meter/house", at, {
       power,
       energy: age === 5 * DAY + 30 * MINUTE ? 0 : +energy.toFixed(3),
+    }];
+  }
+  // The boiler reports the same wrong total twice, and its clock is not set the second time.
+  for (let hours = 29 * 24; hours >= 0; hours--) {
+    const at = now - hours * HOUR;
+    yield ["boilers", "boiler/gas", at, {
+      ts: hours === 3 * 24 ? 1_000 : at - 1,
+      total: hours === 20 * 24 || hours === 3 * 24 ? 99_999_999 : 9_000 - hours,
+      mode: ["off", "heat", "water"][Math.floor(hours / 12) % 3],
     }];
   }
   const openings = { "front door": [150, 101, 77, 52, 28, 5], "terrace door": [120, 49] };
@@ -220,6 +230,38 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
       await browser.until("#plot [data-kind=measurement]", "max 4,\\d+");
     },
   );
+
+  await t.step(
+    "a meter's absurd readings flatten no bar, and each mark opens its own",
+    async () => {
+      await go("#tables?table=boilers&field=total&from=-30d&kind=counter");
+      for (const days of [20, 3]) {
+        await browser.until(".absurd", "99,999,999 is off the scale: boiler/gas");
+        if (days === 20) await shot("boiler");
+        await press("Show the reading");
+        const day = new Date(now - days * DAY).toLocaleString("en", {
+          timeZone: ZONE,
+          dateStyle: "medium",
+        });
+        assert.match(await browser.until("dialog", "99999999"), new RegExp(day));
+        await press("Delete this row");
+        await browser.click("#confirm");
+        await browser.until(
+          "#plot",
+          `^(?![^]*off the scale[^]*${days === 20 ? "off the scale" : ""})[^]*used in all`,
+        );
+      }
+      await press("7 d");
+      // The mean leaves out today. A week in which the clocks change has an hour more or less.
+      await browser.until("#plot .figures", "mean per day 24max 2[45]");
+    },
+  );
+
+  await t.step("all states are listed where none is the usual one", async () => {
+    await go("#tables?table=boilers&field=mode");
+    const listed = await browser.until(".stays", "heat");
+    for (const mode of ["off", "heat", "water"]) assert.ok(listed.includes(mode), mode);
+  });
 
   await t.step("a door's 20 seconds can be seen and read off, and so can a defrost", async () => {
     await go("#tables?table=rooms&field=contact");
